@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { createInterface } from "node:readline";
+import { pipeline } from "node:stream";
 import { pathToFileURL } from "node:url";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
@@ -57,6 +59,38 @@ export async function start() {
     return { origin, link, pid: server.pid };
   };
 
+  /** Starts nginx, which serves a view below /polity/ as docs/web.md says, and returns that URL. */
+  const behindNginx = async (origin) => {
+    const socket = join(dir, "nginx.sock");
+    const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+      (it) => `${it}_temp_path ${dir}/nginx-${it};`,
+    );
+    writeFileSync(
+      join(dir, "nginx.conf"),
+      `daemon off; master_process off; pid nginx.pid; error_log stderr notice; events {}
+      http {
+        access_log off; ${temporary.join(" ")}
+        server {
+          listen unix:${socket};
+          location / { return 404; }
+          location /polity/ { proxy_pass ${origin}/; proxy_http_version 1.1; client_max_body_size 0; }
+        }
+      }`,
+    );
+    const nginx = spawn("nginx", ["-p", dir, "-c", "nginx.conf", "-e", "stderr"], {
+      env: { PATH: `${PATH}:/usr/sbin` },
+    });
+    await once(nginx, "spawn");
+    servers.push([nginx, once(nginx, "exit")]);
+    // It names its event method after it has opened its socket.
+    const [line] = await once(createInterface(nginx.stderr), "line");
+    assert.match(line, /event method/);
+    // nginx cannot choose a free port, so one leads to its socket.
+    const port = createServer((client) => pipeline(client, connect(socket), client, () => {}));
+    await once(port.listen(0, "127.0.0.1").unref(), "listening");
+    return `http://127.0.0.1:${port.address().port}/polity/`;
+  };
+
   /** Writes the page as a user gets it, far from the results. */
   const writePage = (receipt) => {
     mkdirSync(join(dir, "page"));
@@ -101,7 +135,7 @@ export async function start() {
     polity("down", "--force");
     rmSync(dir, { recursive: true });
   };
-  return { dir, polity, serve, writePage, open, stop };
+  return { dir, polity, serve, behindNginx, writePage, open, stop };
 }
 
 /** Does something that makes the page verify, and returns the text of the verdict. */

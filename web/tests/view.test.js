@@ -36,8 +36,8 @@ const sees = (text, on = page) =>
     .getByText(text, { exact: typeof text === "string" })
     .first()
     .waitFor();
-const visit = (name) =>
-  page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+const visit = (name, on = page) =>
+  on.getByRole("navigation").getByRole("link", { name, exact: true }).click();
 const curl = (...args) =>
   spawnSync(
     "curl",
@@ -175,6 +175,7 @@ test("every other screen shows what the node has, as it happens", async () => {
   await inspect(page, "services");
   await page.getByRole("link", { name: "hello" }).click();
   await sees("Instances");
+  await page.getByRole("group", { name: "Log" }).getByText(/hello/).waitFor();
   await inspect(page, "service");
 
   ok("put", "sum.py");
@@ -197,6 +198,94 @@ test("every other screen shows what the node has, as it happens", async () => {
   await sees(/^local-/);
   await page.goto(`${server.origin}/jobs/nonsense`);
   await page.getByRole("alert").getByText(/./).waitFor();
+});
+
+test("below a prefix of nginx, a failed job is found, opens on its failure, and is downloaded", async () => {
+  const base = await world.behindNginx(server.origin);
+  const { page: user, complaints } = await world.open(`${base}jobs`);
+  user.on(
+    "request",
+    (it) =>
+      /^(blob|data):/.test(it.url()) || it.url().startsWith(base) || complaints.push(it.url()),
+  );
+  await user.getByLabel("Or enter a token").fill(await server.link());
+  await click("Sign in", user);
+  await user.getByRole("link", { name: "Run a script" }).click();
+  await sees("Drop a script and its data files here", user);
+  const picky = write(
+    "picky.py",
+    "import sys\nsys.exit('no ' + sys.argv[1] if sys.argv[1] == 'z.txt' else 0)",
+  );
+  await dropFiles(user, picky, write("a.txt", "a"), write("z.txt", "z"));
+  await click("Run", user);
+  await user.getByRole("button", { name: "Download all results" }).waitFor();
+  await visit("Jobs", user);
+  await user.getByRole("button", { name: /^Failed/ }).click();
+  await user.getByRole("searchbox").fill("sum.py");
+  await sees("Nothing matches.", user);
+  await user.getByRole("searchbox").fill("PICKY");
+  await user.reload();
+  const row = user.getByRole("row", { name: /^picky\.py job \S+ 1 failed .* \d+ (ms|s|min) / });
+  await row.getByRole("link").click();
+  await sees("Task 1: z.txt", user);
+  await sees("no z.txt", user);
+  await user.reload();
+  await sees("Task 1: z.txt", user);
+  assert.equal(await user.locator("td button").first().innerText(), "z.txt");
+  await click("Verify in this page", user);
+  await user.getByRole("heading", { name: /^The signatures hold/ }).waitFor();
+  const [download] = await Promise.all([
+    user.waitForEvent("download"),
+    click("Download all results", user),
+  ]);
+  const listed = spawnSync("tar", ["tf", await download.path()], { encoding: "utf8" }).stdout;
+  assert.ok(listed.includes(`job-${user.url().slice(-8)}/receipt.polity`), listed);
+  await user.context().close();
+  assert.deepEqual(complaints, []);
+});
+
+test("machines, data and grants have screens, and a reader is told what is the owner's", async () => {
+  ok("name", "set", "notes/sum", "sum.py", "--meta", `about=${MARKUP}`);
+  ok("kv", "create", "run/", "--consistency", "cluster");
+  ok("kv", "set", "run/limit", MARKUP);
+  await page.goto(`${server.origin}/grants`);
+  await click("Link for reading");
+  const { page: reader } = await world.open(await page.getByLabel("Link for reading").inputValue());
+  await sees("Only the owner can see this.", reader);
+  await visit("Cluster", reader);
+  await sees("leader", reader);
+  await sees("Only the owner can see this.", reader);
+  await click("Revoke");
+  await sees("revoked");
+  await sees(/^The token does not hold/, reader);
+  await reader.context().close();
+
+  for (const [name, text] of [
+    ["Machines", /^\d+ of \d+$/],
+    ["Cluster", "voters in reach"],
+    ["Devices", "online"],
+    ["Slurm", /^No allocator yet/],
+    ["Names", `about=${MARKUP}`],
+    ["Snapshots", /^None yet/],
+    ["Models", /^None yet/],
+    ["Buckets", /^No bucket yet/],
+    ["Tiers", /^No tier yet/],
+    ["Datasets", /^No dataset yet/],
+    ["Accounts", /^You have no account/],
+    ["Keys and locks", "No lock or commit holds a key."],
+  ]) {
+    await visit(name);
+    await page.getByRole("heading", { name, level: 1 }).waitFor();
+    await sees(text);
+  }
+  await page.getByRole("link", { name: /^run/ }).click();
+  await sees(MARKUP);
+  await page.setViewportSize({ width: 360, height: 800 });
+  await click("Menu");
+  await visit("Cluster");
+  await sees("leader");
+  await page.getByRole("navigation").waitFor({ state: "hidden" });
+  await inspect(page, "cluster");
 });
 
 test("a link holds once, and nobody comes in without a token", async () => {

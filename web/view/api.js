@@ -1,7 +1,9 @@
 // Requests to the node, and the token that they carry.
 
+import { PREFIX } from "./address.js";
+
 /** The owner's session is shared by all tabs. Any other token stays in its own tab. */
-const TOKEN = "polity token";
+const TOKEN = `polity token${PREFIX}`;
 
 export class ApiError extends Error {
   /** @param {{ code: string, message: string, next?: string }} error */
@@ -41,7 +43,7 @@ export async function send(path, init = {}, secret = token()) {
     throw new ApiError({ code: "unauthorized", message: "the token is missing or wrong" });
   let answer;
   try {
-    answer = await fetch(path, {
+    answer = await fetch(PREFIX + path, {
       ...init,
       headers: { ...init.headers, authorization: `Bearer ${secret}` },
     });

@@ -1,18 +1,38 @@
 // Opens the screen of the present address, and loads it again when the node reports a change.
 
+import { PREFIX, here } from "./address.js";
 import { enter, hasCode, token } from "./api.js";
 import { heading, message } from "./components.js";
 import { h, patch } from "./dom.js";
 import { capital } from "./format.js";
-import { header, isOffered, sharedLink, signIn } from "./frame.js";
+import { closeMenu, header, isOffered, sharedLink, signIn } from "./frame.js";
 import { contentScreen } from "./screens/content.js";
+import {
+  bucketScreen,
+  bucketsScreen,
+  datasetScreen,
+  datasetsScreen,
+  keysScreen,
+  modelsScreen,
+  namesScreen,
+  snapshotsScreen,
+  tiersScreen,
+} from "./screens/data.js";
 import { disputesScreen } from "./screens/disputes.js";
+import {
+  clusterScreen,
+  commandScreen,
+  devicesScreen,
+  machinesScreen,
+  slurmScreen,
+} from "./screens/fleet.js";
 import { jobScreen } from "./screens/job.js";
 import { jobsScreen } from "./screens/jobs.js";
 import { ledgerScreen } from "./screens/ledger.js";
 import { metricsScreen } from "./screens/metrics.js";
 import { networkScreen } from "./screens/network.js";
 import { nodeScreen } from "./screens/node.js";
+import { accountsScreen, grantsScreen } from "./screens/owners.js";
 import { runScreen } from "./screens/run.js";
 import { serviceScreen, servicesScreen } from "./screens/services.js";
 import { flowScreen, flowsScreen } from "./screens/streams.js";
@@ -29,8 +49,7 @@ import {
 } from "./state.js";
 import { keepFollowing } from "./streaming.js";
 
-/** @typedef {import("./types").Screen} Screen */
-/** @typedef {(route: import("./types").Route) => Screen} OpenScreen */
+/** @typedef {import("./types").OpenScreen} OpenScreen */
 
 /**
  * The screens by the first segment of the path. `detail` is for a path with a second one.
@@ -38,7 +57,19 @@ import { keepFollowing } from "./streaming.js";
  */
 const SCREENS = new Map([
   ["", { list: networkScreen }],
-  ["nodes", { list: networkScreen, detail: nodeScreen }],
+  ["nodes", { list: machinesScreen, detail: nodeScreen }],
+  ["cluster", { list: clusterScreen }],
+  ["devices", { list: devicesScreen, detail: commandScreen }],
+  ["slurm", { list: slurmScreen }],
+  ["names", { list: namesScreen }],
+  ["snapshots", { list: snapshotsScreen }],
+  ["models", { list: modelsScreen }],
+  ["buckets", { list: bucketsScreen, detail: bucketScreen }],
+  ["tiers", { list: tiersScreen }],
+  ["datasets", { list: datasetsScreen, detail: datasetScreen }],
+  ["keys", { list: keysScreen }],
+  ["grants", { list: grantsScreen }],
+  ["accounts", { list: accountsScreen }],
   ["jobs", { list: jobsScreen, detail: jobScreen }],
   ["run", { list: runScreen }],
   ["disputes", { list: disputesScreen }],
@@ -63,7 +94,7 @@ const unknownScreen = () => ({
 
 /** The screen of the present address. `left` fires when the user leaves it. */
 function newVisit() {
-  const [section = "", id = "", ...rest] = location.pathname.slice(1).split("/");
+  const [section = "", id = "", ...rest] = here().slice(1).split("/");
   const screens = rest.length === 0 && /^[\w.~-]*$/.test(id) ? SCREENS.get(section) : undefined;
   const open = (id ? screens?.detail : screens?.list) ?? unknownScreen;
   const left = new AbortController();
@@ -101,8 +132,8 @@ async function load(changed) {
     due.clear();
     try {
       await loadNetwork();
-      if (seesOnlyOwnJobs() && !isOffered(location.pathname.split("/")[1])) {
-        history.replaceState(null, "", "/jobs");
+      if (seesOnlyOwnJobs() && !isOffered(here().split("/")[1])) {
+        history.replaceState(null, "", `${PREFIX}/jobs`);
         arrive();
         continue;
       }
@@ -152,6 +183,7 @@ function content() {
 function arrive() {
   visit.left.abort();
   visit = newVisit();
+  closeMenu();
   patch(element("#notice"));
   element("main").focus({ preventScroll: true });
   redraw();
@@ -176,7 +208,7 @@ viewEvents.addEventListener("notice", (event) => {
   patch(element("#notice"), message(tone, text, close));
 });
 viewEvents.addEventListener("go", (event) => {
-  history.pushState(null, "", /** @type {CustomEvent} */ (event).detail);
+  history.pushState(null, "", PREFIX + /** @type {CustomEvent} */ (event).detail);
   scrollTo(0, 0);
   arrive();
 });
@@ -199,7 +231,7 @@ document.addEventListener("click", (event) => {
   )
     return;
   event.preventDefault();
-  go(link.getAttribute("href") ?? "/");
+  go(link.getAttribute("href")?.slice(PREFIX.length) ?? "/");
 });
 // A browser would leave the view for a file that is dropped on it.
 for (const type of ["dragover", "drop"]) {

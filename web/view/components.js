@@ -2,8 +2,9 @@
 
 import { bytes, call } from "./api.js";
 import { h } from "./dom.js";
-import { act, ownerOf, seesOnlyOwnJobs, state } from "./state.js";
-import { date, jobState, number, short } from "./format.js";
+import { programOf } from "./programs.js";
+import { act, nameOf, ownerOf, seesOnlyOwnJobs, state } from "./state.js";
+import { date, jobDuration, jobState, number, short } from "./format.js";
 
 /** @typedef {import("./types").Child} Child */
 
@@ -18,6 +19,10 @@ export const heading = (title, lead, ...actions) =>
 
 /** @type {(title: string, ...content: Child[]) => Child} */
 export const card = (title, ...content) => h("section.card", null, h("h2", null, title), content);
+
+/** What a user wrote, or a dash. Its direction does not affect its neighbours. */
+export const text = (/** @type {string | undefined} */ words) =>
+  words ? h("bdi", null, words) : "–";
 
 /** @type {(word: string, tone: string) => Child} */
 export const tag = (word, tone) => h(`span.tag.${tone}`, null, word);
@@ -34,7 +39,7 @@ export const button = (label, action) =>
 export const message = (tone, text, ...more) =>
   text ? h(`div.banner.${tone}`, null, h("p", null, text), more) : null;
 
-/** What a screen says while it has emptyState, and the command that changes that. */
+/** What a screen says while it has nothing, and the command that changes that. */
 export const emptyState = (/** @type {string} */ text, command = "") =>
   h("p.empty", null, text, command && [" ", h("code", null, command)]);
 
@@ -83,6 +88,7 @@ export const nodeLink = (/** @type {string} */ node) =>
     { href: !seesOnlyOwnJobs() && `/nodes/${node}` },
     h("bdi", null, ownerOf(node)),
     " ",
+    nameOf(node) && [h("strong", null, h("bdi", null, nameOf(node))), " "],
     h("small", null, short(node)),
   );
 
@@ -95,26 +101,25 @@ export const jobLink = (job, task) =>
     ? h("a", { href: `/jobs/${job}` }, `job ${short(job)}`)
     : h("a", { href: `/jobs/${job}?task=${task}` }, `task ${task} of job ${short(job)}`);
 
-/** @param {import("./types").JobSummary[]} jobs */
-export const jobTable = (jobs, withTimes = false) =>
-  table(
-    ["Job", "State", "Tasks agreed", ...(withTimes ? ["Ordered"] : [])],
-    jobs.map((job) => [
-      jobLink(job.job),
-      tag(...jobState(job)),
-      h(
-        "span.meter",
-        null,
-        h(`progress.${job.failed > 0 ? "bad" : "good"}`, {
-          max: Math.max(job.tasks, 1),
-          value: job.agreed,
-          "aria-label": "Tasks agreed",
-        }),
-        `${number(job.agreed)} of ${number(job.tasks)}`,
-      ),
-      ...(withTimes ? [date(job.issued)] : []),
-    ]),
-  );
+export const JOB_HEADINGS = ["Job", "State", "Tasks agreed", "Duration", "Ordered"];
+
+/** @type {(job: import("./types").JobSummary) => Child[]} */
+export const jobRow = (job) => [
+  [programOf(job.job) && [h("strong", null, text(programOf(job.job))), " "], jobLink(job.job)],
+  tag(...jobState(job)),
+  h(
+    "span.meter",
+    null,
+    h(`progress.${job.failed > 0 ? "bad" : "good"}`, {
+      max: Math.max(job.tasks, 1),
+      value: job.agreed,
+      "aria-label": "Tasks agreed",
+    }),
+    `${number(job.agreed)} of ${number(job.tasks)}`,
+  ),
+  jobDuration(job, state.status.clock) || "–",
+  date(job.issued),
+];
 
 /**
  * What a node does now: a word, and the class of its colour.

@@ -1,6 +1,8 @@
 // Describes elements as values, and brings the page in line with them. Elements stay as they are where
 // nothing has changed, so focus, selection and typed text survive an update. Texts never become markup.
 
+import { PREFIX } from "./address.js";
+
 /** @typedef {import("./types").Virtual} Virtual */
 /** @typedef {import("./types").Child} Child */
 
@@ -18,7 +20,7 @@ const flat = (children) =>
 
 /**
  * An element. Props are attributes, or handlers if they begin with `on`. An element is replaced when its
- * `key` changes.
+ * `key` changes. An `href` that begins with a slash is a path of the view.
  * @param {string} selector a tag with classes, such as `p.quiet`
  * @param {Record<string, unknown> | null} [props]
  * @param {...Child} children
@@ -26,8 +28,19 @@ const flat = (children) =>
  */
 export function h(selector, props, ...children) {
   const [tag, ...classes] = selector.split(".");
-  return { tag, props: { class: classes.join(" ") || null, ...props }, children: flat(children) };
+  /** @type {Virtual["props"]} */
+  const all = { class: classes.join(" ") || null, ...props };
+  if (typeof all.href === "string" && all.href.startsWith("/")) all.href = PREFIX + all.href;
+  return { tag, props: all, children: flat(children) };
 }
+
+/** What a search looks at. @type {(child: Child) => string} */
+export const textOf = (child) =>
+  flat([child])
+    .map((it) =>
+      typeof it === "string" ? it : it instanceof Node ? it.textContent : textOf(it.children),
+    )
+    .join(" ");
 
 /** @type {(parent: Element, ...children: Child[]) => void} */
 export function patch(parent, ...children) {

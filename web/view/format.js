@@ -40,6 +40,19 @@ export function duration(ms) {
   return `${Math.round(Math.max(ms, 0) / unitMs)} ${unit}`;
 }
 
+/** Labels or metadata as `key=value`. The name of a machine stands elsewhere. */
+export const labelText = (/** @type {Record<string, unknown>} */ labels = {}, omitsName = true) =>
+  Object.entries(labels)
+    .filter(([key]) => !omitsName || key !== "name")
+    .map(([key, value]) => `${key}=${typeof value === "string" ? value : JSON.stringify(value)}`)
+    .join(", ");
+
+/** How long a job took, or has run; empty if the node does not say. @type {(job: import("./types").JobSummary, now: number) => string} */
+export function jobDuration({ state, issued, finished }, now) {
+  const end = state === "running" ? now : finished;
+  return end ? duration(end - issued) : "";
+}
+
 /** The name of a variant in the node's answers, such as `out_of_fuel`, as words. */
 export const variant = (/** @type {unknown} */ value) =>
   (typeof value === "string" ? value : (Object.keys(value ?? {})[0] ?? "")).replaceAll("_", " ");

@@ -1,25 +1,35 @@
 // What stands around every screen: the header with its menu, a shared link, and the form for signing in.
 
+import { here } from "./address.js";
 import { call, useToken } from "./api.js";
 import { button, heading, message } from "./components.js";
 import { h } from "./dom.js";
 import { date, short } from "./format.js";
-import { seesOnlyOwnJobs, state } from "./state.js";
+import { redraw, seesOnlyOwnJobs, state } from "./state.js";
 
-/** The paths of the menu, and their labels. */
+/** The groups of the menu, with their paths and labels. */
 const MENU = {
-  "": "Network",
-  jobs: "Jobs",
-  run: "Run",
-  disputes: "Disputes",
-  trust: "Trust",
-  streams: "Streams",
-  services: "Services",
-  content: "Content",
-  ledger: "Ledger",
-  metrics: "Metrics",
+  Overview: { "": "Network", metrics: "Metrics", ledger: "Ledger" },
+  Work: { jobs: "Jobs", run: "Run", services: "Services", streams: "Streams", models: "Models" },
+  Fleet: { nodes: "Machines", cluster: "Cluster", devices: "Devices", slurm: "Slurm" },
+  Data: {
+    names: "Names",
+    content: "Content",
+    snapshots: "Snapshots",
+    buckets: "Buckets",
+    tiers: "Tiers",
+    datasets: "Datasets",
+    keys: "Keys and locks",
+  },
+  Owners: { trust: "Trust", disputes: "Disputes", grants: "Grants", accounts: "Accounts" },
 };
-const NOT_SIMULATED = ["run", "streams", "services", "content"];
+const SIMULATED = ["", "metrics", "ledger", "jobs", "nodes", "trust", "disputes"];
+const FOR_THE_OWNER = ["slurm", "tiers", "datasets", "grants", "accounts"];
+
+/** On a narrow screen the menu is behind a button. */
+let isMenuOpen = false;
+
+export const closeMenu = () => void (isMenuOpen = false);
 
 /** @type {{ address: string, token: string, until: number, grant: string } | undefined} */
 let shared;
@@ -31,7 +41,8 @@ async function share() {
 /** @param {string} path */
 export function isOffered(path) {
   if (seesOnlyOwnJobs()) return path === "jobs" || path === "run";
-  if (state.simulation && NOT_SIMULATED.includes(path)) return false;
+  if (state.simulation) return SIMULATED.includes(path);
+  if (FOR_THE_OWNER.includes(path)) return state.rights.may_manage;
   return path !== "run" || state.rights.may_submit;
 }
 
@@ -44,17 +55,28 @@ function rightsText() {
 export function header() {
   const brand = h("a.brand", { href: "/" }, "Polity");
   if (state.connection.is === "signed out" || !state.status.node) return h("div.bar", null, brand);
-  const section = location.pathname.split("/")[1];
+  const section = here().split("/")[1];
   const isLive = state.connection.is === "live";
-  const links = Object.entries(MENU)
-    .filter(([path]) => isOffered(path))
-    .map(([path, label]) =>
-      h("a", { href: `/${path}`, "aria-current": path === section && "page" }, label),
+  const groups = Object.entries(MENU).map(([title, entries]) => {
+    const links = Object.entries(entries)
+      .filter(([path]) => isOffered(path))
+      .map(([path, label]) =>
+        h("a", { href: `/${path}`, "aria-current": path === section && "page" }, label),
+      );
+    return (
+      links.length > 0 &&
+      h("div", { role: "group", "aria-label": title }, h("small", null, title), links)
     );
+  });
+  const onclick = () => {
+    isMenuOpen = !isMenuOpen;
+    redraw();
+  };
   return [
     h(
       "div.bar",
       null,
+      h("button.menu", { type: "button", "aria-expanded": String(isMenuOpen), onclick }, "Menu"),
       brand,
       h("bdi.quiet", null, state.status.network_name),
       h(`span.tag.${isLive ? "good" : "warning"}`, null, isLive ? "live" : "not live"),
@@ -62,10 +84,10 @@ export function header() {
       state.rights.may_manage && !state.simulation && button("Link for reading", share),
     ),
     h(
-      "nav",
+      isMenuOpen ? "nav.open" : "nav",
       { "aria-label": "Sections" },
-      links,
-      h("a", { href: "/verify.html", target: "_blank" }, "Verify files"),
+      groups,
+      h("div", null, h("a", { href: "/verify.html", target: "_blank" }, "Verify files")),
     ),
   ];
 }
@@ -92,7 +114,7 @@ export function sharedLink() {
       `${reach} To end that earlier, type: `,
       h("code", null, `polity grant revoke ${short(shared.grant)}`),
     ),
-    location.protocol === "http:" &&
+    ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname) &&
       h(
         "p",
         null,
@@ -106,9 +128,13 @@ export function sharedLink() {
 export function signIn(refusal) {
   const onsubmit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
-    useToken(
-      String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get("token")).trim(),
-    );
+    const typed = String(
+      new FormData(/** @type {HTMLFormElement} */ (event.target)).get("token"),
+    ).trim();
+    // Behind a proxy the printed link has another address, and only its secret counts.
+    const secret = /#(enter|token)=.*/.exec(typed)?.[0];
+    if (secret) history.replaceState(null, "", secret);
+    else useToken(typed);
     location.reload();
   };
   const input = h("input", {
@@ -125,7 +151,7 @@ export function signIn(refusal) {
       null,
       "If this is your node, press Enter where ",
       h("code", null, "polity web"),
-      " runs, and open the link that it prints.",
+      " runs, and open the link that it prints, or paste it below.",
     ),
     h(
       "form.card",

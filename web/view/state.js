@@ -5,6 +5,7 @@ import { capital, short } from "./format.js";
 
 /** Samples of the status that are kept: an hour's, at one each second. */
 const SAMPLES = 3600;
+const RELOAD_MS = 3000;
 
 /** @type {import("./types").Trust} */
 const NO_TRUST = { owners: [], nodes: {}, boot: {}, warnings: [] };
@@ -76,10 +77,22 @@ export function ledgerTrouble() {
 export const ownerOf = (/** @type {string} */ node) =>
   state.nodes.get(node)?.owner_name || short(node);
 
+/** The label `name`, which a node gives itself; empty without one. */
+export const nameOf = (/** @type {string} */ node) =>
+  state.nodes.get(node)?.profile?.labels.name ?? "";
+
 /** Tells the page what to do: `redraw`, `reload` what the screen shows, `go` to an address, show a `notice`. */
 export const viewEvents = new EventTarget();
 
 export const redraw = () => void viewEvents.dispatchEvent(new Event("redraw"));
+
+export const reload = () => void viewEvents.dispatchEvent(new Event("reload"));
+
+/** For what changes without an event. @param {AbortSignal} signal ends it */
+export function reloadRegularly(signal) {
+  const timer = setInterval(() => document.hidden || reload(), RELOAD_MS);
+  signal.addEventListener("abort", () => clearInterval(timer));
+}
 
 export const go = (/** @type {string} */ address) =>
   void viewEvents.dispatchEvent(new CustomEvent("go", { detail: address }));
@@ -100,5 +113,5 @@ export async function act(action) {
     (error) => ({ tone: "bad", text: errorText(error) }),
   );
   viewEvents.dispatchEvent(new CustomEvent("notice", { detail }));
-  viewEvents.dispatchEvent(new Event("reload"));
+  reload();
 }

@@ -6,13 +6,14 @@ import { h } from "./dom.js";
 import { ending, number, size, variant } from "./format.js";
 import { TONES } from "./progress.js";
 import { preview } from "./result.js";
-import { act, errorText, redraw, state, seesOnlyOwnJobs } from "./state.js";
+import { errorText, redraw, state, seesOnlyOwnJobs } from "./state.js";
 
 /** @typedef {import("./types").Child} Child */
 /** @typedef {import("./progress.js").Task} Task */
 
 const EMPTY_FILE = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku";
 const ROWS = 10;
+const RETRY_MS = 5000;
 /** The files of a task that are shown without being asked for. */
 const OPENED = 3;
 
@@ -42,6 +43,11 @@ const proof = ({ stage, nodes, signers, refuted, outcome, height, why }) =>
 export class TaskPanel {
   /** @type {Map<number, string>} */
   #names = new Map();
+  #nextRequest = 0;
+  /** Why names are missing. */
+  #trouble = "";
+  /** Until the user chooses a task, the panel shows the first of the table. */
+  #hasChosen;
   /** The opened files of the chosen task. @type {Map<string, Child>} */
   #previews = new Map();
   /** A private job has its own path: the node would ask its peers for a CID at this one. */
@@ -54,32 +60,66 @@ export class TaskPanel {
   constructor(route, progress) {
     this.route = route;
     this.progress = progress;
+    this.#hasChosen = route.query.has("task");
     this.chosen = Math.min(2 ** 31, Math.max(0, Math.trunc(Number(route.query.get("task"))) || 0));
   }
 
-  get #firstRow() {
-    return this.chosen - (this.chosen % ROWS);
+  /** @param {number} count tasks of the job */
+  limitTo(count) {
+    if (this.chosen >= count) this.chosen = 0;
   }
 
-  /** Asks for the names in the table, unless they are known. @param {number} count tasks of the job */
-  async loadNames(count) {
-    if (this.chosen >= count) this.chosen = 0;
-    const first = this.#firstRow;
-    const last = Math.min(first + ROWS, count) - 1;
-    if (last < first || (this.#names.has(first) && this.#names.has(last))) return;
-    /** @type {import("./types").JobDetail} */
-    const { tasks } = await get(`/v1/jobs/${this.route.id}?from=${first}`);
-    for (const { task, name } of tasks) this.#names.set(task, name);
+  /** Asks for the names that the table lacks. An answer has those of many later tasks too. @param {number[]} shown */
+  async #loadNames(shown) {
+    if (performance.now() < this.#nextRequest || shown.every((task) => this.#names.has(task)))
+      return;
+    this.#nextRequest = Infinity;
+    const path = `/v1/jobs/${this.route.id}`;
+    try {
+      for (const from of shown) {
+        if (this.#names.has(from)) continue;
+        const ofAll = async () => (await get(`${path}?from=${from}`)).tasks;
+        const hasFailed = this.progress.tasks[from]?.stage === "failed";
+        // Failed tasks may be far apart. A simulated or an older node has no list of them.
+        /** @type {import("./types").JobDetail["tasks"]} */
+        const tasks = await (hasFailed
+          ? get(`${path}/failures?from=${from}`).catch(ofAll)
+          : ofAll());
+        for (const { task, name } of tasks) this.#names.set(task, name);
+      }
+      this.#trouble = "";
+    } catch (error) {
+      this.#trouble = errorText(error);
+    }
+    this.#nextRequest = shown.every((task) => this.#names.has(task))
+      ? 0
+      : performance.now() + RETRY_MS;
+    redraw();
   }
 
   /** @param {number} task */
   choose(task) {
-    if (task === this.chosen || !this.progress.tasks[task]) return;
-    this.chosen = task;
-    this.#previews.clear();
+    if (!this.progress.tasks[task]) return;
+    this.#hasChosen = true;
+    this.#show(task);
     history.replaceState(null, "", `?task=${task}`);
     redraw();
-    void act(() => this.loadNames(this.progress.tasks.length));
+  }
+
+  /** @param {number} task */
+  #show(task) {
+    if (task !== this.chosen) this.#previews.clear();
+    this.chosen = task;
+  }
+
+  /** The indexes of all tasks, the failed ones first. */
+  #order() {
+    /** @type {number[][]} */
+    const [failed, others] = [[], []];
+    this.progress.tasks.forEach((task, index) =>
+      (task.stage === "failed" ? failed : others).push(index),
+    );
+    return failed.concat(others);
   }
 
   /** @type {(file: import("./types").ResultFile, index: number) => Child} */
@@ -134,12 +174,14 @@ export class TaskPanel {
     return files.map((file, index) => this.#file(file, index));
   }
 
-  #table() {
+  /** @param {number[]} order */
+  #table(order) {
     const { tasks } = this.progress;
-    const first = this.#firstRow;
-    /** @type {(task: Task, offset: number) => Child[]} */
-    const row = ({ stage }, offset) => {
-      const index = first + offset;
+    const first = ROWS * Math.floor(order.indexOf(this.chosen) / ROWS);
+    const shown = order.slice(first, first + ROWS);
+    void this.#loadNames(shown);
+    const row = (/** @type {number} */ index) => {
+      const { stage } = tasks[index];
       const props = {
         type: "button",
         "aria-pressed": String(index === this.chosen),
@@ -160,17 +202,23 @@ export class TaskPanel {
     const later = tasks.findIndex((task, index) => index > this.chosen && hasTrouble(task));
     const troubled = later >= 0 ? later : tasks.findIndex(hasTrouble);
     return [
-      table(["Task", "State"], tasks.slice(first, first + ROWS).map(row)),
+      table(["Task", "State"], shown.map(row)),
+      this.#trouble && h("p.quiet", null, this.#trouble),
       h(
         "div.actions",
         null,
-        tasks.length > ROWS && [jump("Previous", first - ROWS), jump("Next", first + ROWS)],
+        tasks.length > ROWS && [
+          jump("Previous", order[first - ROWS]),
+          jump("Next", order[first + ROWS]),
+        ],
         troubled >= 0 && jump("Next with trouble", troubled),
       ),
     ];
   }
 
   render() {
+    const order = this.#order();
+    if (!this.#hasChosen) this.#show(order[0] ?? 0);
     const task = this.progress.tasks[this.chosen];
     if (!task) return null;
     const name = this.#names.get(this.chosen) ?? "";
@@ -178,7 +226,7 @@ export class TaskPanel {
     return h(
       "div.columns.narrow-first",
       null,
-      h("div.card", null, this.#table()),
+      h("div.card", null, this.#table(order)),
       card(title, proof(task), h("h3", null, "Results"), this.#results(task)),
     );
   }

@@ -59,6 +59,7 @@ export interface JobSummary {
   cancelled: boolean;
   paused: boolean;
   open?: boolean;
+  finished?: number;
 }
 
 export interface JobDetail {
@@ -287,4 +288,198 @@ export interface Rights {
   may_submit: boolean;
   may_manage: boolean;
   guest?: { spent: string; budget_left: string | null; may_read: boolean };
+}
+
+export type OpenScreen = (route: Route) => Screen;
+type Labels = Record<string, string>;
+
+export interface NodeTask {
+  job: string;
+  task: number;
+  name: string;
+  since?: number;
+  memory_limit_bytes: number;
+}
+
+export interface NodeUsage {
+  memory_bytes: number;
+  used_memory_bytes?: number;
+  hours: HourlyLoad[];
+}
+
+export interface Cluster {
+  name: string;
+  leader: string | null;
+  last: number;
+  left_behind?: string;
+  problems?: string[];
+  members: {
+    node: string;
+    votes: boolean;
+    worker?: boolean;
+    connected: boolean;
+    has: number | null;
+    running: number;
+    cordon: string | null;
+  }[];
+}
+
+export interface Invitation {
+  id: string;
+  kind: "owner" | "machine";
+  expires: number;
+  state: "open" | "used" | "withdrawn";
+}
+
+export interface Device {
+  device: string;
+  labels: Labels;
+  via?: string;
+  online?: boolean;
+}
+
+export interface Rollout {
+  halt?: "cancelled" | { paused: string };
+  recorded: number;
+  failed: number;
+}
+
+export interface CommandSummary {
+  job: string;
+  issued: number;
+  expires: number;
+  devices: number;
+  rollout: Rollout;
+  settled: boolean;
+}
+
+export interface DeviceStatus {
+  device: string;
+  started?: object;
+  hold?: string | object;
+  recorded?: { time: number; record: { end: string | { ended: End }; line: string } };
+}
+
+export interface Command {
+  time: number;
+  status: {
+    job: string;
+    order: { payload: { expires: number } };
+    rollout: Rollout;
+    devices: DeviceStatus[];
+  };
+}
+
+export interface Allocator {
+  settings: { name: string; max: number; arguments: string[] };
+  state: string;
+  reason: string;
+  next: string | null;
+  waiting_tasks: number;
+  last_failure: string | null;
+  allocations: { slurm_job: string | null; slurm_state: string | null; state: string }[];
+}
+
+export interface Entry {
+  name: string;
+  version: string | null;
+  type: string;
+  cid: string | null;
+  tags: string[];
+  metadata: Record<string, unknown>;
+  time: number;
+}
+
+export interface NamePage {
+  entries: Entry[];
+  next: string | null;
+}
+
+export interface ObjectPage {
+  objects: { key: string; cid: string; size_bytes: number; modified: number }[];
+  prefixes: string[];
+  next: string | null;
+}
+
+export interface Tiers {
+  hot_bytes: number;
+  capacity_bytes: number;
+  problem: string | null;
+  tiers: {
+    tier: string;
+    location: string;
+    damaged_bundles: number;
+    bytes: number;
+    recalled_bytes: number;
+    problem: string | null;
+  }[];
+  policies: {
+    content: string;
+    warm_after_ms: number | null;
+    cold_after_ms: number | null;
+    archive_after_ms: number | null;
+  }[];
+}
+
+export interface Dataset {
+  name: string;
+  path: string;
+  columns: string[];
+  epsilon_budget: string;
+  epsilon_spent: string;
+  allow: { name: string }[];
+  problem: string | null;
+  notes: string[];
+  log: {
+    time: number;
+    asker: { key: string; name: string };
+    question: string;
+    epsilon: string;
+    refusal: string | null;
+  }[];
+}
+
+export interface KeyPage {
+  keys: { key: string; value?: string; base64?: string; version: number }[];
+  next?: string;
+}
+
+export interface Hold {
+  keys: string[];
+  holder: string;
+  since: number;
+  expires: number;
+  reason: string;
+  overdue: boolean;
+}
+
+export interface Grant {
+  id: string;
+  by: string;
+  may: string[];
+  labels: Labels;
+  issued: number;
+  until: number;
+  status: {
+    owner: string;
+    holder: string;
+    refusal?: string;
+    revoked: boolean;
+    calls_left?: number;
+    bytes_left?: number;
+    spent?: string;
+  };
+}
+
+export interface Account {
+  name: string;
+  unbilled_tasks: number;
+  unbilled: string;
+  account: {
+    owner: string;
+    balance: string;
+    provided: { tasks: number };
+    used: { tasks: number };
+    credit_given: string | null;
+  };
 }

@@ -2,13 +2,14 @@
 
 import { banner, details, verdict } from "../verify/report.js";
 import { ask, canVerify, checkArgs, compileVerifier } from "../verify/verifier.js";
+import { PREFIX } from "./address.js";
 import { bytes, fewAtATime } from "./api.js";
 import { number } from "./format.js";
 import { state } from "./state.js";
 
 const RECEIPT = "receipt.polity";
 
-const newWorker = () => new Worker("/web/verify/worker.js", { type: "module" });
+const newWorker = () => new Worker(`${PREFIX}/web/verify/worker.js`, { type: "module" });
 
 /**
  * Fetches each content once, however many paths have it.

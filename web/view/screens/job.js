@@ -1,6 +1,7 @@
 // One job: its way from order to receipt, and the progress of every task.
 
 import { banner } from "../../verify/report.js";
+import { PREFIX } from "../address.js";
 import { call, get } from "../api.js";
 import {
   activity,
@@ -13,7 +14,8 @@ import {
   tag,
 } from "../components.js";
 import { h } from "../dom.js";
-import { capital, date, jobState, number, plural, short } from "../format.js";
+import { capital, date, jobDuration, jobState, number, plural, short } from "../format.js";
+import { loadPrograms, programOf } from "../programs.js";
 import { Progress, TONES, drawTasks } from "../progress.js";
 import { errorText, go, state, viewEvents } from "../state.js";
 import { TaskPanel } from "../task_panel.js";
@@ -90,7 +92,7 @@ function notices({ summary, order, troubles = [] }, progress) {
     troubles.map(({ reason }) => message("warning", `${capital(reason)}.`)),
     isStuck && message("warning", stuck),
     failed > 0 &&
-      message("bad", `${plural(failed, "task")} failed. "Next with trouble" goes through them.`),
+      message("bad", `${plural(failed, "task")} failed. Failed tasks come first in the table.`),
     corrected.length > 0 &&
       message(
         "warning",
@@ -173,7 +175,7 @@ async function openWhole(end) {
   const jobs = await get("/v1/jobs");
   const found = jobs.find(({ job }) => job.endsWith(end));
   if (!found) throw new Error(`no job of this node ends with ${end}`);
-  history.replaceState(null, "", `/jobs/${found.job}${location.search}`);
+  history.replaceState(null, "", `${PREFIX}/jobs/${found.job}${location.search}`);
   dispatchEvent(new PopStateEvent("popstate"));
 }
 
@@ -193,17 +195,31 @@ export function jobScreen(route) {
       .map(([stage, count]) =>
         h("li", null, h(`span.swatch.${TONES[stage]}`), `${number(count)} ${stage}`),
       );
+    void loadPrograms([summary]);
+    const program = programOf(summary.job);
+    const took = jobDuration(summary, state.status.clock);
+    const isFinished = summary.state === "finished";
+    const hasFailed = progress.tasks.some((task) => task.stage === "failed");
+    const archive = `/v1/jobs/${summary.job}/archive`;
     return [
       heading(
-        title,
-        [tag(...jobState(summary)), ` ordered ${date(summary.issued)}`],
+        program ? `${title}: ${program}` : title,
+        [
+          tag(...jobState(summary)),
+          ` ordered ${date(summary.issued)}`,
+          took && `, ${isFinished ? "took" : "running for"} ${took}`,
+        ],
+        isFinished &&
+          !state.simulation &&
+          downloadButton("Download all results", archive, `job-${short(summary.job)}.tar`),
         actions(detail),
       ),
       h("div", null, notices(detail, progress)),
       steps(detail, progress),
-      h("div", null, summary.state === "finished" && receipt),
+      h("div", null, isFinished && !hasFailed && receipt),
       card("Tasks", canvas, h("ul.legend", null, legend)),
-      panel.render(),
+      h("div", null, panel.render()),
+      h("div", null, isFinished && hasFailed && receipt),
     ];
   }
 
@@ -214,7 +230,7 @@ export function jobScreen(route) {
       detail = await get(`/v1/jobs/${route.id}?from=${NO_TASKS}`);
     if (detail.order.payload.kind === "private") panel.filesPath = `/v1/jobs/${route.id}/files`;
     if (isFirst) void progress.follow(route.id, route.signal);
-    await panel.loadNames(detail.summary.tasks);
+    panel.limitTo(detail.summary.tasks);
   }
 
   return { title, topics: ["work"], load, render };

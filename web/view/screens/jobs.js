@@ -2,21 +2,53 @@
 
 import { get } from "../api.js";
 import { h } from "../dom.js";
-import { heading, jobTable, emptyState } from "../components.js";
+import { JOB_HEADINGS, emptyState, heading, jobRow } from "../components.js";
+import { number } from "../format.js";
+import { Choices } from "../listing.js";
+import { loadPrograms } from "../programs.js";
 import { state } from "../state.js";
 
-const LISTED = 50;
+/** @typedef {import("../types").JobSummary} JobSummary */
+
+/** @type {[value: string, label: string, (job: JobSummary) => boolean][]} */
+const FILTERS = [
+  ["", "All", () => true],
+  ["running", "Running", (job) => job.state === "running"],
+  ["failed", "Failed", (job) => job.failed + (job.cancelled ? 0 : job.unsettled) > 0],
+  [
+    "done",
+    "Done",
+    (job) => job.state === "finished" && !job.cancelled && job.failed + job.unsettled === 0,
+  ],
+  ["cancelled", "Cancelled", (job) => job.cancelled],
+];
 
 /** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function jobsScreen({ query }) {
-  const from = Math.max(0, Number(query.get("from")) || 0);
-  /** @type {import("../types").JobSummary[]} */
+  const choices = new Choices(query);
+  /** @type {JobSummary[]} */
   let jobs = [];
-  return {
-    title: "Jobs",
-    topics: ["work"],
-    load: async () => void (jobs = await get("/v1/jobs")),
-    render: () => [
+
+  function list() {
+    const [, , isChosen] = FILTERS.find(([value]) => value === choices.get("state")) ?? FILTERS[0];
+    const filters = choices.buttons(
+      "state",
+      FILTERS.map(([value, label, applies]) => [
+        value,
+        `${label} ${number(jobs.filter(applies).length)}`,
+      ]),
+    );
+    return h(
+      "div.card",
+      null,
+      h("div.actions", null, choices.searchField(), filters),
+      choices.table(JOB_HEADINGS, jobs.filter(isChosen).map(jobRow)),
+    );
+  }
+
+  function render() {
+    void loadPrograms(jobs);
+    return [
       heading(
         "Jobs",
         "What was ordered from this node, latest first.",
@@ -24,11 +56,10 @@ export function jobsScreen({ query }) {
           !state.simulation &&
           h("a.button.primary", { href: "/run" }, "Run a script"),
       ),
-      jobs.length > from
-        ? h("div.card", null, jobTable(jobs.slice(from, from + LISTED), true))
-        : emptyState("No job yet.", "polity run script.py"),
-      jobs.length > from + LISTED &&
-        h("a", { href: `/jobs?from=${from + LISTED}` }, "Earlier jobs"),
-    ],
-  };
+      jobs.length > 0 ? list() : emptyState("No job yet.", "polity run script.py"),
+    ];
+  }
+
+  const load = async () => void (jobs = await get("/v1/jobs"));
+  return { title: "Jobs", topics: ["work"], load, render };
 }

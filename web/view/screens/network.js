@@ -9,14 +9,16 @@ import {
   faultButtons,
   faultsOf,
   heading,
-  jobTable,
+  jobRow,
+  JOB_HEADINGS,
   nodeLink,
   emptyState,
   table,
   tag,
   tile,
 } from "../components.js";
-import { redraw, state } from "../state.js";
+import { loadPrograms } from "../programs.js";
+import { nameOf, redraw, state } from "../state.js";
 import { duration, number, plural, short, timeOfDay } from "../format.js";
 
 /** @typedef {import("../types").NodeInfo} NodeInfo */
@@ -105,6 +107,12 @@ function picture(disputed, chosen, choose) {
     );
   };
   const isNamed = others.length <= NAMED;
+  const caption = (/** @type {NodeInfo} */ node) => {
+    const isShared = [own, ...others].some(
+      (it) => it !== node && it?.owner_name === node.owner_name,
+    );
+    return nameOf(node.node) || (isShared ? short(node.node) : node.owner_name);
+  };
   return h(
     "svg.network",
     { viewBox: "-272 -272 544 544", role: "group", "aria-label": "The nodes of the network" },
@@ -117,7 +125,7 @@ function picture(disputed, chosen, choose) {
       ),
     ),
     others.map((node, index) =>
-      drawn(node, at[index], isNamed ? 18 : 11, isNamed ? node.owner_name : ""),
+      drawn(node, at[index], isNamed ? 18 : 11, isNamed ? caption(node) : ""),
     ),
     own && drawn(own, [0, 0], 24, "this node"),
   );
@@ -231,7 +239,10 @@ export function networkScreen() {
           card(
             "Latest jobs",
             jobs.length > 0
-              ? jobTable(jobs.slice(0, 3))
+              ? table(
+                  JOB_HEADINGS.slice(0, 3),
+                  jobs.slice(0, 3).map((job) => jobRow(job).slice(0, 3)),
+                )
               : emptyState("No job yet.", "polity run script.py"),
           ),
           card(
@@ -264,6 +275,7 @@ export function networkScreen() {
     topics: ["work", "ledger", "peers"],
     async load() {
       [jobs, disputes] = await Promise.all([get("/v1/jobs"), get("/v1/ledger/disputes")]);
+      void loadPrograms(jobs.slice(0, 3));
       noteNews(jobs, disputes);
     },
     render,

@@ -2,9 +2,22 @@
 
 import { call, get } from "../api.js";
 import { h } from "../dom.js";
-import { activity, button, card, facts, faultButtons, heading, table, tag } from "../components.js";
-import { state } from "../state.js";
-import { date, duration, plural, short, size } from "../format.js";
+import {
+  activity,
+  button,
+  card,
+  emptyState,
+  facts,
+  faultButtons,
+  heading,
+  jobLink,
+  table,
+  tag,
+  text,
+} from "../components.js";
+import { Answer } from "../listing.js";
+import { nameOf, redraw, reload, state } from "../state.js";
+import { date, duration, labelText, plural, short, size } from "../format.js";
 import { disputeCard } from "./disputes.js";
 
 /** @param {import("../types").NodeInfo} node */
@@ -33,8 +46,25 @@ function groupOf({ connected, profile, rtt_ms }) {
   return `${distance}-${arch}${profile.gpus?.length ? "-gpu" : ""}`;
 }
 
-/** @param {import("../types").HourlyLoad[]} hours */
-function historyCard(hours) {
+/** The answer has four weeks of history, so it is not fetched with every event. */
+const USAGE_MS = 30_000;
+
+/** @param {import("../types").NodeTask[]} tasks */
+const taskTable = (tasks) =>
+  tasks.length > 0
+    ? table(
+        ["Task", "Name", "Running for", "Memory limit"],
+        tasks.map(({ job, task, name, since, memory_limit_bytes }) => [
+          jobLink(job, task),
+          text(name),
+          since ? duration(state.status.clock - since) : "–",
+          size(memory_limit_bytes),
+        ]),
+      )
+    : emptyState("It runs no task of your cluster's jobs.");
+
+/** @param {import("../types").NodeUsage} usage */
+function historyTable({ hours }) {
   const rows = hours
     .slice(-24)
     .map((hour) => [
@@ -44,20 +74,21 @@ function historyCard(hours) {
       `${hour.backlog_minutes} min`,
       size(hour.received_bytes),
     ]);
-  return card(
-    "Load by the hour",
-    rows.length > 0
-      ? table(["Hour", "Processors", "Tasks", "Backlog", "Received"], rows.reverse())
-      : h("p.empty", null, "The node takes a sample every minute."),
-  );
+  return rows.length > 0
+    ? table(["Hour", "Processors", "Tasks", "Backlog", "Received"], rows.reverse())
+    : emptyState("The node takes a sample every minute.");
 }
 
 /** @type {(route: import("../types").Route) => import("../types").Screen} */
 export function nodeScreen({ id }) {
   /** @type {import("../types").Dispute[]} */
   let disputes = [];
-  /** @type {import("../types").HourlyLoad[] | null} */
-  let hours = null;
+  /** @type {Answer<import("../types").NodeTask[]>} */
+  const tasks = new Answer();
+  /** @type {Answer<import("../types").NodeUsage>} */
+  const usage = new Answer();
+  let nextUsage = 0;
+  const isOwn = () => !state.simulation && state.nodes.get(id)?.owner === state.status.owner;
 
   function render() {
     const node = state.nodes.get(id);
@@ -71,7 +102,7 @@ export function nodeScreen({ id }) {
       : "It runs tasks and follows the ledger.";
     return [
       heading(
-        `Node ${short(id)}`,
+        `Node ${nameOf(id) || short(id)}`,
         `${id === state.status.node ? "This view shows what it knows. " : ""}${role}`,
         faultButtons(id),
         drainButton(node),
@@ -107,11 +138,11 @@ export function nodeScreen({ id }) {
               : null,
           ],
           [
-            "Labels",
-            Object.entries(profile?.labels ?? {})
-              .map((pair) => pair.join("="))
-              .join(", "),
+            "Memory in use",
+            usage.value?.used_memory_bytes !== undefined &&
+              `${size(usage.value.used_memory_bytes)} of ${size(usage.value.memory_bytes)}`,
           ],
+          ["Labels", labelText(profile?.labels)],
           ["Round trip", node.rtt_ms ? duration(node.rtt_ms) : null],
           ["Group", groupOf(node)],
           ["Version", node.about?.version],
@@ -122,15 +153,20 @@ export function nodeScreen({ id }) {
           ],
         ]),
       ),
-      hours && historyCard(hours),
+      !state.simulation && card("Running now", tasks.render(taskTable)),
+      isOwn() && card("Load by the hour", usage.render(historyTable)),
       own.slice(0, 10).map(disputeCard),
     ];
   }
 
   async function load() {
     disputes = await get("/v1/ledger/disputes");
-    if (id === state.status.node && !state.simulation) hours ??= await get("/v1/status/history");
+    if (!state.simulation) await tasks.load(() => get(`/v1/nodes/${id}/tasks`));
+    if (!isOwn() || performance.now() < nextUsage) return;
+    nextUsage = performance.now() + USAGE_MS;
+    // A machine that does not answer must not hold up the page.
+    void usage.load(() => get(`/v1/nodes/${id}/usage`)).then(redraw, reload);
   }
 
-  return { title: `Node ${short(id)}`, topics: ["ledger"], load, render };
+  return { title: `Node ${short(id)}`, topics: ["ledger", "work", "peers"], load, render };
 }

@@ -106,6 +106,11 @@ export function runScreen({ signal }) {
       sent = cids.size;
       redraw();
     });
+    if (extension(main) === "wasm") {
+      const named = { program: cids.get(main), name: main.split("/").at(-1) };
+      // The name only labels the job in lists. A guest may not set it, and the job runs without it.
+      await call("POST", "/v1/programs", named).catch(() => {});
+    }
     const { job } = await call("POST", "/v1/jobs", jobOrder(main, cids, form));
     files.clear();
     go(`/jobs/${job}`);

@@ -4,7 +4,8 @@ import { get } from "../api.js";
 import { h } from "../dom.js";
 import { card, facts, heading, message, nodeLink, emptyState, table, tag } from "../components.js";
 import { capital } from "../format.js";
-import { state } from "../state.js";
+import { ServiceLog } from "../service_log.js";
+import { reloadRegularly, state } from "../state.js";
 import { reputationText } from "./trust.js";
 
 /** @typedef {import("../types").Service} Service */
@@ -49,7 +50,9 @@ export function servicesScreen() {
 }
 
 /** @type {(route: import("../types").Route) => import("../types").Screen} */
-export function serviceScreen({ id }) {
+export function serviceScreen({ id, signal }) {
+  const log = new ServiceLog();
+  reloadRegularly(signal);
   let service = /** @type {Service} */ ({});
   /** @type {import("../types").Reputation | null} */
   let reputation = null;
@@ -72,6 +75,7 @@ export function serviceScreen({ id }) {
     topics: ["work"],
     async load() {
       service = await get(`/v1/services/${id}`);
+      await log.load(service);
       if (state.trust.owners.length > 0)
         reputation = await get(`/v1/trust/services/${service.program}`);
     },
@@ -88,6 +92,7 @@ export function serviceScreen({ id }) {
           ? table(["Instance", "State", "Node", "Starts"], service.instances.map(row))
           : emptyState("None runs.", `polity service resume ${id}`),
       ),
+      log.render(),
       card(
         "About it",
         facts([

@@ -20,7 +20,7 @@ use api::{ApiError, Code, client::Connect};
 use axum::{
     Json, Router,
     extract::{Path, Request, State},
-    http::{HeaderMap, HeaderValue, header},
+    http::{HeaderMap, HeaderValue, Uri, header},
     middleware::{self, Next},
     response::{Html, IntoResponse, Response},
     routing::{any, get, post},
@@ -74,7 +74,7 @@ pub async fn serve(
         .route("/web/session", post(open_session))
         .route("/web/{*path}", get(file))
         .route("/verify.html", get((verify_policy, Html(verify_page))))
-        .fallback(get(Html(files::PAGE)))
+        .fallback(get(page))
         .layer(middleware::from_fn_with_state(tls.is_some(), guard))
         .with_state(Arc::new(view));
     let limits = ConnectionLimits::of(&Config { connections: CONNECTIONS, ..Config::default() });
@@ -102,6 +102,8 @@ async fn guard(State(has_tls): State<bool>, request: Request, next: Next) -> Res
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
         ("referrer-policy", "no-referrer"),
+        // nginx would hold back the events.
+        ("x-accel-buffering", "no"),
         ("x-content-type-options", "nosniff"),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
@@ -117,6 +119,10 @@ async fn open_session(State(view): State<Arc<View>>, headers: HeaderMap) -> Hand
             .next("press Enter where 'polity web' runs, which prints a new one")
     })?;
     Ok(Json(token).into_response())
+}
+
+async fn page(uri: Uri) -> Html<String> {
+    Html(files::page(uri.path()))
 }
 
 async fn file(State(view): State<Arc<View>>, Path(path): Path<String>) -> Response {
