@@ -2,8 +2,8 @@
 
 use crate::{
     Kv,
-    errors::{check, rerouted},
-    route::{ROUTE_ATTEMPTS, owner_called, parse_key},
+    errors::{check, malformed, rerouted},
+    route::{ROUTE_ATTEMPTS, owner_called, parse_key, split_owner},
 };
 use api::{
     ApiError, Code,
@@ -44,6 +44,10 @@ impl Kv {
     ) -> Result<PrefixInfo, ApiError> {
         let (prefix, consistency) = (writable(&caller, &request.prefix)?, request.consistency);
         let created = PrefixInfo { prefix: format!("{prefix}/"), consistency };
+        if split_owner(&created.prefix).is_some() {
+            let message = "a prefix cannot begin with a public key, which stands for an owner";
+            return Err(malformed(message).next("put a word before it, such as nodes/"));
+        }
         let operation = Operation::CreatePrefix { prefix, consistency };
         check(&operation, Limits::LEDGER)?;
         self.home().require_rules(KV_RULES).await?;

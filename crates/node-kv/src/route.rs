@@ -39,7 +39,7 @@ impl Kv {
             let ledger = self.fresh_ledger().await?;
             route = find(&ledger, me, text, is_exact)?;
         }
-        let route = route.ok_or_else(|| no_prefix(text))?;
+        let route = route.ok_or_else(|| no_prefix(&self.home().chain.ledger(), text))?;
         if is_exact {
             parse_key(&route.keys.start)?;
         }
@@ -65,18 +65,16 @@ impl Kv {
     }
 }
 
-/// One's own prefixes go first, so that nobody can take them over by joining under such a name.
-fn find(
+/// Only a public key names another owner. Any member can take an unused name, and would then answer
+/// for a prefix that is mistyped, removed, or not yet known here.
+pub(crate) fn find(
     ledger: &Ledger,
     me: PublicKey,
     text: &str,
     is_exact: bool,
 ) -> Result<Option<Route>, ApiError> {
-    if let Some(route) = of_owner(ledger, me, text, is_exact) {
-        return Ok(Some(route));
-    }
-    let Some((first, rest)) = text.split_once('/') else { return Ok(None) };
-    let Some(owner) = owner_called(ledger, first)? else { return Ok(None) };
+    let (owner, rest) =
+        split_owner(text).map_or((me, text), |(key, rest)| (ledger.principal(&key), rest));
     match of_owner(ledger, owner, rest, is_exact) {
         Some(route) if route.consistency == Consistency::Cluster && owner != me => {
             let message = format!("{} is in the cluster of another owner", printable(text, 300));
@@ -85,6 +83,12 @@ fn find(
         }
         found => Ok(found),
     }
+}
+
+/// The public key with which a text begins, and the rest.
+pub(crate) fn split_owner(text: &str) -> Option<(PublicKey, &str)> {
+    let (first, rest) = text.split_once('/')?;
+    Some((first.parse().ok()?, rest))
 }
 
 fn of_owner(ledger: &Ledger, owner: PublicKey, text: &str, is_exact: bool) -> Option<Route> {
@@ -136,8 +140,16 @@ pub(crate) fn writable_key(caller: &Caller, text: &str) -> Result<Name, ApiError
     Ok(key)
 }
 
-fn no_prefix(text: &str) -> ApiError {
+pub(crate) fn no_prefix(ledger: &Ledger, text: &str) -> ApiError {
     let shown = printable(text, 300);
-    ApiError::new(Code::NotFound, format!("'{shown}' does not lie below a prefix of keys"))
-        .next("create one first, for example: polity kv create run/ --consistency cluster")
+    let error =
+        ApiError::new(Code::NotFound, format!("'{shown}' does not lie below a prefix of keys"));
+    if let Some((first, rest)) = text.split_once('/')
+        && split_owner(text).is_none()
+        && let Ok(Some(owner)) = owner_called(ledger, first)
+    {
+        let (name, rest) = (printable(first, 80), printable(rest, 300));
+        return error.next(format!("if you mean the owner called '{name}', write: {owner}/{rest}"));
+    }
+    error.next("create one first, for example: polity kv create run/ --consistency cluster")
 }

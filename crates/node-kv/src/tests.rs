@@ -2,6 +2,7 @@
 
 use crate::{
     decision::{KEPT_DECISIONS, decide, ledger_part, may_be_dropped, next_tx},
+    route,
     watch::{cursor_text, parse_cursor},
 };
 use api::Code;
@@ -417,4 +418,16 @@ fn a_cursor_is_read_as_it_was_written_and_only_for_its_consistency() {
     for text in ["", "7", "ledger-", "ledger-1-2-3", "log-1"] {
         assert_eq!(parse_cursor(text, Consistency::Ledger).unwrap_err().code, Code::Malformed);
     }
+}
+
+#[test]
+fn only_a_public_key_leads_to_the_keys_of_another_owner() {
+    let World { ledger, owner, .. } = World::new();
+    let find = |text: &str| route::find(&ledger, key(2).public(), text, true);
+    let by_key = format!("{owner}/l/x");
+    let found = find(&by_key).unwrap().unwrap();
+    assert_eq!((found.owner, found.keys.start.as_str()), (owner, "l/x"));
+    assert_eq!(find(&format!("{owner}/c/x")).unwrap_err().code, Code::Refused);
+    assert!(find("owner 1/l/x").unwrap().is_none());
+    assert!(route::no_prefix(&ledger, "owner 1/l/x").next.unwrap().ends_with(&by_key));
 }
