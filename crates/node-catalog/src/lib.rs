@@ -5,8 +5,10 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod additions;
 mod gossip;
 mod journal;
+mod packed;
 mod peers;
 mod releases;
 mod requests;
@@ -16,11 +18,12 @@ mod serve;
 mod sync;
 mod write;
 
+pub use packed::{pack, unpack, version_of_id};
 pub use write::PendingWrite;
 
 use api::{ApiError, Code, NodeApi, Reply};
 use bytes::Bytes;
-use catalog::{Catalog, CheckedRecord, Config, Refusal};
+use catalog::{Catalog, CheckedRecord, Config, KV_NAMES, Refusal};
 use futures::FutureExt;
 use identity::PublicKey;
 use journal::RecordJournal;
@@ -52,6 +55,8 @@ pub struct Shared {
     /// Signals a record that releases a protected object.
     released: Notify,
     trust_changed: watch::Sender<()>,
+    keys_changed: watch::Sender<()>,
+    unchecked: additions::Unchecked,
     config: Config,
     context: NodeContext,
 }
@@ -111,12 +116,15 @@ impl CatalogReplica {
             repaired: Notify::new(),
             released: Notify::new(),
             trust_changed: watch::Sender::default(),
+            keys_changed: watch::Sender::default(),
+            unchecked: additions::Unchecked::default(),
             config,
             context,
         }));
         tasks.spawn("the catalog for other nodes", replica.clone().serve()?);
         tasks.spawn("the news of the catalog", replica.clone().gossip(gossip, published));
         tasks.spawn("the repair of the catalog", replica.clone().reconcile_regularly());
+        tasks.spawn("the concurrent additions of names", replica.clone().restore_additions());
         let (store, shard_manager) = (objects.store, objects.shard_manager);
         let releasing = replica.clone().drop_released_shards(store, shard_manager);
         tasks.spawn("the release of protected content", releasing);
@@ -134,6 +142,11 @@ impl CatalogReplica {
     /// Signals every new record below `.trust/` or `.boot/`.
     pub fn watch_trust(&self) -> watch::Receiver<()> {
         self.trust_changed.subscribe()
+    }
+
+    /// Signals every new record of a key or a set.
+    pub fn watch_keys(&self) -> watch::Receiver<()> {
+        self.keys_changed.subscribe()
     }
 
     /// The owner of this node.
@@ -236,8 +249,16 @@ impl CatalogReplica {
             let is_about_trust = records.iter().any(|record| {
                 [".trust/", ".boot/"].iter().any(|it| record.key.name.as_str().starts_with(it))
             });
+            let keys: Vec<_> = records.iter().map(|record| record.key.clone()).collect();
+            let owner = replica.owner().ok();
             let mut catalog = replica.lock();
             records.into_iter().for_each(|record| catalog.merge(record));
+            for key in keys.iter().filter(|key| Some(key.owner) == owner) {
+                replica.unchecked.note(&catalog, key);
+            }
+            if keys.iter().any(|key| key.name.as_str().starts_with(KV_NAMES)) {
+                replica.keys_changed.send_replace(());
+            }
             catalog.expire(replica.home().clock.now());
             if is_about_trust {
                 replica.trust_changed.send_replace(());

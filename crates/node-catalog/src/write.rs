@@ -40,13 +40,13 @@ impl CatalogReplica {
     /// Writes one record, here or on a node of its owner.
     pub async fn write(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         if change.key.owner == self.owner()? {
-            return Ok(self.write_all(vec![change]).await?.remove(0));
+            return self.replace(change).await;
         }
         self.forward(change).await
     }
 
     /// Signs and stores records of this node's owner: all of them, or none.
-    pub(crate) async fn write_all(
+    pub async fn write_all(
         &self,
         changes: Vec<PendingWrite>,
     ) -> Result<Vec<CheckedRecord>, ApiError> {
@@ -178,10 +178,7 @@ impl CatalogReplica {
             if !allowed.map_err(|refusal| refuse(refusal.to_string()))? {
                 return Err(refuse("the grant does not allow this write".into()));
             }
-            Ok(self
-                .write_all(vec![PendingWrite { key, entry, holder, only_if_absent }])
-                .await?
-                .remove(0))
+            self.replace(PendingWrite { key, entry, holder, only_if_absent }).await
         };
         match written.await {
             Ok(record) => SyncReply::Written(Bytes::copy_from_slice(record.bytes())),

@@ -562,6 +562,22 @@ requests! {
         fetch: bool,
     } -> EntryInfo as Json, Command, "POST", NAMES_PATH "";
 
+    /// Sets a name as an addition to an observed-remove set. A concurrent write or removal of the name
+    /// does not undo it: the entry stays, and gets the tags and fields of both.
+    #[derive(Default)]
+    AddName {
+        name: String,
+        #[serde(default, rename = "type")]
+        entry_type: EntryType,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cid: Option<Cid>,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
+        tags: BTreeSet<String>,
+        #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+        metadata: Metadata,
+    } -> EntryInfo as Json, Command, "POST", NAMES_PATH "/additions";
+
     /// Checks that the caller may set a name, before it stores much content for it. Answers with the
     /// full name, which begins with the key of its owner.
     CheckName { name: String } -> String as Json, Command, "GET", NAMES_PATH "/check";

@@ -4,7 +4,9 @@ use super::{Call, Content, Node, Operation, Route, answer, json, route};
 use crate::handlers::{HandlerResult, malformed};
 use api::{
     ApiError, CatalogStatus, Code, EntryInfo, Metadata, ReplicaInfo, SignedRecord, path,
-    request::list::{GetCatalog, GetStatus, ListRecords, MergeRecord, SetName, SyncCatalog},
+    request::list::{
+        AddName, GetCatalog, GetStatus, ListRecords, MergeRecord, SetName, SyncCatalog,
+    },
 };
 use axum::http::Method;
 use identity::{Digest, NetworkId, PublicKey};
@@ -47,7 +49,8 @@ struct Delta {
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum MergeRule {
-    /// Adds the entry with its tag and metadata, unless it has this tag already.
+    /// Adds the entry with its tag and metadata, unless it has this tag already. A concurrent
+    /// addition or deletion does not undo that.
     Orset,
     /// Replaces the entry, unless that is newer.
     Lww,
@@ -225,5 +228,9 @@ async fn write(node: &Node, delta: Delta) -> Result<bool, ApiError> {
         }
         Some(_) | None => {}
     }
-    node.ask(request).await.map(|_| true)
+    if merge == MergeRule::Lww {
+        return node.ask(request).await.map(|_| true);
+    }
+    let SetName { name, tags, metadata, cid, .. } = request;
+    node.ask(AddName { name, entry_type, cid, tags, metadata }).await.map(|_| true)
 }

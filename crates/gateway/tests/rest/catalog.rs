@@ -6,7 +6,7 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            AddSigner, Attest, CheckName, GetCatalog, GetName, ListRecords, MergeRecord,
+            AddName, AddSigner, Attest, CheckName, GetCatalog, GetName, ListRecords, MergeRecord,
             RemoveName, RemoveSigner, SearchNames, SetName, SyncCatalog,
         },
     },
@@ -64,6 +64,7 @@ fn status() -> CatalogStatus {
 pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
     Some(match request {
         Any::SetName(SetName { name, .. }) => SetName::reply(ok(entry(&name))),
+        Any::AddName(AddName { name, .. }) => AddName::reply(ok(entry(&name))),
         Any::CheckName(CheckName { name }) => CheckName::reply(ok(name)),
         Any::RemoveName(RemoveName { name }) => RemoveName::reply(ok(entry(&name))),
         Any::GetName(GetName { name, .. }) => {

@@ -99,6 +99,7 @@ const REQUESTS: &[(&str, &str, &str)] = &[
         r#"{"revocation":{"payload":{"chain":CHAIN},"by":"KEY","signature":SIGNATURE}}"#,
     ),
     ("POST", "/v1/names", r#"{"name":"a","cid":"CID"}"#),
+    ("POST", "/v1/names/additions", r#"{"name":"a"}"#),
     ("DELETE", "/v1/names?name=a", ""),
     ("GET", "/v1/names?query=tag%3Draw", ""),
     ("GET", "/v1/names/check?name=a", ""),

@@ -7,8 +7,8 @@ use api::{
     request::{
         Caller, Scope,
         list::{
-            CheckName, GetCatalog, GetName, ListRecords, MergeRecord, RemoveName, SearchNames,
-            SetName, SyncCatalog,
+            AddName, CheckName, GetCatalog, GetName, ListRecords, MergeRecord, RemoveName,
+            SearchNames, SetName, SyncCatalog,
         },
     },
 };
@@ -23,7 +23,8 @@ const DEFAULT_PAGE: usize = 100;
 const TEXT_BYTES: usize = 4_096;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, CatalogReplica>) {
-    routes.on(|catalog, request: SetName, call| catalog.set_name(call, request).boxed());
+    routes.on(|catalog, request: SetName, call| catalog.set_name(call, request, false).boxed());
+    routes.on(|catalog, request: AddName, call| catalog.add_name(call, request).boxed());
     routes.on(|catalog, RemoveName { name }, call| catalog.remove_name(call, name).boxed());
     routes.on(|catalog, CheckName { name }, call| catalog.check_name(call.caller, name).boxed());
     routes.on_sync(|catalog, request: GetName, _| catalog.find_name(&request));
@@ -67,9 +68,18 @@ impl CatalogReplica {
         node: &dyn NodeApi,
         change: PendingWrite,
     ) -> Result<EntryInfo, ApiError> {
+        self.write_or_add(node, change, false).await
+    }
+
+    async fn write_or_add(
+        &self,
+        node: &dyn NodeApi,
+        change: PendingWrite,
+        is_addition: bool,
+    ) -> Result<EntryInfo, ApiError> {
         self.home().require_rules(CATALOG_RULES).await?;
         let before = self.lock().entry(&change.key).cloned();
-        let record = self.write(change).await?;
+        let record = if is_addition { self.add(change).await? } else { self.write(change).await? };
         if let Some(before) = before {
             self.release_segments(node, &before).await?;
         }
@@ -105,10 +115,17 @@ impl CatalogReplica {
         }
     }
 
+    async fn add_name(&self, call: Call<'_>, request: AddName) -> Result<EntryInfo, ApiError> {
+        let AddName { name, entry_type, cid, tags, metadata } = request;
+        let request = SetName { name, entry_type, cid, tags, metadata, ..SetName::default() };
+        self.set_name(call, request, true).await
+    }
+
     async fn set_name(
         &self,
         Call { caller, node }: Call<'_>,
         request: SetName,
+        is_addition: bool,
     ) -> Result<EntryInfo, ApiError> {
         let SetName { name, entry_type, cid, tags, metadata, only_if_absent, fetch } = request;
         let key = self.writable_key(&caller, &name)?;
@@ -119,8 +136,8 @@ impl CatalogReplica {
             fetched.map_err(|gone| incomplete("the name is not set, content is missing", gone))?;
         }
         let entry = Some(Entry { entry_type, cid, tags, metadata: metadata_text(metadata) });
-        self.write_name(node, PendingWrite { key, entry, holder: caller.holder(), only_if_absent })
-            .await
+        let change = PendingWrite { key, entry, holder: caller.holder(), only_if_absent };
+        self.write_or_add(node, change, is_addition).await
     }
 
     /// The next write to a bucket would replace whatever else got its name.

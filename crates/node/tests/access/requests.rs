@@ -103,6 +103,7 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("CheckGrants", Readers, ""),
     ("RevokeGrant", Holders, ""),
     ("SetName", Writers, r#"{"name":"notes"}"#),
+    ("AddName", Writers, r#"{"name":"notes"}"#),
     ("CheckName", Writers, "?name=notes"),
     ("RemoveName", Writers, "?name=notes"),
     ("GetName", Readers, "?name=notes"),
