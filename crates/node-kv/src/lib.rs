@@ -49,6 +49,7 @@ pub struct Kv {
     catalog: CatalogReplica,
     queue: mpsc::Sender<cluster_log::QueuedStep>,
     refreshes: ledger_txs::Refreshes,
+    weak: weak::WeakState,
 }
 
 impl Capability for Kv {
@@ -73,6 +74,7 @@ impl Capability for Kv {
     }
 
     fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
+        tasks.spawn("the replay of provisional writes", self.clone().replay_regularly());
         tasks.spawn("the prepared commits and leases", self.end_holds_regularly());
         Ok(())
     }
@@ -95,7 +97,8 @@ impl Capability for Kv {
 impl Kv {
     pub fn start(context: NodeContext, catalog: CatalogReplica, tasks: &mut TaskSet) -> Arc<Self> {
         let (queue, queued) = mpsc::channel(cluster_log::QUEUE_STEPS);
-        let kv = Arc::new(Self { context, catalog, queue, refreshes: Default::default() });
+        let weak = weak::WeakState::new(&context);
+        let kv = Arc::new(Self { context, catalog, queue, refreshes: Default::default(), weak });
         tasks.spawn("the writes of the cluster's keys", kv.clone().run_proposals(queued));
         kv
     }

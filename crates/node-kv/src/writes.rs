@@ -68,7 +68,7 @@ impl Kv {
             let weak = routes.iter().position(|route| !route.consistency.is_strong());
             if let Some(at) = weak {
                 let route = routes.swap_remove(at);
-                let key = self.write_weak(&caller, &route, only_change(changes, &route)?).await?;
+                let key = self.write_weak(&route, only_change(changes, &route)?).await?;
                 let guarantee = key.guarantee;
                 return Ok(CommitInfo { keys: vec![key], guarantee, height: None, pending: false });
             }

@@ -2,6 +2,7 @@
 
 mod commits;
 mod histories;
+mod split;
 
 use crate::{background_node::Machine, test_network::api_client::ApiClient};
 use api::{
