@@ -857,7 +857,7 @@ requests! {
     /// no prefix, and [`Code::Held`] if a commit that writes it stays undecided for some seconds.
     #[derive(Default)]
     GetKey {
-        /// `run/limit`, or `OWNER/run/limit` for a key of another owner.
+        /// `run/limit`, or `OWNER/run/limit` with the public key of another owner.
         key: String,
         /// Reads this node's copy, which needs no other node and may be out of date.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
