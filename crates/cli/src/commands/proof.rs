@@ -49,7 +49,7 @@ Only ledger and hybrid keys are on the ledger.
 
 Examples:
   polity proof key run/limit -o limit.proof
-  polity proof key ana/run/limit --challenge CHALLENGE -o limit.proof";
+  polity proof key z6Mk…/run/limit --challenge CHALLENGE -o limit.proof";
 
 const AFTER_NAME: &str = "\
 The proof has the entry as its owner's node signed it, and your node's word that
@@ -107,7 +107,7 @@ pub(super) enum Command {
     /// Prove the value of a key on the ledger, or its absence
     #[command(after_help = AFTER_KEY)]
     Key {
-        /// A key of yours, or OWNER/KEY
+        /// A key of yours, or OWNER/KEY with another owner's public key
         key: String,
         #[command(flatten)]
         options: NodeProofOptions,

@@ -65,7 +65,7 @@ pub(crate) struct SetArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// A key, or OWNER/KEY for that of another owner
+    /// A key, or OWNER/KEY with another owner's public key
     key: String,
     /// Read this node's copy, which needs no quorum and may be out of date
     #[arg(long)]
