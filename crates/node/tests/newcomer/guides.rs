@@ -48,6 +48,11 @@ fn grpcurl_and_grpcio_run_the_jobs_of_the_grpc_page() {
 }
 
 #[test]
+fn the_page_on_grants_works() {
+    Newcomer::new().follow("docs/grants.md");
+}
+
+#[test]
 fn the_page_on_names_works() {
     Newcomer::new().follow("docs/names.md");
 }
