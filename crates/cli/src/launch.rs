@@ -134,8 +134,8 @@ pub trait Launch: Sync {
         confirm: Confirm<'_>,
     ) -> anyhow::Result<Option<RestartedCluster>>;
 
-    /// Makes the stopped node of `data`, which must have no jobs, a cluster of its own that
-    /// continues from the backup in `file`. Nothing changes unless `confirm` returns true.
+    /// Makes the stopped node of `data`, which must have no jobs or keys, a cluster of its own
+    /// that continues from the backup in `file`. Nothing changes unless `confirm` returns true.
     ///
     /// # Errors
     /// Why the node cannot continue. Nothing was changed.

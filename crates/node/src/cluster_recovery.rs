@@ -85,8 +85,8 @@ pub async fn recover(
     node.replace_log(held, Some(log)).await.map(Some)
 }
 
-/// Makes the stopped node of `data`, which must have no jobs, a cluster of its own that continues
-/// from the backup in `file`. Nothing changes unless `agree` returns true.
+/// Makes the stopped node of `data`, which must have no jobs or keys, a cluster of its own that
+/// continues from the backup in `file`. Nothing changes unless `agree` returns true.
 ///
 /// # Errors
 /// Why the node cannot continue. Nothing was changed.
@@ -156,14 +156,16 @@ impl StoppedNode {
         }
     }
 
-    /// Refuses a machine whose own cluster has jobs, because they would be lost.
+    /// Refuses a machine whose own cluster has jobs or keys, because they would be lost.
     async fn check_unused(&self, log: &Journal) -> anyhow::Result<()> {
         let Some(held) = OfflineState::<Work>::read(log, self.me).await? else { return Ok(()) };
         let jobs = held.mind.jobs().count() + held.mind.finished().count();
+        let keys = held.mind.kv().view().state.keys;
         ensure!(
-            held.is_worker(&self.me) || (held.members.len() <= 1 && jobs == 0),
-            "this machine has a cluster's log of its own (cluster {}, {} members, {jobs} jobs): use \
-             a machine that has none, or go on with that one: polity cluster recover",
+            held.is_worker(&self.me) || (held.members.len() <= 1 && jobs == 0 && keys == 0),
+            "this machine has a cluster's log of its own (cluster {}, {} members, {jobs} jobs, \
+             {keys} keys): use a machine that has none, or go on with that one: polity cluster \
+             recover",
             held.cluster,
             held.members.len()
         );
@@ -271,8 +273,12 @@ fn sync(dir: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use identity::{NetworkId, SecretKey, Signed};
-    use protocol::{Founder, Params};
+    use protocol::{
+        Founder, Machine, Params,
+        kv::{Action, Change, Operation},
+    };
     use sim::streams::Mesh;
+    use work::kv::{KvInput, Step};
 
     fn node(root: &Path) -> StoppedNode {
         let key = SecretKey::from_seed([1; 32]);
@@ -336,6 +342,25 @@ mod tests {
         assert_eq!(kept.unwrap().map(|held| (Some(held.cluster), held.index)), {
             Some((old.cluster, index))
         });
+    }
+
+    #[tokio::test]
+    async fn a_restore_refuses_a_machine_that_has_only_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path());
+        status(&node).await;
+        let (mut held_state, log) = held(&node).await;
+        node.check_unused(&log).await.unwrap();
+
+        let set = |key: &str| Change::new(key.parse().unwrap(), Action::Set("0.7".into()));
+        let operation = Operation::Write(vec![set("run/low"), set("run/high")]);
+        let steps = vec![Step::Apply { routes: 0, operation }];
+        let input = work::Input::Kv(KvInput { by: node.me, previous: 0, id: 1, steps });
+        held_state.mind.step(node.now, input, &mut Vec::new());
+        node.replace_log(held_state, Some(log)).await.unwrap();
+        let (_, log) = held(&node).await;
+        let refusal = node.check_unused(&log).await.unwrap_err().to_string();
+        assert!(refusal.contains("0 jobs, 2 keys"), "{refusal}");
     }
 
     #[tokio::test]

@@ -16,9 +16,10 @@ use std::{
 use tempfile::NamedTempFile;
 
 const AFTER: &str = "\
-The copy contains the jobs of your machines, with the state of their tasks, and
-the list of machines. It contains no programs, inputs, results and keys. Keep it
-away from your machines, and use it with: polity cluster restore
+The copy contains the jobs of your machines, with the state of their tasks, the
+list of machines, and the cluster's keys of 'polity kv' with their values. It
+contains no programs, inputs, results or private keys. Keep it away from your
+machines, and use it with: polity cluster restore
 
 Examples:
   polity cluster backup -o home.backup";

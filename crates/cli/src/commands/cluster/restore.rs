@@ -12,10 +12,10 @@ use std::path::PathBuf;
 
 const AFTER: &str = "\
 Use this if you lost all your machines. First let a new machine join as one of
-yours (see 'polity up --help'), and stop its node. It must have no jobs. It then
-goes on with the jobs of the copy. The results of tasks that ended later are on
-the ledger. The copy has no programs and inputs: bring them back with 'polity
-import'.
+yours (see 'polity up --help'), and stop its node. It must have no jobs and no
+cluster keys. It then goes on with the jobs and keys of the copy. The results of
+tasks that ended later are on the ledger. The copy has no programs and inputs:
+bring them back with 'polity import'.
 
 Examples:
   polity cluster restore home.backup --data /srv/polity";
