@@ -36,7 +36,7 @@ pub(crate) struct Grpc {
 }
 
 impl Grpc {
-    /// Answers a request of HTTP/2. `calls` counts those of its connection that have a valid token.
+    /// Answers an HTTP/2 request. `calls` counts those of its connection that have a valid token.
     pub(crate) async fn answer(
         &self,
         mut request: Request,

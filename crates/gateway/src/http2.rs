@@ -1,4 +1,4 @@
-//! Recognises a connection of HTTP/2 by its preface, and serves gRPC on it.
+//! Recognises an HTTP/2 connection by its preface, and serves gRPC on it.
 
 use crate::{access::PeerAddr, grpc::Grpc, server::ConnectionLimits};
 use axum::{

@@ -23,7 +23,7 @@ pub(crate) struct RichStatus {
     pub(crate) details: Vec<prost_types::Any>,
 }
 
-/// The status of a call whose token holds.
+/// The status of a call with a valid token.
 pub(crate) fn status(error: ApiError) -> Status {
     let grpc_code = match error.code {
         Code::Malformed | Code::BadSignature | Code::ContentMismatch => {
@@ -72,7 +72,7 @@ pub(crate) fn with_stable_code(plain: Status, message_bytes: usize) -> Status {
     status(match (plain.code(), plain.message()) {
         (tonic::Code::OutOfRange, _) => ApiError::new(
             Code::TooLarge,
-            format!("a message of this call has at most {message_bytes} bytes with your rights"),
+            format!("with your rights, this call takes messages of up to {message_bytes} bytes"),
         )
         .next("send a large file to UploadFile in pieces, and many tasks in several orders"),
         (tonic::Code::Unimplemented, "") => unknown_method(),

@@ -1,4 +1,4 @@
-//! The way from a gRPC call to the REST API of the same node.
+//! How a gRPC call reaches the REST API of the same node.
 
 use api::{ApiError, Reply, request::Caller};
 use bytes::Bytes;

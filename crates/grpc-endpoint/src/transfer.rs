@@ -23,7 +23,7 @@ use tokio::{
 };
 use tonic::{Status, body::Body};
 
-/// One frame of HTTP/2. A call that has ended holds at most three of them.
+/// One HTTP/2 frame. A call that has ended holds at most three of them.
 const PIECE_BYTES: usize = 16 << 10;
 
 /// What ends a call early. The call counts against its limits until this is dropped.

@@ -29,7 +29,7 @@ const OUTCOME_KEPT_MS: u64 = 60_000;
 const AHEAD_MS: u64 = 60_000;
 /// What a decision takes of the quota.
 const DECISION_BYTES: u64 = 48;
-/// So many acknowledgements take as much of a block as a key with the largest value.
+/// This many acknowledgements take as much of a block as a key with the largest value.
 const ACKNOWLEDGEMENTS_PER_KEY: usize = 32;
 const NEVER: Time = Time(u64::MAX);
 

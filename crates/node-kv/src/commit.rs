@@ -25,7 +25,7 @@ use work::kv::{Decision, Step};
 /// A commit counts its expiry from a block that is at most this far from this node's clock. Otherwise
 /// it first asks for a block, so that it holds no keys on a ledger that has stalled before.
 const RECENT_MS: u64 = 5_000;
-/// Pause between two looks of the leader at prepared commits and leases.
+/// Pause between the leader's checks of prepared commits and leases.
 const LEADER_PAUSE: Duration = Duration::from_millis(500);
 /// How long the leader leaves the submission of a commit to the node that began it.
 const GRACE_MS: u64 = 1_000;
@@ -64,7 +64,7 @@ impl Kv {
         let status = status.map_err(|error| outcome_unknown(&error.message))?;
         if status == WriteStatus::Open {
             let cause = "the commit holds its keys until a block decides it, and none has come";
-            return Err(outcome_unknown(cause).next("see why it stays with: polity doctor"));
+            return Err(outcome_unknown(cause).next("see why with: polity kv explain"));
         }
         let decided = decision::decide(&self.home().chain.ledger(), &owner, &write);
         let finished = match decided {

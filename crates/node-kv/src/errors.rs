@@ -46,7 +46,7 @@ impl Kv {
             Rejection::StaleVersion(key, version) => {
                 let message = match version {
                     0 => format!("{key} does not exist, so its version is 0"),
-                    _ => format!("{key} has the version {version} by now"),
+                    _ => format!("{key} is now at version {version}"),
                 };
                 (Code::StaleVersion, message, "read the key again, and repeat the write")
             }
@@ -62,7 +62,7 @@ impl Kv {
             Rejection::Prepared(key) => (
                 Code::Held,
                 format!("a commit holds {key} until the ledger has decided it"),
-                "try again; if it stays, see why with: polity doctor",
+                "try again; if the key stays held, see why with: polity doctor",
             ),
             Rejection::NotANumber(key) => (
                 Code::Refused,

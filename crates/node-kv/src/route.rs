@@ -142,8 +142,7 @@ pub(crate) fn writable_key(caller: &Caller, text: &str) -> Result<Name, ApiError
 
 pub(crate) fn no_prefix(ledger: &Ledger, text: &str) -> ApiError {
     let shown = printable(text, 300);
-    let error =
-        ApiError::new(Code::NotFound, format!("'{shown}' does not lie below a prefix of keys"));
+    let error = ApiError::new(Code::NotFound, format!("no key prefix exists for '{shown}'"));
     if let Some((first, rest)) = text.split_once('/')
         && split_owner(text).is_none()
         && let Ok(Some(owner)) = owner_called(ledger, first)

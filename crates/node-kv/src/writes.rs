@@ -145,7 +145,7 @@ fn change_of(caller: &Caller, write: KeyWrite) -> Result<Change, ApiError> {
 fn only_change(mut changes: Vec<Change>, route: &Route) -> Result<Change, ApiError> {
     let change = changes.pop().filter(|it| changes.is_empty() && it.action != Action::Check);
     match change {
-        None => Err(needs_quorum("commits with other keys", route)),
+        None => Err(needs_quorum("multi-key commits", route)),
         Some(Change { action: Action::Add(_), .. }) => Err(needs_quorum("counters", route)),
         Some(Change { fence: Some(_), .. }) => Err(needs_quorum("locks", route)),
         Some(change) => Ok(change),

@@ -27,7 +27,7 @@ pub enum Error {
     Read(#[from] std::io::Error),
     #[error("the commitment does not have one valid point for each chunk")]
     InvalidCommitment,
-    #[error("the data is not what the commitment was made for")]
+    #[error("the data does not match the commitment")]
     OtherData,
     #[error("the response does not answer the challenge for this commitment")]
     InvalidProof,

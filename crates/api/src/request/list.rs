@@ -916,8 +916,8 @@ requests! {
         local: bool,
     } -> KeyPage as Json, Read, "GET", "/v1/kv" "/keys";
 
-    /// Waits for changes of keys. It may skip a value that was replaced, but never the newest one or a
-    /// removal. [`Code::CursorExpired`] if the node cannot keep that promise from this cursor.
+    /// Waits for changes of keys. It may skip a change that another one has replaced, but never a
+    /// key's latest change. [`Code::CursorExpired`] if the node cannot keep that promise from this cursor.
     #[derive(Default)]
     WatchKeys {
         /// One key, or all keys below a text that ends with a slash.

@@ -148,7 +148,7 @@ pub(super) enum Command {
         /// A file, a directory, a CID or a name
         #[arg(value_name = "DATA")]
         content: PathBuf,
-        /// The file of 'polity proof commit', with FILE.secret beside it
+        /// The file from 'polity proof commit', with FILE.secret beside it
         #[arg(long, value_name = "FILE")]
         commitment: PathBuf,
         /// The challenge that the verifier sent you

@@ -48,7 +48,7 @@ also proves that the total is the sum of what the sites signed, plus noise.
 For the statement of an account it checks the proof of every entry, adds them up
 again, and compares the CSV file and the journal in its directory.
 
-For a file of 'polity proof' it says what is proven, by whose word and as of
+For a file from 'polity proof' it says what is proven, by whose word and as of
 when. With --json, a refusal has a stable code.
 
 With --rerun the tasks also run on this machine, so that you need not trust

@@ -93,7 +93,7 @@ pub fn check_release(
     Ok(ProofCheck::of_release(commitment_file, &commitment, data, response.map(drop)))
 }
 
-/// Checks before any long work that a new file can be written at `output`, and is no part of `data`.
+/// Checks before any long work that a new file can be written at `output`, and is not in `data`.
 ///
 /// # Errors
 /// Why it cannot.

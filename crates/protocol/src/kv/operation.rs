@@ -14,7 +14,7 @@ pub const OPERATION_BYTES: usize = 1 << 20;
 pub const HOLDER_BYTES: usize = 128;
 /// The shortest and the longest lease of a lock.
 pub const LEASE_MS: RangeInclusive<u64> = 1_000..=86_400_000;
-/// Versions stay exact as numbers of JavaScript.
+/// Keeps versions exact as JavaScript numbers.
 const MAX_VERSION: u64 = 1 << 53;
 
 /// The limits of one table. They are rules, because every replica must reject the same operations.
@@ -104,7 +104,7 @@ pub enum Operation {
     },
 }
 
-/// Why no table takes an operation.
+/// Why an operation is invalid, whatever the table holds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidOperation {
     #[error("{0}")]

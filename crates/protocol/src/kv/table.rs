@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 
-/// What a key, a lock or a prefix takes of a quota besides its texts.
+/// What a key, a lock or a prefix counts against a quota, on top of its strings.
 pub(super) const ITEM_BYTES: u64 = 96;
 /// The same for a place in the list of removals.
 const REMOVAL_BYTES: u64 = 16;
@@ -82,7 +82,7 @@ pub trait Entries {
     fn by_version(&self, after: u64) -> Box<dyn Iterator<Item = &Entry> + '_>;
 }
 
-/// Everything of a table but its entries. Cheap to clone.
+/// A table without its entries. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TableState {

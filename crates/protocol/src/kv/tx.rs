@@ -29,9 +29,9 @@ impl KvTx {
     ) -> Result<(), Error> {
         if let Self::Write(write) = &signed.payload {
             let checked = write.operation.check(Limits::LEDGER);
-            checked.map_err(|error| Error::invalid("write of keys", error.to_string()))?;
+            checked.map_err(|error| Error::invalid("key write", error.to_string()))?;
             if write.acknowledged.len() > LedgerWrite::MAX_DECISIONS {
-                return Err(Error::invalid("write of keys", "it acknowledges too many decisions"));
+                return Err(Error::invalid("key write", "it acknowledges too many decisions"));
             }
         }
         Ok(verifier.see(signed, network)?)

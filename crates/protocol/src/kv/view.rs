@@ -22,7 +22,7 @@ impl Selection {
     }
 }
 
-/// How far a watcher has come.
+/// The position of a watcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cursor {
     /// The watcher has every value up to this version.

@@ -4,7 +4,7 @@ use identity::NetworkId;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidProof {
-    #[error("this is not a whole file of 'polity proof': {0}; get a new copy")]
+    #[error("this is not an intact file from 'polity proof': {0}; get a new copy")]
     Damaged(&'static str),
     #[error("this version of Polity cannot read the file; try a newer one")]
     Unsupported,
@@ -19,7 +19,7 @@ pub enum InvalidProof {
     WrongChallenge,
     #[error("this is not a proof of possession for your commitment")]
     WrongCommitment,
-    #[error("the data is not what the commitment was made for")]
+    #[error("the data does not match the commitment")]
     WrongData,
 }
 

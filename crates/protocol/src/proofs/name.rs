@@ -32,11 +32,11 @@ impl Sign for CatalogStatement {
     const DOMAIN: &'static str = "catalog statement";
 }
 
-/// The way from the root of the catalog's Merkle tree to one record.
+/// The path from the root of the catalog's Merkle tree to one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogPath {
-    /// For each branch, the hashes of the 15 children that are not on the way. The root comes first.
+    /// For each branch, the hashes of the 15 children that are not on the path. The root comes first.
     pub siblings: Vec<Vec<Digest>>,
     /// The ids of all records in the leaf.
     pub leaf: Vec<Digest>,

@@ -10,7 +10,7 @@ use client::{exit::Exit, failure::Failure, text};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A key, or a text with a slash at its end for all keys below it. Default: all keys
+    /// A key, or a prefix that ends with a slash. Default: all keys
     key: Option<String>,
 }
 

@@ -26,7 +26,7 @@ use std::{
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CreateArgs {
-    /// How the keys begin, such as run/
+    /// The prefix, such as run/
     prefix: String,
     /// Where the keys are kept, and what a read guarantees
     #[arg(long, value_name = "KIND", default_value = "cluster", value_parser = consistencies())]
@@ -53,7 +53,7 @@ struct Conditions {
 pub(crate) struct SetArgs {
     /// A key below a prefix, such as run/limit
     key: String,
-    /// The value. Write -- before a text that begins with a dash
+    /// The value. Write -- before one that begins with a dash
     #[arg(allow_negative_numbers = true, required_unless_present = "file")]
     value: Option<OsString>,
     /// Take the exact bytes of this file as the value; - is stdin
@@ -85,7 +85,7 @@ pub(crate) struct AddArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {
-    /// How the keys begin, such as run/ or run/2027-. Default: list the prefixes
+    /// The start of the keys, such as run/ or run/2027-. Default: list the prefixes
     prefix: Option<String>,
     /// Read this node's copy, which needs no quorum and may be out of date
     #[arg(long)]

@@ -14,7 +14,7 @@ pub(crate) enum Command {
     Add(ChangeArgs),
     /// Remove members from a set
     Remove(ChangeArgs),
-    /// Print the members of a set, one in each line
+    /// Print the members of a set, one per line
     List {
         /// A key below an eventual prefix
         key: String,

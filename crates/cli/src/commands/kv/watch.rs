@@ -11,7 +11,7 @@ const PIPE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A key, or a text with a slash at its end for all keys below it
+    /// A key, or a prefix that ends with a slash
     key: String,
 }
 
