@@ -39,6 +39,7 @@ class ChainNode(ThreadingHTTPServer):
         self.network = "test"
         self.chain = []
         self.polls = 0
+        self.paths = set()
         self.changed = threading.Condition()
         # The chain that the node switches to just before it answers (method, first parameter).
         self.switches = {}
@@ -104,6 +105,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self):
         node = self.server
+        node.paths.add(self.path)
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         with node.changed:
             expected = "Basic " + base64.b64encode(node.secret.encode()).decode()

@@ -241,6 +241,11 @@ def test_a_connection_that_the_node_has_closed_is_no_failure(server, start, real
     start().prints_only(real)
 
 
+def test_the_path_and_the_query_of_the_url_reach_the_node(server, start, real):
+    start(f"--url={server.url}/rpc?key=a%2Fb").prints(real)
+    assert server.paths == {"/rpc?key=a%2Fb"}
+
+
 def test_a_run_that_starts_in_an_outage_ends_at_once(server, start):
     server.faults = [WARMING_UP]
     assert "is still starting" in start().failure()

@@ -50,7 +50,7 @@ class Node:
             raise ValueError("write it as http://HOST:PORT")
         kind = http.client.HTTPConnection if parts.scheme == "http" else http.client.HTTPSConnection
         self.connection = kind(parts.hostname, parts.port, timeout=TIMEOUT_SECONDS)
-        self.path = parts.path or "/"
+        self.path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
         self.name = f"the chain's node at {parts.netloc}"
         self.credentials = credentials
 
