@@ -164,7 +164,7 @@ pub struct KeyUpdates {
     /// The newest state of each key that has changed, the oldest change first. A removed key has the
     /// version 0.
     pub keys: Vec<KeyInfo>,
-    /// For the next request, which may go to another node.
+    /// For the next request. For cluster and ledger keys, that may go to another node.
     pub cursor: String,
     pub guarantee: Guarantee,
 }

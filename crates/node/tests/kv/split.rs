@@ -146,7 +146,7 @@ fn three_of_seven_nodes_are_cut_off_and_all_end_with_one_value_and_its_losers() 
     }
     let writer = right.send("GET /v1/catalog", None)["node"].clone();
     until("the neighbour to have the writer's records", || {
-        let root = right.send("PUT /v1/catalog/sync", None)["root"].clone();
+        let root = right.send("GET /v1/catalog", None)["root"].clone();
         (neighbour.send("GET /v1/catalog", None)["root"] == root).then_some(())
     });
     let second = nodes.pop().unwrap().kill();
