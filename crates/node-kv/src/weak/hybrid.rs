@@ -5,7 +5,7 @@
 
 use super::{
     provisional::{HybridKey, ProvisionalWrite, Verdict},
-    records::{self, MAX_READ_RECORDS, RecordChange},
+    records::{self, RecordChange},
     short_id, value_of,
 };
 use crate::{
@@ -19,6 +19,7 @@ use api::{
     ApiError, Code,
     kv::{Consistency, Guarantee, KeyInfo},
 };
+use catalog::CheckedRecord;
 use identity::PublicKey;
 use ledger::{KvTable, Ledger, WriteStatus};
 use node_catalog::{pack, unpack};
@@ -28,7 +29,7 @@ use protocol::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::Ordering::SeqCst,
+    sync::{Arc, atomic::Ordering::SeqCst},
     time::Duration,
 };
 use tokio::time::timeout;
@@ -99,14 +100,18 @@ impl HybridKeys {
 }
 
 impl Kv {
+    pub(super) fn provisional_records(
+        &self,
+        owner: PublicKey,
+        keys: &Selection,
+    ) -> Vec<Arc<CheckedRecord>> {
+        let ledger = self.home().chain.ledger();
+        let is_removed = |node: &PublicKey| ledger.roster().node(node).is_none();
+        records::provisional(&self.catalog.lock(), owner, keys, is_removed)
+    }
+
     pub(super) fn provisional_writes(&self, owner: PublicKey, keys: &Selection) -> Writes {
-        let found = records::entries(
-            &self.catalog.lock(),
-            owner,
-            Consistency::Hybrid,
-            keys,
-            MAX_READ_RECORDS,
-        );
+        let found = self.provisional_records(owner, keys);
         let mut writes = Writes::new();
         for record in found {
             if let Some(write) = unpack::<ProvisionalWrite>(&record) {
@@ -211,8 +216,7 @@ impl Kv {
 
     fn check_provisional_room(&self, owner: PublicKey) -> Result<(), ApiError> {
         let (all, limit) = (all_keys(), MAX_PROVISIONAL_WRITES);
-        let held = records::entries(&self.catalog.lock(), owner, Consistency::Hybrid, &all, limit);
-        if held.len() < limit {
+        if self.provisional_records(owner, &all).len() < limit {
             return Ok(());
         }
         let message =

@@ -164,7 +164,10 @@ impl Kv {
         consistency: Consistency,
     ) -> Result<(), ApiError> {
         let (owner, keys) = (self.owner()?, Selection { start: prefix.into(), is_exact: false });
-        let found = records::entries(&self.catalog.lock(), owner, consistency, &keys, 1).pop();
+        let found = match consistency {
+            Consistency::Hybrid => self.provisional_records(owner, &keys).pop(),
+            _ => records::entries(&self.catalog.lock(), owner, consistency, &keys, 1).pop(),
+        };
         let Some(record) = found else { return Ok(()) };
         Err(self.rejected(Rejection::NotEmpty(records::key_of(&record.key).into())))
     }

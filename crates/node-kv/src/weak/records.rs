@@ -90,3 +90,16 @@ pub(super) fn eventual_keys(
     }
     keys
 }
+
+/// The records of provisional writes, sorted, without those of removed nodes. A thief can date such a
+/// record back, and the owner's other nodes would take it to the ledger.
+pub(super) fn provisional(
+    catalog: &Catalog,
+    owner: PublicKey,
+    keys: &Selection,
+    is_removed: impl Fn(&PublicKey) -> bool,
+) -> Vec<Arc<CheckedRecord>> {
+    let mut found = entries(catalog, owner, Consistency::Hybrid, keys, MAX_READ_RECORDS);
+    found.retain(|record| !is_removed(&record.writer));
+    found
+}

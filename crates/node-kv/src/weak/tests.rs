@@ -4,7 +4,7 @@ use super::{
     eventual::{EventualKey, MAX_MEMBER_BYTES, MAX_VALUE_BYTES},
     fill_page,
     provisional::{HybridKey, ProvisionalWrite, Recorded, VERDICT_KEPT_MS, Verdict, verdict_key},
-    records::{RecordChange, eventual_keys},
+    records::{self, RecordChange, eventual_keys},
     watch::Position,
 };
 use api::{
@@ -352,5 +352,18 @@ proptest! {
         }
         let losers = ledger.key(&all).decided(|verdict| verdict == Verdict::Lost);
         prop_assert_eq!(info.lost.len(), losers.len());
+    }
+}
+
+#[test]
+fn a_removed_node_has_no_provisional_writes() {
+    let mut replicas = Replicas::new();
+    let key = records::entry_key(owner(), Consistency::Hybrid, KEY, Some(1));
+    replicas.write(0, vec![(key, Some(node_catalog::pack(&1_u64)))]);
+    let all = super::hybrid::all_keys();
+    for (removed, count) in [(1, 1), (0, 0)] {
+        let is_removed = |node: &PublicKey| *node == secret(removed).public();
+        let found = records::provisional(&replicas.catalogs[0], owner(), &all, is_removed);
+        assert_eq!(found.len(), count);
     }
 }
