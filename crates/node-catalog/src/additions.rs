@@ -5,7 +5,7 @@
 //! merge it into the entry.
 
 use crate::{CatalogReplica, PendingWrite, pack, unpack, version_of_id};
-use api::{ApiError, Code, Metadata};
+use api::{ApiError, Code, Metadata, buckets::BUCKET_FIELD};
 use catalog::{Catalog, CheckedRecord, EntryKey};
 use concurrency::lock;
 use identity::{Digest, PublicKey};
@@ -78,7 +78,9 @@ impl CatalogReplica {
         // The CID keeps the content while a concurrent deletion hides the entry.
         let cid = entry.cid;
         let copy = Entry { cid, ..pack(&Addition { name, version, entry }) };
-        let addition = || PendingWrite::new(key.clone(), Some(copy.clone()));
+        let holder = change.holder;
+        let addition =
+            || PendingWrite { holder, ..PendingWrite::new(key.clone(), Some(copy.clone())) };
         let fits = !self.check(addition()).is_err_and(|error| error.code == Code::TooLarge);
         let addition = fits.then(addition);
         self.replace_with(change, addition).await
@@ -127,15 +129,27 @@ impl CatalogReplica {
     /// The write that gives an entry what it lacks of the additions with this name, if anything.
     fn restored(&self, name: &Name) -> Option<PendingWrite> {
         let owner = self.owner().ok()?;
-        let records = additions(&self.lock(), owner, name);
+        let ledger = self.home().chain.ledger();
+        let mut records = additions(&self.lock(), owner, name);
+        // The thief of a removed node can date an addition back, and it would outlast later writes.
+        records.retain(|record| ledger.roster().node(&record.writer).is_some());
         let all: Vec<Addition> = records.iter().filter_map(|record| unpack(record)).collect();
         let first = all.first()?;
         let key = EntryKey { owner, name: first.name.clone(), version: first.version.clone() };
-        let present = self.lock().entry(&key).and_then(|record| record.decode().entry);
-        let merged =
-            present.iter().cloned().chain(all.into_iter().map(|it| it.entry)).reduce(merge);
-        (merged != present).then(|| PendingWrite::new(key, merged))
+        let present = self.lock().entry(&key).cloned();
+        let holder = records.iter().chain(&present).find_map(|record| record.holder);
+        let present = present.and_then(|record| record.decode().entry);
+        let merged = completed(present, all.into_iter().map(|it| it.entry))?;
+        Some(PendingWrite { holder, ..PendingWrite::new(key, Some(merged)) })
     }
+}
+
+/// The entry with all additions, if it lacks any. The name of a bucket counts only because of who
+/// wrote it, so this node must not sign one for others.
+fn completed(present: Option<Entry>, added: impl IntoIterator<Item = Entry>) -> Option<Entry> {
+    let merged = present.clone().into_iter().chain(added).reduce(merge)?;
+    let fields = serde_json::from_str::<Metadata>(&merged.metadata).unwrap_or_default();
+    (!fields.contains_key(BUCKET_FIELD) && present.as_ref() != Some(&merged)).then_some(merged)
 }
 
 fn additions_name(key: &EntryKey) -> Name {
@@ -183,6 +197,9 @@ mod tests {
         let other = entry(&["b"], r#"{"x":2,"y":2}"#);
         let merged = merge(entry(&["a"], r#"{"x":1}"#), other.clone());
         assert_eq!(merged, entry(&["a", "b"], r#"{"x":1,"y":2}"#));
-        assert_eq!(merge(merged.clone(), other), merged);
+        assert_eq!(completed(Some(merged.clone()), [other.clone()]), None);
+        assert_eq!(completed(None, [other.clone()]), Some(other));
+        let bucket = entry(&[], &format!(r#"{{"{BUCKET_FIELD}":1}}"#));
+        assert_eq!(completed(Some(merged), [bucket]), None);
     }
 }
