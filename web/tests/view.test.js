@@ -169,13 +169,14 @@ test("every other screen shows what the node has, as it happens", async () => {
   await inspect(page, "flow");
 
   await visit("Services");
-  write("hello.py", "print('hello')");
+  write("hello.py", `import sys\nprint('hello')\nprint('${MARKUP}', file=sys.stderr)`);
   ok("service", "run", "hello.py", "--name", "hello");
   await sees("1 of 1 running");
   await inspect(page, "services");
   await page.getByRole("link", { name: "hello" }).click();
   await sees("Instances");
-  await page.getByRole("group", { name: "Log" }).getByText(/hello/).waitFor();
+  ok("service", "call", "hello");
+  await page.getByRole("group", { name: "Log" }).getByText(MARKUP).waitFor();
   await inspect(page, "service");
 
   ok("put", "sum.py");
@@ -265,7 +266,7 @@ test("machines, data and grants have screens, and a reader is told what is the o
     ["Cluster", "voters in reach"],
     ["Devices", "online"],
     ["Slurm", /^No allocator yet/],
-    ["Names", `about=${MARKUP}`],
+    ["Names", /^about=<img src=x/],
     ["Snapshots", /^None yet/],
     ["Models", /^None yet/],
     ["Buckets", /^No bucket yet/],

@@ -3,12 +3,15 @@
 import { call, get, hasCode } from "./api.js";
 import { button, card, emptyState, heading, table } from "./components.js";
 import { h, textOf } from "./dom.js";
-import { number } from "./format.js";
+import { number, short } from "./format.js";
 import { errorText, redraw, reloadRegularly, state } from "./state.js";
 
 /** @typedef {import("./types").Child} Child */
 
 const ROWS = 50;
+
+/** Tables show only the end of a key or an id. */
+const asShown = (/** @type {string} */ word) => (/^[a-z\d]{44,}$/.test(word) ? short(word) : word);
 
 /** The answer to a request, or a sentence about why there is none. @template T */
 export class Answer {
@@ -80,7 +83,7 @@ export class Choices {
 
   /** The rows that have every word of the search. @type {(headings: string[], rows: Child[][]) => Child} */
   table(headings, rows) {
-    const words = this.get("search").toLowerCase().split(/\s+/).filter(Boolean);
+    const words = this.get("search").toLowerCase().split(/\s+/).filter(Boolean).map(asShown);
     const matches = (/** @type {Child} */ row) => {
       const text = textOf(row).toLowerCase();
       return words.every((word) => text.includes(word));

@@ -275,7 +275,9 @@ const allocatorRow = ({
   [h("div", null, text(settings.name)), h("code.whole", null, settings.arguments.join(" "))],
   [
     tag(word, { active: "good", paused: "bad" }[word] ?? "warning"),
-    [reason, last_failure, next].map((it) => it && h("div", null, text(capital(it)))),
+    [capital(reason), last_failure, next && capital(next)].map(
+      (it) => it && h("div", null, text(it)),
+    ),
   ],
   number(waiting_tasks),
   [
