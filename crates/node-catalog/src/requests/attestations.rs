@@ -66,7 +66,13 @@ impl CatalogReplica {
             Action::Create(..) | Action::Delete(_) => None,
         };
         if let Some(commit) = self.record_change(&action, id) {
-            call(node, commit).await?;
+            match call(node, commit).await {
+                // Clients of earlier versions can create any number of snapshots.
+                Err(error) if error.code == Code::TooLarge => {
+                    tracing::warn!(%error, "the ledger gets only the attestation of a snapshot");
+                }
+                committed => drop(committed?),
+            }
         }
         let Attested { tx, height, .. } = self.make_final(attestation, id).await?;
         let place = json!({ "tx_hash": tx, "block_height": height });
