@@ -104,11 +104,11 @@ impl Kv {
     }
 
     /// Submits a write until it is decided or has expired. Gives [`WriteStatus::Open`] if neither
-    /// happens within `patience`.
+    /// happens within `max_wait`.
     pub(crate) async fn submit_write(
         &self,
         write: &LedgerWrite,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<WriteStatus, ApiError> {
         let (owner, me, clock) = (self.owner()?, self.context.me(), &self.home().clock);
         // A prepared commit stays as the cluster has logged it.
@@ -119,7 +119,7 @@ impl Kv {
         let write = &LedgerWrite { rewinds, ..write.clone() };
         let next = |ledger: &Ledger| decision::next_tx(ledger, &me, write, clock.now());
         let is_closed = |ledger: &Ledger| ledger.write_status(&owner, write) != WriteStatus::Open;
-        let closed = timeout(patience, self.submit_until(next, is_closed)).await;
+        let closed = timeout(max_wait, self.submit_until(next, is_closed)).await;
         Ok(closed.map_or(WriteStatus::Open, |ledger| ledger.write_status(&owner, write)))
     }
 

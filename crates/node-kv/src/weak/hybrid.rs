@@ -132,8 +132,8 @@ impl Kv {
             return false;
         }
         let leader_ms = self.home().chain.ledger().params().leader_timeout_ms;
-        let patience = Duration::from_millis(BLOCK_TIMEOUT_MS + MISSED_LEADERS * leader_ms);
-        let is_reached = matches!(timeout(patience, self.fresh_ledger()).await, Ok(Ok(_)));
+        let max_wait = Duration::from_millis(BLOCK_TIMEOUT_MS + MISSED_LEADERS * leader_ms);
+        let is_reached = matches!(timeout(max_wait, self.fresh_ledger()).await, Ok(Ok(_)));
         if !is_reached {
             self.note_cut_off();
         }

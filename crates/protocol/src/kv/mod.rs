@@ -11,8 +11,8 @@ mod tx;
 mod view;
 
 pub use operation::{
-    Action, Applied, Change, HOLDER_BYTES, InvalidOperation, LEASE_MS, Limits, MAX_CHANGES,
-    OPERATION_BYTES, Operation, Outcome, Rejection,
+    Action, Applied, Change, InvalidOperation, LEASE_MS, Limits, MAX_CHANGES, MAX_HOLDER_BYTES,
+    MAX_OPERATION_BYTES, Operation, Outcome, Rejection,
 };
 pub use prefix::{Consistency, Prefixes};
 pub use table::{Entries, Entry, Lock, Plan, Table, TableState};

@@ -9,9 +9,9 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 /// Maximum number of keys in one write.
 pub const MAX_CHANGES: usize = 128;
 /// Maximum size of the keys and values of one write.
-pub const OPERATION_BYTES: usize = 1 << 20;
+pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 /// Maximum size of the text that names the holder of a lock.
-pub const HOLDER_BYTES: usize = 128;
+pub const MAX_HOLDER_BYTES: usize = 128;
 /// The shortest and the longest lease of a lock.
 pub const LEASE_MS: RangeInclusive<u64> = 1_000..=86_400_000;
 /// Keeps versions exact as JavaScript numbers.
@@ -148,9 +148,9 @@ impl Operation {
         match self {
             Self::Write(changes) => check_changes(changes, self.size_bytes(), limits),
             Self::Acquire { holder, .. }
-                if holder.len() > HOLDER_BYTES || !holder.chars().all(is_printable) =>
+                if holder.len() > MAX_HOLDER_BYTES || !holder.chars().all(is_printable) =>
             {
-                malformed(format!("a holder is printable text of at most {HOLDER_BYTES} bytes"))
+                malformed(format!("a holder is printable text of at most {MAX_HOLDER_BYTES} bytes"))
             }
             Self::Acquire { lease_ms, .. } | Self::Renew { lease_ms, .. }
                 if !LEASE_MS.contains(lease_ms) =>
@@ -199,9 +199,9 @@ fn check_changes(
             return malformed(format!("the commit names {key} twice"));
         }
     }
-    if size_bytes > OPERATION_BYTES {
+    if size_bytes > MAX_OPERATION_BYTES {
         return too_large(format!(
-            "the commit has {size_bytes} bytes, and the limit is {OPERATION_BYTES}"
+            "the commit has {size_bytes} bytes, and the limit is {MAX_OPERATION_BYTES}"
         ));
     }
     Ok(())

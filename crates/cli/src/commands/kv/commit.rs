@@ -7,13 +7,13 @@ use api::{
     request::{call, list::CommitKeys},
 };
 use client::{exit::Exit, failure::Failure, text, text_file};
-use protocol::kv::OPERATION_BYTES;
+use protocol::kv::MAX_OPERATION_BYTES;
 use serde::{Deserialize, Deserializer, de::Error};
 use serde_json::value::RawValue;
 use std::path::PathBuf;
 
 /// Leaves room for escapes and UTF-16.
-const FILE_BYTES: u64 = 16 * OPERATION_BYTES as u64;
+const FILE_BYTES: u64 = 16 * MAX_OPERATION_BYTES as u64;
 const FORMAT: &str = r#"write a list such as [{"key": "run/limit", "value": 0.7}]"#;
 const HELP: &str = r#"The file has a list of changes:
   [{"key": "run/limit", "value": 0.7, "if_version": 4},
