@@ -52,9 +52,11 @@ pub async fn remove(node: &Node, entry: &EntryInfo) -> Result<(), Failure> {
         call(&**node, record.removal()).await.map_err(|error| {
             let message =
                 format!("cannot remove the record of {}: {}", entry.reference, error.message);
-            let key = record.key();
-            let next =
-                format!("when the ledger works, run: polity kv remove {}", text::shell_quote(&key));
+            let command = |change: &api::kv::KeyWrite| {
+                format!("polity kv remove {}", text::shell_quote(&change.key))
+            };
+            let commands: Vec<_> = record.removal().changes.iter().map(command).collect();
+            let next = format!("when the ledger works, run: {}", commands.join("; "));
             Failure { message, ..error.into() }.next(next)
         })?;
     }
