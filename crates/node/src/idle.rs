@@ -51,7 +51,9 @@ impl IdleMonitor {
     async fn was_used(&mut self) -> anyhow::Result<bool> {
         let connected = self.connections.has_changed()? || *self.connections.borrow() > 0;
         self.connections.borrow_and_update();
-        let has_job = self.cluster.read(|work| work.jobs().next().is_some()).map_err(unavailable);
+        // Unboxed, this future exceeds the compiler's recursion limit in programs that embed a node.
+        let has_job = Box::pin(self.cluster.read(|work| work.jobs().next().is_some()));
+        let has_job = has_job.map_err(unavailable);
         Ok(connected || must_stay(has_job, &self.capabilities).await)
     }
 
