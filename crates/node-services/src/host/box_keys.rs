@@ -12,6 +12,7 @@ use api::{ApiError, Code};
 use concurrency::lock;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{Request, Response, StatusCode, body::Incoming};
+use node_core::errors::internal;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -52,6 +53,10 @@ impl PreparedInstance {
         })?;
         let service = self.hosted.assignment().name.clone();
         let request = KeyRequest { service, instance: self.hosted.id, method, path, query, body };
-        self.services.ask_for_keys(&self.node, leader, &request).await
+        let is_write = request.method == "POST" && !request.path.starts_with("locks");
+        let (services, node) = (self.services.clone(), self.node.clone());
+        let answer = async move { services.ask_for_keys(&node, leader, &request).await };
+        // A write keeps its turn at the quota even if the box disconnects.
+        if is_write { tokio::spawn(answer).await.map_err(internal)? } else { answer.await }
     }
 }
