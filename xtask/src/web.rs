@@ -74,6 +74,7 @@ impl WebTools {
 }
 
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    crate::test_tools::find_or_install_servers(steps)?;
     let tools = WebTools::find_or_install(project, steps)?;
     debug_build::build(project, steps)?;
     let interpreters = small_interpreters::set_up(project, steps)?;
