@@ -344,7 +344,7 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "",
         ),
         (
-            ProveName { name: "a".into(), challenge: Some(digest) }.into_any(),
+            ProveName { name: "a".into(), challenge: Some(Digest([7; 32])) }.into_any(),
             "GET /v1/proofs/name?name=a&challenge=DIGEST",
             "",
         ),
