@@ -11,20 +11,42 @@ use identity::PublicKey;
 use std::{
     fs::{self, File},
     io::{self, Read, Seek, SeekFrom},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 const LOG_END_BYTES: u64 = 4_096;
+const GROUP_WRITE: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+/// Users cannot rename each other's files in a directory with this bit.
+const STICKY: u32 = 0o1000;
 
 /// Creates the directory of an allocator. Whoever can write there can run programs in its jobs.
 pub(crate) fn make_directory(directory: &str) -> io::Result<()> {
     RealDisk.make_dir(Path::new(directory))?;
     let metadata = fs::symlink_metadata(directory)?;
-    if !metadata.is_dir() || metadata.permissions().mode() & 0o022 != 0 {
+    if !metadata.is_dir() || metadata.mode() & (GROUP_WRITE | OTHERS_WRITE) != 0 {
         return Err(io::Error::other("it is a link, or other users can write there"));
     }
+    let parent = disk::parent_dir(Path::new(directory));
+    let owners = [metadata.uid(), fs::symlink_metadata(parent)?.uid()];
+    let shared_mode = fs::metadata(disk::parent_dir(parent))?.mode();
+    // Slurm runs only on Linux, where this directory belongs to the user of the process.
+    let user = fs::metadata("/proc/self")?.uid();
+    if is_replaceable(user, owners, shared_mode) {
+        return Err(io::Error::other(format!(
+            "another user owns it or {}, or anybody can rename that directory",
+            parent.display()
+        )));
+    }
     Ok(())
+}
+
+/// `owners` are those of a directory and its parent. In a shared directory, another user can create
+/// the parent first, because its name follows from the node's key.
+fn is_replaceable(user: u32, owners: [u32; 2], shared_mode: u32) -> bool {
+    owners.iter().any(|owner| ![0, user].contains(owner))
+        || shared_mode & (OTHERS_WRITE | STICKY) == OTHERS_WRITE
 }
 
 /// The files of one worker.
@@ -108,5 +130,22 @@ rm -r {secrets}
 
     pub(crate) fn remove_log(&self) -> io::Result<()> {
         if_present(fs::remove_file(self.log())).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_that_another_user_could_replace_is_refused() {
+        let (user, other) = (1_000, 1_001);
+        for shared_mode in [0o755, 0o2770, 0o1777] {
+            assert!(!is_replaceable(user, [user, user], shared_mode));
+            assert!(!is_replaceable(user, [user, 0], shared_mode));
+            assert!(is_replaceable(user, [user, other], shared_mode));
+            assert!(is_replaceable(user, [other, user], shared_mode));
+        }
+        assert!(is_replaceable(user, [user, user], 0o777));
     }
 }
