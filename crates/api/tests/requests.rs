@@ -4,6 +4,8 @@
 
 #[path = "forms/datasets.rs"]
 mod datasets;
+#[path = "forms/fleet.rs"]
+mod fleet;
 #[path = "forms/flows.rs"]
 mod flows;
 #[path = "forms/kv.rs"]
@@ -12,34 +14,32 @@ mod kv;
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
     list::{
-        AddEdgeDevices, AddName, AddSigner, AddTasks, AgreeToRecovery, Attest, BuyLicence,
-        CancelJob, ChangeAccount, ChangeAllocators, ChangeBucket, ChangeCluster, ChangeCommand,
-        ChangeKey, ChangeService, ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName,
-        CloseJob, ElectValidators, EndGrant, EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner,
-        FindResults, ForgetJob, GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetCommand,
-        GetEvidence, GetFinalBlock, GetHead, GetJob, GetKeySchedule, GetLoadHistory, GetMetrics,
-        GetName, GetNodeUsage, GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks,
-        GetPrivateFile, GetReceipt, GetRights, GetService, GetServiceLog, GetServiceTrust,
-        GetSimulation, GetStatement, GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx,
-        GetValidators, GrantReading, HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks,
-        ListBuckets, ListCommands, ListCompilations, ListDevices, ListDisputes, ListEvidence,
-        ListFailedTasks, ListGrants, ListInvitations, ListJobs, ListNodeTasks, ListNodes,
-        ListObjects, ListPins, ListPrograms, ListProtected, ListRecords, ListRecoveries,
+        AddName, AddSigner, AddTasks, AgreeToRecovery, Attest, BuyLicence, CancelJob,
+        ChangeAccount, ChangeAllocators, ChangeBucket, ChangeCluster, ChangeKey, ChangeService,
+        ChangeTiers, ChangeTrust, CheckBoot, CheckName, CloseJob, ElectValidators, EndGrant,
+        EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock,
+        GetBlocks, GetBoxes, GetCatalog, GetCluster, GetEvidence, GetFinalBlock, GetHead, GetJob,
+        GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetNodeUsage, GetObject, GetOwnerKeys,
+        GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights, GetService,
+        GetServiceLog, GetServiceTrust, GetSimulation, GetStatement, GetStatus, GetStoreStats,
+        GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading, HasBlocks, Invite,
+        ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations, ListDisputes,
+        ListEvidence, ListFailedTasks, ListGrants, ListInvitations, ListJobs, ListNodeTasks,
+        ListNodes, ListObjects, ListPins, ListPrograms, ListProtected, ListRecords, ListRecoveries,
         ListResults, ListSanctions, ListServices, LocateContent, LocateObject, MergeRecord,
-        NameProgram, OrderCommand, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey,
-        ProveLog, ProveName, RemoveEdgeDevice, RemoveName, RemoveNode, RemovePin, RemoveService,
-        RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RevokeGrant, RunService, SearchNames,
-        SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
+        NameProgram, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
+        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
+        ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
+        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, CommandChange, JobOrder, TaskOrder};
+use api::{ClusterChange, Code, JobOrder, TaskOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
     Height, InvitationKind, JobId, KeyChange, KeyPurpose, NewKey, TaskIndex, TaskKey, Time,
     catalog::AttestationType,
-    fleet::{Grant, GrantChain, Permission, Revocation},
 };
 
 fn cid() -> Cid {
@@ -187,7 +187,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     ];
     forms.extend(flows::forms());
     forms.extend(kv::forms());
-    forms.extend(fleet_forms());
+    forms.extend(fleet::forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
     forms.extend(datasets::dataset_forms());
@@ -429,62 +429,6 @@ fn order() -> Signed<protocol::Job> {
     signed(serde_json::from_str(&job.to_string()).unwrap())
 }
 
-/// `ORDER` stands for [`order`].
-fn fleet_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
-    let (job, device) = (JobId(cid()), PublicKey([3; 32]));
-    let (may, labels) = ([Permission::Run].into(), Default::default());
-    let grant = Grant {
-        holder: device,
-        may,
-        labels,
-        issued: Time(1),
-        until: Time(2),
-        parent: None,
-        limits: Default::default(),
-    };
-    let chain = GrantChain::try_from(vec![signed(grant)]).unwrap();
-    vec![
-        (
-            OrderCommand { order: order().into(), dry_run: true }.into_any(),
-            "POST /v1/commands",
-            r#"{"order":ORDER,"dry_run":true}"#,
-        ),
-        (ListCommands { all: true }.into_any(), "GET /v1/commands?all=true", ""),
-        (
-            GetCommand { job, after: Some(2), wait_ms: Some(5) }.into_any(),
-            "GET /v1/commands/CID?after=2&wait_ms=5",
-            "",
-        ),
-        (
-            ChangeCommand { job, change: CommandChange::Cancel }.into_any(),
-            "POST /v1/commands/CID/changes",
-            r#"{"change":"cancel"}"#,
-        ),
-        (ListDevices {}.into_any(), "GET /v1/devices", ""),
-        (
-            AddEdgeDevices { devices: vec![device], labels: [("a".into(), "b".into())].into() }
-                .into_any(),
-            "POST /v1/devices",
-            r#"{"devices":["KEY"],"labels":{"a":"b"}}"#,
-        ),
-        (RemoveEdgeDevice { device }.into_any(), "DELETE /v1/devices/KEY", ""),
-        (
-            CheckGrants { chains: Vec::new() }.into_any(),
-            "POST /v1/grants/checks",
-            r#"{"chains":[]}"#,
-        ),
-        (
-            RevokeGrant { revocation: signed(Revocation { chain }) }.into_any(),
-            "POST /v1/grants/revocations",
-            concat!(
-                r#"{"revocation":{"payload":{"chain":[{"payload":{"holder":"KEY","may":["run"],"#,
-                r#""issued":1,"until":2},"by":"KEY","signature":SIGNATURE}]},"#,
-                r#""by":"KEY","signature":SIGNATURE}}"#
-            ),
-        ),
-    ]
-}
-
 #[test]
 fn every_request_keeps_its_released_method_path_and_body() {
     let named = |text: &str| {
@@ -548,7 +492,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 152);
+    assert_eq!(decoder.types, 153);
 }
 
 #[test]
