@@ -10,7 +10,8 @@ use crate::{
 use std::{collections::BTreeSet, process::Command};
 
 /// Each of these features as `LIBRARY/FEATURE`, with the items that it adds.
-const FOR_TESTS: [(&str, &[&str]); 3] = [
+const FOR_TESTS: [(&str, &[&str]); 4] = [
+    ("ahash/default", &[]),
     ("network/contract", &["network::contract"]),
     ("tokio/test-util", &["time::pause", "time::resume", "time::advance", "start_paused"]),
     ("wasmparser/hash-collections", &[]),
