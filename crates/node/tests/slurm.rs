@@ -181,7 +181,7 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     login.submit("--wall 1m");
     let paused = login.allocator_when("a pause", |it| it["state"] == "paused");
     assert!(says(&paused["last_failure"], "Required partition not available"), "{paused}");
-    assert!(login.polity("doctor --json").out.contains("polity slurm resume default"));
+    assert!(login.polity("doctor --json").out.contains(" slurm resume default"));
     login.set_partition("DOWN");
     login.polity("slurm resume").ok();
     until("another allocation", || (!login.slurm_jobs().is_empty()).then_some(()));

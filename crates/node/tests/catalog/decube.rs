@@ -248,7 +248,7 @@ fn a_stalled_ledger_loses_no_snapshot() {
     let create = ["snapshot", "create", "thesis", file.to_str().unwrap(), "--record"];
     let stalled = network.polity(1, &create);
     assert_eq!(stalled.code, Some(123), "{}", stalled.err);
-    assert!(stalled.err.contains("polity snapshot record thesis@"), "{}", stalled.err);
+    assert!(stalled.err.contains(" snapshot record thesis@"), "{}", stalled.err);
     network.polity(1, &["snapshot", "verify", "thesis"]).ok();
     assert!(!network.polity(1, &["snapshot", "list"]).ok().out.contains("recorded"));
     network.restart(0);

@@ -5,7 +5,7 @@ use crate::test_network::{api_client::ApiClient, fast_blocks, found, until, up_a
 use api::{
     Code,
     kv::HoldKind,
-    request::list::{GetKey, ListHolds, ListPrefixes},
+    request::list::{GetKey, GetStatus, ListHolds, ListPrefixes},
 };
 use protocol::{Params, RULES};
 use std::thread;
@@ -24,10 +24,12 @@ fn a_commit_whose_nodes_are_killed_between_its_phases_ends_with_all_or_nothing()
     api.call(count_both()).unwrap();
 
     let other = ApiClient::of(&homes[0]);
-    assert_eq!(get(&other, "owner 2/l/n").unwrap().value.as_deref(), Some("1"));
-    assert_eq!(code(get(&other, "owner 2/c/n")), Code::Refused);
+    let owner = api.call(GetStatus {}).unwrap().owner;
+    assert_eq!(code(get(&other, "owner 2/l/n")), Code::NotFound, "anybody can take that name");
+    assert_eq!(get(&other, &format!("{owner}/l/n")).unwrap().value.as_deref(), Some("1"));
+    assert_eq!(code(get(&other, &format!("{owner}/c/n"))), Code::Refused);
     assert_eq!(code(other.call(set("l/n", "2"))), Code::NotFound);
-    assert_eq!(other.call(ListPrefixes { owner: Some("owner 2".into()) }).unwrap().len(), 1);
+    assert_eq!(other.call(ListPrefixes { owner: Some(owner.to_string()) }).unwrap().len(), 1);
 
     validator.kill();
     thread::scope(|scope| {
