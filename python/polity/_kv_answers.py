@@ -24,7 +24,7 @@ class LostWrite:
 
 @dataclass(frozen=True)
 class Entry:
-    """The state of a key. The answer to a write has a value only after `add`."""
+    """A key, false if it is absent. The answer to a write has a value only after `add`."""
 
     key: str
     value: bytes | None
@@ -33,6 +33,9 @@ class Entry:
     consistency: Consistency
     guarantee: Guarantee
     lost: tuple[LostWrite, ...] = ()
+
+    def __bool__(self) -> bool:
+        return self.exists
 
     @property
     def exists(self) -> bool:

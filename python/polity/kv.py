@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import math
+import operator
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -79,7 +80,7 @@ class Keys:
     def __init__(self, *, network: str | None = None) -> None:
         self._node = KeysNode(network)
 
-    def create(self, prefix: str, consistency: Consistency) -> None:
+    def create(self, prefix: str, consistency: Consistency = "cluster") -> None:
         """Creates a prefix such as `run/`. Creating it again changes nothing."""
         self._node.write("POST", "prefixes", prefix=prefix, consistency=consistency)
 
@@ -104,20 +105,20 @@ class Keys:
         fence: int | None = None,
     ) -> Entry:
         """Sets a key. With `if_version=0` it must be absent. A locked key needs its `fence`."""
-        fields = {"if_version": if_version, "fence": fence, **_value_field(value)}
+        fields = {**_numbers(if_version=if_version, fence=fence), **_value_field(value)}
         return _kv_answers.entry(self._node.write("POST", "key", key=key, **fields))
 
     def add(
         self, key: str, amount: int = 1, *, if_version: int | None = None, fence: int | None = None
     ) -> Entry:
         """Adds to a counter in one step. The result has the sum as `number`."""
-        fields = {"add": amount, "if_version": if_version, "fence": fence}
+        fields = _numbers(add=amount, if_version=if_version, fence=fence)
         return _kv_answers.entry(self._node.write("POST", "key", key=key, **fields))
 
     def remove(self, key: str, *, if_version: int | None = None, fence: int | None = None) -> Entry:
         """Removes a key, which need not exist."""
-        answer = self._node.write("DELETE", "key", key=key, if_version=if_version, fence=fence)
-        return _kv_answers.entry(answer)
+        fields = _numbers(if_version=if_version, fence=fence)
+        return _kv_answers.entry(self._node.write("DELETE", "key", key=key, **fields))
 
     def list(self, prefix: str, *, local: bool = False) -> Iterator[Entry]:
         """The keys that begin with a text, in order. Each page of up to 1,000 is one read."""
@@ -157,10 +158,12 @@ class Keys:
 
     def add_members(self, key: str, *members: str) -> Members:
         """Adds to a set. Concurrent additions all stay."""
+        _check_members(members)
         return _kv_answers.members(self._node.write("POST", "set", key=key, add=members))
 
     def remove_members(self, key: str, *members: str) -> Members:
         """Removes from a set. An addition that the node has not seen yet stays."""
+        _check_members(members)
         return _kv_answers.members(self._node.write("POST", "set", key=key, remove=members))
 
 
@@ -196,8 +199,34 @@ def _fields(change: Change) -> dict[str, Any]:
     if not isinstance(change, Change):
         message = f"a commit takes changes, not a {type(change).__name__}"
         raise UsageError(message, "write commit(Change('run/a', '1'), ...) or commit(*changes)")
-    fields = {name: it for name, it in vars(change).items() if name != "value" and it is not None}
+    numbers = _numbers(add=change.add, if_version=change.if_version, fence=change.fence)
+    fields: dict[str, Any] = {"key": change.key, "remove": change.remove, **numbers}
     return fields if change.value is None else fields | _value_field(change.value)
+
+
+def _numbers(**given: int | None) -> dict[str, int]:
+    """The numbers that are not `None`, as plain integers: JSON has none of numpy's."""
+    numbers = {}
+    for name, number in given.items():
+        if number is None:
+            continue
+        try:
+            numbers[name] = operator.index(number)
+        except TypeError:
+            message = f"{name} takes a whole number, not {type(number).__name__}"
+            raise UsageError(message, "convert it with int()") from None
+        allowed = range(-(2**63), 2**63) if name == "add" else range(2**64)
+        if numbers[name] not in allowed:
+            message = f"the number for {name} is out of range"
+            raise UsageError(message, f"give one from {allowed[0]} to {allowed[-1]}")
+    return numbers
+
+
+def _check_members(members: tuple[object, ...]) -> None:
+    for member in members:
+        if not isinstance(member, str):
+            message = f"a member is text, not {type(member).__name__}"
+            raise UsageError(message, "convert it with str(), or pass a collection as *members")
 
 
 def _value_field(value: str | bytes) -> dict[str, str]:

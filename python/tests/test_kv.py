@@ -20,10 +20,12 @@ def keys(node):
 
 
 def test_values_conditions_and_counters(keys):
-    keys.create("run/", "cluster")
+    keys.create("run/")
     assert keys.prefixes().items() >= {"run/": "cluster", "public/": "ledger"}.items()
     assert not keys.get("run/a&b=ü+").exists
+    assert not keys.get("run/a&b=ü+")
     first = keys.set("run/a&b=ü+", "0.7", if_version=0)
+    assert first
     read = keys.get("run/a&b=ü+")
     assert (read.text, read.version, read.guarantee) == ("0.7", first.version, "linearizable")
     assert keys.get(read.key, local=True).guarantee == "sequential"
@@ -45,6 +47,10 @@ def test_each_refusal_has_its_class(keys):
         (kv.MalformedError, lambda: keys.set("run/a b", "")),
         (kv.CursorExpiredError, lambda: next(keys.watch("run/", cursor="ledger-1"))),
         (polity.UsageError, lambda: keys.set("run/a", 0.7)),
+        (polity.UsageError, lambda: keys.add("run/a", 0.5)),
+        (polity.UsageError, lambda: keys.remove("run/a", if_version=-1)),
+        (polity.UsageError, lambda: keys.commit(kv.Change("run/a", add=2**63))),
+        (polity.UsageError, lambda: keys.add_members("run/a", ["b", "c"])),
     ]:
         with pytest.raises(kind):
             request()

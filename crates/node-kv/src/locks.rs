@@ -2,12 +2,12 @@
 
 use crate::{
     Kv,
-    errors::{check, needs_quorum, rerouted},
+    errors::{SEE_DOCTOR, check, needs_quorum, rerouted},
     route::{ROUTE_ATTEMPTS, Route, writable_key},
     watch::deadline_after,
 };
 use api::{
-    ApiError,
+    ApiError, Code,
     kv::{Consistency, DEFAULT_LEASE_MS, Guarantee, LockInfo},
     request::{
         Caller,
@@ -88,7 +88,8 @@ impl Kv {
             if !route.consistency.is_strong() {
                 return Err(needs_quorum("locks", &route));
             }
-            let written = self.apply(route.consistency, route.routes, operation.clone()).await?;
+            let written = self.apply(route.consistency, route.routes, operation.clone()).await;
+            let written = written.map_err(with_advice_for_locks)?;
             let outcome = written.map(|it| it.cluster.or(it.ledger).unwrap_or_default());
             if outcome != Err(Rejection::Rerouted) {
                 return Ok((route, outcome));
@@ -118,6 +119,14 @@ impl Kv {
         }
         false
     }
+}
+
+/// The usual advice, to read the key, tells nothing about a lock.
+fn with_advice_for_locks(error: ApiError) -> ApiError {
+    if error.code != Code::OutcomeUnknown {
+        return error;
+    }
+    error.next(format!("the lock may be held until its lease ends; {SEE_DOCTOR}"))
 }
 
 fn describe(route: Route, fence: u64, applied: &Applied) -> LockInfo {

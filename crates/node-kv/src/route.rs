@@ -39,7 +39,10 @@ impl Kv {
             let ledger = self.fresh_ledger().await?;
             route = find(&ledger, me, text, is_exact)?;
         }
-        let route = route.ok_or_else(|| no_prefix(&self.home().chain.ledger(), text))?;
+        let route = route.ok_or_else(|| {
+            let ledger = self.home().chain.ledger();
+            missing_slash(&ledger, me, text).unwrap_or_else(|| no_prefix(&ledger, text))
+        })?;
         if is_exact {
             parse_key(&route.keys.start)?;
         }
@@ -138,6 +141,15 @@ pub(crate) fn writable_key(caller: &Caller, text: &str) -> Result<Name, ApiError
         None => caller.check_write(&key)?,
     }
     Ok(key)
+}
+
+/// The error for a text without a route, if it only lacks the slash of a prefix.
+pub(crate) fn missing_slash(ledger: &Ledger, me: PublicKey, text: &str) -> Option<ApiError> {
+    find(ledger, me, text, false).ok().flatten().map(|_| {
+        let shown = printable(text, 300);
+        ApiError::new(Code::NotFound, format!("'{shown}' is not a key, but {shown}/ is a prefix"))
+            .next(format!("write {shown}/ for the prefix, or {shown}/NAME for a key"))
+    })
 }
 
 pub(crate) fn no_prefix(ledger: &Ledger, text: &str) -> ApiError {

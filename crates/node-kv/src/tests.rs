@@ -431,3 +431,12 @@ fn only_a_public_key_leads_to_the_keys_of_another_owner() {
     assert!(find("owner 1/l/x").unwrap().is_none());
     assert!(route::no_prefix(&ledger, "owner 1/l/x").next.unwrap().ends_with(&by_key));
 }
+
+#[test]
+fn a_prefix_without_its_slash_is_not_called_missing() {
+    let World { ledger, owner, .. } = World::new();
+    assert!(route::find(&ledger, owner, "l", true).unwrap().is_none());
+    let error = route::missing_slash(&ledger, owner, "l").unwrap();
+    assert_eq!(error.message, "'l' is not a key, but l/ is a prefix");
+    assert!(route::missing_slash(&ledger, owner, "none").is_none());
+}

@@ -104,7 +104,11 @@ fn invalid_json(json: &str, error: &serde_json::Error) -> Failure {
     } else {
         text_file::hidden_cause(line)
     };
-    let message = text::truncate_middle(&error.to_string(), 300);
+    let message = error
+        .to_string()
+        .replace("expected i64", "expected a whole number")
+        .replace("expected u64", "expected a whole number from 0");
+    let message = text::truncate_middle(&message, 300);
     Failure::usage(message).next(cause.unwrap_or_else(|| FORMAT.to_string()))
 }
 
@@ -167,6 +171,7 @@ mod tests {
             (r#"[{"key": "a/a", "ifversion": 1}]"#, "unknown field `ifversion`"),
             (r#"[{"key": "a/a", "value": null}]"#, "null is not a value"),
             (r#"[{"key": "a/a", "add": 1, "if_version": null}]"#, "line 1"),
+            (r#"[{"key": "a/a", "add": 0.5}]"#, "expected a whole number"),
             (r#"[{"key": "a/a"}]"#, "change 1 (a/a) does nothing"),
             (r#"[{"key": "a/a", "add": 1, "remove": true}]"#, "several actions"),
         ] {

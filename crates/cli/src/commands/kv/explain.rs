@@ -10,7 +10,7 @@ use client::{exit::Exit, failure::Failure, text};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A key, or a prefix that ends with a slash. Default: all keys
+    /// A key, or a prefix. Default: all keys
     key: Option<String>,
 }
 
@@ -18,7 +18,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = connect::node(&context.data()?)?;
     let mut holds = call(&node, ListHolds {}).await?;
     if let Some(key) = &args.key {
-        holds.retain(|hold| hold.keys.iter().any(|it| covers(it, key) || covers(key, it)));
+        holds.retain(|hold| hold.keys.iter().any(|it| concerns(key, it)));
     }
     context.out.data(&holds, || {
         if holds.is_empty() {
@@ -27,6 +27,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         holds.iter().map(describe_hold).collect::<Vec<_>>().join("\n")
     })?;
     Ok(Exit::Success)
+}
+
+/// As in a listing, `run` also means `run/`.
+fn concerns(asked: &str, held: &str) -> bool {
+    covers(held, asked) || covers(asked, held) || covers(&format!("{asked}/"), held)
 }
 
 fn covers(outer: &str, key: &str) -> bool {
@@ -44,4 +49,20 @@ pub(crate) fn describe_hold(hold: &HoldInfo) -> String {
         HoldKind::Commit => format!("A commit of node {} holds {keys}", hold.holder),
     };
     text::escape(&format!("{subject} since {since}: {}.", hold.reason)).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_needs_no_slash() {
+        for asked in ["run", "run/", "run/job"] {
+            assert!(concerns(asked, "run/job"), "{asked}");
+            assert!(concerns(asked, "run/"), "{asked}");
+        }
+        for asked in ["ru", "run/j", "run/job/part"] {
+            assert!(!concerns(asked, "run/job"), "{asked}");
+        }
+    }
 }

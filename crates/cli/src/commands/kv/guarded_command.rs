@@ -39,6 +39,15 @@ const SUSPENDING: [Signal; 3] = [Signal::SIGTSTP, Signal::SIGTTIN, Signal::SIGTT
 /// How often a job in the background checks whether it has got the terminal that its command needs.
 const TERMINAL_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
+fn start_failure(program: &Path, error: &io::Error) -> Failure {
+    let failure = Failure::file(program, error);
+    if error.kind() == io::ErrorKind::NotFound && program.to_string_lossy().contains(' ') {
+        return failure
+            .next("no shell reads the command; for a whole line, write: -- sh -c 'LINE'");
+    }
+    failure
+}
+
 /// Dropping it kills the command and its children, and takes the terminal back.
 pub(super) struct GuardedCommand {
     child: Child,
@@ -69,7 +78,7 @@ impl GuardedCommand {
             Err(error) => {
                 // Waiting closes its stdin.
                 watchdog.wait().map_err(Failure::internal)?;
-                return Err(Failure::file(Path::new(command.as_std().get_program()), &error));
+                return Err(start_failure(Path::new(command.as_std().get_program()), &error));
             }
         };
         let group = Pid::from_raw(child.id().expect("nobody has waited for it").cast_signed());

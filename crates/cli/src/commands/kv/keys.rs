@@ -24,6 +24,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+const TOO_LARGE: &str = "store large values with 'polity put', and keep their CIDs in keys";
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct CreateArgs {
     /// The prefix, such as run/
@@ -126,14 +128,17 @@ pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Fa
 /// Reads a file, or stdin for `-`.
 pub(super) fn read_input(path: &Path, limit_bytes: u64) -> Result<Vec<u8>, Failure> {
     if path.as_os_str() != "-" {
-        return whole_file::read_bounded(path, limit_bytes).map_err(|it| Failure::file(path, &it));
+        return whole_file::read_bounded(path, limit_bytes).map_err(|error| match error.kind() {
+            io::ErrorKind::FileTooLarge => Failure::file(path, &error).next(TOO_LARGE),
+            _ => Failure::file(path, &error),
+        });
     }
     let mut bytes = Vec::new();
     let read = io::stdin().take(limit_bytes + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::file(Path::new("stdin"), &error))?;
     if bytes.len() as u64 > limit_bytes {
         let message = format!("stdin has more than {}", text::format_size(limit_bytes));
-        return Err(Failure::usage(message).next("store large values with 'polity put'"));
+        return Err(Failure::usage(message).next(TOO_LARGE));
     }
     Ok(bytes)
 }
