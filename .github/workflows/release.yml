@@ -1,0 +1,82 @@
+# Builds the wheels, the Debian packages and the image, and keeps them as artifacts of the run. It
+# publishes nothing. It passes actionlint, but has never run.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  packages:
+    runs-on: ubuntu-24.04
+    # The packages need the glibc of this container or a newer one. The image's base has the same.
+    # rustup takes the version of Rust from rust-toolchain.toml.
+    container: docker.io/library/rust:1-bookworm
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Check that the tag names this version
+        if: github.ref_type == 'tag'
+        run: |
+          id=$(cargo pkgid --package polity)
+          test "$GITHUB_REF_NAME" = "v${id##*[#@]}"
+      - name: Check that the compiled interpreters will run on other processors
+        run: grep -qw avx2 /proc/cpuinfo
+      - name: Install the tools
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends python3-pip python3-venv
+          cargo install cargo-deb --version 3.8.0 --locked
+      - run: cargo xtask python
+      - run: cargo xtask package
+      - name: Collect the packages
+        run: |
+          mkdir dist
+          cp target/*.whl target/debian/*.deb dist/
+          cd dist
+          sha256sum -- *.whl *.deb > SHA256SUMS
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: dist
+          if-no-files-found: error
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-context
+          path: |
+            target/release/polity
+            target/share/polity
+          if-no-files-found: error
+          retention-days: 1
+
+  image:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: image-context
+          path: target
+      - run: buildah build -f Containerfile -t polity target
+      - name: Run a script with pandas, and verify its receipt
+        run: |
+          echo 'import pandas; print(pandas.Series([6, 7]).prod())' > answer.py
+          podman run --rm --read-only --network none -v "$PWD/answer.py:/answer.py:ro" \
+            -v data:/var/lib/polity localhost/polity run /answer.py -o out
+          podman run --rm --read-only --network none -v data:/var/lib/polity localhost/polity verify out
+      - run: buildah push polity oci-archive:polity-image.tar:polity
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image
+          path: polity-image.tar
+          if-no-files-found: error
