@@ -269,6 +269,10 @@ fn run(mut world: World, crash: Crash) -> Option<bool> {
     }
     let on_its_way = is_on_its_way.then(|| world.sent.pop()).flatten();
     world.now = world.now.after_ms(crash.down_ms);
+    // A ledger that goes on meanwhile forgets the outcomes of old writes.
+    if crash.victims & 4 == 0 && crash.down_ms > 0 {
+        world.heartbeat();
+    }
     if crash.victims & 2 != 0 {
         world.restart_cluster();
     }
