@@ -169,7 +169,7 @@ class Job:
             import pandas as pd
         except ImportError as error:
             message = "a table needs pandas, which is not installed"
-            raise UsageError(message, "type: pip install pandas") from error
+            raise UsageError(message, "run: pip install pandas") from error
         tables = []
         for result in self.results():
             problem = result.error()

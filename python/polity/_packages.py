@@ -76,7 +76,7 @@ def _text(requirements: Iterable[str]) -> str:
 
 def _interpreter() -> Path:
     """The installed interpreter: see `Interpreter::installed` in crates/client/src/job."""
-    advice = "type: polity install python; or install the package polity-python"
+    advice = "run: polity install python; or install the package polity-python"
     named = os.environ.get("POLITY_PYTHON")
     if named:
         if not Path(named).is_file():

@@ -97,5 +97,5 @@ def require_pandas() -> Any:
     try:
         import pandas
     except ImportError as error:
-        raise UsageError("this function needs pandas", "type: pip install pandas") from error
+        raise UsageError("this function needs pandas", "run: pip install pandas") from error
     return pandas

@@ -94,7 +94,7 @@ def test_a_missing_interpreter_is_named(index, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(index))
     monkeypatch.setenv("POLITY", str(index / "bin/polity"))
     with pytest.raises(
-        polity.UsageError, match=r"is not installed(.|\n)*type: polity install python"
+        polity.UsageError, match=r"is not installed(.|\n)*run: polity install python"
     ):
         _packages.fetch(["greeting"])
 

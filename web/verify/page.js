@@ -180,7 +180,7 @@ if (!canVerify()) {
       "bad",
       "This browser cannot verify",
       what,
-      "Use another one, or type: polity verify FOLDER",
+      "Use another one, or run: polity verify FOLDER",
     ),
   );
   byId("choices").disabled = true;

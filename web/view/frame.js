@@ -111,7 +111,7 @@ export function sharedLink() {
     h(
       "p",
       null,
-      `${reach} To end that earlier, type: `,
+      `${reach} To end that earlier, run: `,
       h("code", null, `polity grant revoke ${short(shared.grant)}`),
     ),
     ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname) &&

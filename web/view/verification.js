@@ -38,7 +38,7 @@ async function fetchResults(filesPath, signed, signal, onProgress) {
  */
 export async function verifyJob(job, filesPath, signal, show) {
   if (!canVerify()) {
-    const next = "Download the receipt, and type: polity verify receipt.polity";
+    const next = "Download the receipt, and run: polity verify receipt.polity";
     return show(
       banner("bad", "This browser cannot verify", "It has no WebAssembly, or is too old.", next),
     );

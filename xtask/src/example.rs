@@ -18,7 +18,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         [name, option, file] if NAMES.contains(&name.as_str()) && option == "--polity" => {
             (name, fs::canonicalize(file).with_context(|| file.clone())?)
         }
-        _ => bail!("type: cargo xtask example {} [--polity FILE]", NAMES.join("|")),
+        _ => bail!("run: cargo xtask example {} [--polity FILE]", NAMES.join("|")),
     };
     python_package::find_or_install_python(steps)?;
     let interpreters = small_interpreters::set_up(project, steps)?;

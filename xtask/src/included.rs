@@ -132,7 +132,7 @@ mod tests {
         let root = here.join("..");
         assert!(
             read(&root.join(STAGES.committed))?.ends_with(&STAGES.digest_section(&root)?),
-            "{} is out of date; type: cargo xtask stages",
+            "{} is out of date; run: cargo xtask stages",
             STAGES.committed
         );
         Ok(())

@@ -90,7 +90,7 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     for name in FILES {
         let path = from.join(name);
         fs::copy(&path, to.join(name))
-            .with_context(|| format!("{}; type: cargo xtask python", path.display()))?;
+            .with_context(|| format!("{}; run: cargo xtask python", path.display()))?;
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         println!("{}", package.display());
     }
     if !succeeds(Command::new(cargo()).args(["deb", "--version"])) {
-        bail!("cargo-deb is not installed; type: {INSTALL}");
+        bail!("cargo-deb is not installed; run: {INSTALL}");
     }
     let mut deb = steps.cargo("deb --package polity --no-build --locked");
     steps.run("the package", &mut deb)

@@ -61,7 +61,6 @@ const FOR_OTHERS: &[&str] = &[
     "owner can use: ",
     "owner sees why with: ",
     "owner to run: ",
-    "owner to type: ",
     "who types: ",
 ];
 
@@ -123,7 +122,7 @@ mod tests {
         assert_eq!(with_dir("polity edge list"), "polity --data 'my node' edge list");
         assert_eq!(with_dir("polity grant list"), "polity --data 'my node' grant list");
         for same in [
-            "ask their owner to type: polity grant KEY --may run",
+            "ask their owner to run: polity grant KEY --may run",
             "ask that owner to run: polity account settle KEY 1 --reference='Y'",
             "type on their machines: polity doctor",
             "look for the problem on their machines with: polity doctor",

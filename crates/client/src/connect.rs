@@ -149,7 +149,7 @@ pub fn no_node_failure(data: &DataDir) -> Failure {
         }
         DirOrigin::Named if data.genesis().is_ok_and(|genesis| genesis.is_none()) => {
             failure(format!("no node runs in {dir}: it belongs to no network yet")).next(format!(
-                "if you founded a network, type: polity up --data {dir} --genesis FILE; if you \
+                "if you founded a network, run: polity up --data {dir} --genesis FILE; if you \
                  have a line of 'polity invite', pass it to: polity up --data {dir} --join -"
             ))
         }

@@ -123,7 +123,7 @@ impl Located {
         match self.entry.as_ref().filter(is_snapshot) {
             None => Ok(self),
             Some(entry) => Err(Failure::usage(format!("{} is a snapshot", entry.reference)).next(
-                format!("type: polity snapshot restore {}", text::shell_quote(&entry.reference)),
+                format!("run: polity snapshot restore {}", text::shell_quote(&entry.reference)),
             )),
         }
     }

@@ -91,7 +91,7 @@ impl Stall {
 impl fmt::Display for Stall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let advice = match self {
-            Self::NoNode => " if it has stopped, type: polity up",
+            Self::NoNode => " if it has stopped, run: polity up",
             Self::Recovery | Self::NoBlock => " see: polity doctor",
             Self::NoQuorum { .. } => "\nsee which are missing with: polity node list",
         };

@@ -42,7 +42,7 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>) {
         if let Err(error) = log_client.take_over_if_needed(&mut previous).await {
             let problem = format!(
                 "the cluster cannot replace its removed voters yet, because {error}. Start and \
-                 update that machine; if it is lost, type: polity node remove NODE"
+                 update that machine; if it is lost, run: polity node remove NODE"
             );
             log_client.wire.problems.report(log_client.wire.me, None, problem);
             sleep(RETRY_PAUSE).await;

@@ -21,7 +21,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sim::world::{Setting, World};
 use std::{env, path::PathBuf, process::Command};
 
-const OUT_OF_DATE: &str = "web/verify/verifier.wasm.gz is out of date; type: cargo xtask verifier";
+const OUT_OF_DATE: &str = "web/verify/verifier.wasm.gz is out of date; run: cargo xtask verifier";
 /// The exit codes of `polity verify`.
 const VERIFIED: u8 = 0;
 const NOT_VERIFIED: u8 = 123;

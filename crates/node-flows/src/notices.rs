@@ -214,7 +214,7 @@ impl Notices<'_> {
             }
             let next = match &spec.to {
                 SinkAddress::Api {} => Some(
-                    "no client reads this sink; for to = \"stdout\", type: polity stream run FILE"
+                    "no client reads this sink; for to = \"stdout\", run: polity stream run FILE"
                         .into(),
                 ),
                 to if to.is_local() => Some(format!(

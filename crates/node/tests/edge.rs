@@ -70,7 +70,7 @@ fn client(action: &str, dir: &Path) -> Command {
     } else {
         "/usr/bin/python3".into()
     };
-    assert!(python.exists(), "the tools for Python are missing; type: cargo xtask test");
+    assert!(python.exists(), "the tools for Python are missing; run: cargo xtask test");
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]).arg(python).args([CLIENT, action, "--dir"]).arg(dir);
     command

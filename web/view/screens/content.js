@@ -118,7 +118,7 @@ export function contentScreen({ query, signal }) {
         h(
           "p",
           null,
-          "To spread content over other nodes, type: ",
+          "To spread content over other nodes, run: ",
           h("code", null, "polity storage protect CID 4+2"),
         ),
       count > from + LISTED && h("a", { href: `/content?from=${from + LISTED}` }, "More content"),

@@ -124,7 +124,7 @@ export const clusterScreen = (route) =>
               ),
           ];
         }),
-      empty: ["None. To add a machine, type:", "polity invite --mine"],
+      empty: ["None. To add a machine, run:", "polity invite --mine"],
     }),
   );
 

@@ -147,7 +147,7 @@ function receiptCard({ id, signal }, panel) {
       h(
         "p.quiet",
         null,
-        "To get all results in a folder, type: ",
+        "To get all results in a folder, run: ",
         h("code", null, `polity job get ${short(id)}`),
       ),
     report,

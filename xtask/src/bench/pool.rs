@@ -46,7 +46,7 @@ const LEVELS: [Level; 2] = [
 
 /// Measures one call at a time, a `map` with defaults, and a `map` with a task for each call.
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    ensure!(env.has_python, "there is no interpreter; type: cargo xtask python");
+    ensure!(env.has_python, "there is no interpreter; run: cargo xtask python");
     let times = env.full_or_quick(100, 20);
     let dask_call = baselines::dask_single(env, steps, times)?;
     let dask_map = baselines::dask_many(env, steps, CALLS)?;

@@ -59,7 +59,7 @@ struct Scripts<'a> {
 
 /// Measures the short scripts, then the work of the long ones.
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    ensure!(env.has_python, "there is no interpreter; type: cargo xtask python");
+    ensure!(env.has_python, "there is no interpreter; run: cargo xtask python");
     let native = interpreter_with(env, steps, PACKAGES)?;
     let network = LocalNetwork::start(env, 1, 1)?;
     let scripts = Scripts { env, node: network.home(), native };

@@ -44,7 +44,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
             if !is_idle(data) {
                 print_message(&format!(
                     "The node in the background has version {}, and this command {VERSION}. To \
-                     update the node, wait until its jobs have ended, or type: polity down \
+                     update the node, wait until its jobs have ended, or run: polity down \
                      --force",
                     run.version
                 ));

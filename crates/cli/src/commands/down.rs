@@ -47,7 +47,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Ok(left) => left,
         // A node that does not answer is only stopped with `--force`.
         Err(failure) if !args.force => {
-            return Err(failure.next("to stop the node anyway, type: polity down --force"));
+            return Err(failure.next("to stop the node anyway, run: polity down --force"));
         }
         Err(_) => PendingWork::default(),
     };
@@ -61,7 +61,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             None => format!("{running} {run} on this node"),
         };
         return Err(Failure::new(Exit::Refused, message).next(
-            "list the jobs with 'polity job list'; to stop the node anyway, type: polity down \
+            "list the jobs with 'polity job list'; to stop the node anyway, run: polity down \
              --force",
         ));
     }

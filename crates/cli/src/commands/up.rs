@@ -229,8 +229,8 @@ fn check_network(args: &Args, join: Option<&JoinLine>, data: &DataDir) -> Result
         (None, None) => {
             let dir = text::path(data.root());
             Err(Failure::usage(format!("{dir} belongs to no network yet")).next(
-                "if you founded a network, type: polity up --genesis FILE; to join one, ask a \
-                 member for a line of 'polity invite', then type: polity up --join -",
+                "if you founded a network, run: polity up --genesis FILE; to join one, ask a \
+                 member for a line of 'polity invite', then run: polity up --join -",
             ))
         }
     }
@@ -247,7 +247,7 @@ fn read_join(text: &str) -> Result<JoinLine, Failure> {
         // A terminal passes on at most 4,096 characters of a line, including its end (termios(3)).
         let next = match error {
             LineError::Damaged(_) if is_typed => {
-                "a terminal cuts a line after 4,095 characters: save the line in a file, and type: \
+                "a terminal cuts a line after 4,095 characters: save the line in a file, and run: \
                  polity up --join @FILE"
             }
             _ => "ask a member for a line of: polity invite",

@@ -84,7 +84,7 @@ fn kept_lines(report: &MaintenanceReport) -> Vec<String> {
     if *damaged > 0 {
         let damaged = text::plural(*damaged as usize, "block");
         lines.push(format!(
-            "nothing can be deleted, because {damaged} with links cannot be read; first type: polity \
+            "nothing can be deleted, because {damaged} with links cannot be read; first run: polity \
              storage repair"
         ));
     }
@@ -152,7 +152,7 @@ pub(crate) fn durability_shortfall(
     (usize::from(tolerance.nodes) < durability.parity()).then(|| {
         format!(
             "{durability} would survive the loss of any {}, but too few nodes are connected now\n\
-             when there are more, type: polity storage protect {object} {durability}",
+             when there are more, run: polity storage protect {object} {durability}",
             text::plural(durability.parity(), "node")
         )
     })

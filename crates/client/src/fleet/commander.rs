@@ -140,7 +140,7 @@ impl<N: NodeApi> Commander<N> {
         let reason = reason.unwrap_or_else(|| "they belong to others".into());
         let devices = text::plural(forbidden.len(), "matching device");
         Failure::new(Exit::Refused, format!("you may command none of {devices}: {reason}")).next(
-            format!("ask their owner to type: polity grant {} --may run", self.signer.principal),
+            format!("ask their owner to run: polity grant {} --may run", self.signer.principal),
         )
     }
 

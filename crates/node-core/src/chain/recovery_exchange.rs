@@ -150,7 +150,7 @@ impl RecoveryExchange {
                 logged = Some(id);
                 tracing::warn!(
                     "other owners say that the ledger has lost its validators, and continue it with \
-                     new ones. Ask them; to agree, type: polity validator recover {id} (or, if this \
+                     new ones. Ask them; to agree, run: polity validator recover {id} (or, if this \
                      node is still starting: polity up --accept-recovery {id})"
                 );
             }

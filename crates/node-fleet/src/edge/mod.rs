@@ -168,7 +168,7 @@ impl EdgeService {
 
     async fn connect(&self) -> anyhow::Result<BrokerLink> {
         let read = |name: &String| {
-            let missing = || format!("a secret is missing; type: polity secret set {name}");
+            let missing = || format!("a secret is missing; run: polity secret set {name}");
             self.data.secret(name)?.with_context(missing)
         };
         let secret = self.config.secret.as_ref().map(read).transpose()?;

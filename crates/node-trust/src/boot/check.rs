@@ -188,7 +188,7 @@ pub(super) fn check_unshared(
     let other = all.iter().find(|(other, it)| **other != node && it.fingerprint == fingerprint);
     let Some(other) = other.map(|(other, _)| short_id(other)) else { return Ok(()) };
     Err(refused(format!(
-        "its TPM is already enrolled for {other}; to move it, first type: polity trust boot remove {other}"
+        "its TPM is already enrolled for {other}; to move it, first run: polity trust boot remove {other}"
     )))
 }
 
@@ -199,7 +199,7 @@ fn compare(
 ) -> (BootState, Option<String>) {
     let pin = format!("polity trust boot pin {}", short_id(node));
     if pinned.is_empty() {
-        return (BootState::Unpinned, Some(format!("no boot values are pinned yet; type: {pin}")));
+        return (BootState::Unpinned, Some(format!("no boot values are pinned yet; run: {pin}")));
     }
     let changed = pinned.iter().filter(|value| !values.contains(value));
     let changed: Vec<_> = changed.map(|it| format!("PCR {} ({})", it.pcr, it.meaning())).collect();

@@ -160,7 +160,7 @@ impl ApiService {
             self.check_node_admitted(&node)?;
             return self.home().cluster.remove(node).await.map_err(|error| {
                 cluster_refusal(error).next(format!(
-                    "see 'polity cluster status'; if the machine is lost or stolen, type: polity \
+                    "see 'polity cluster status'; if the machine is lost or stolen, run: polity \
                      node remove {node}"
                 ))
             });

@@ -147,7 +147,7 @@ fn lifetime_too_long(longest_ms: u64) -> ApiError {
     };
     let plural = if number == 1 || unit == "ms" { "" } else { "s" };
     let message = format!("an invitation is valid for {number} {unit}{plural} at most here");
-    ApiError::new(Code::Refused, message).next(format!("type: polity invite --for {number}{short}"))
+    ApiError::new(Code::Refused, message).next(format!("run: polity invite --for {number}{short}"))
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ impl ApiService {
             ))
             .next(format!(
                 "tell the other owners. To follow them, stop this node, set its directory 'chain' \
-                 aside, and type: polity up --accept-recovery {id}"
+                 aside, and run: polity up --accept-recovery {id}"
             )));
         }
         if !chosen.has_enough_signatures() && ledger.validators().contains(&self.me()) {

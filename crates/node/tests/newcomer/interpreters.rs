@@ -90,7 +90,7 @@ fn a_running_node_uses_what_the_user_compiles_where_the_programs_directory_is_cl
     printed(&mut polity(&user, rerun), 0);
     fs::remove_dir_all(directory).unwrap();
     let text = printed(&mut polity(&user, rerun), 125);
-    assert!(text.ends_with("type: polity install javascript"), "{text}");
+    assert!(text.ends_with("run: polity install javascript"), "{text}");
 }
 
 /// Writes a program that ends with this exit code.
@@ -153,5 +153,5 @@ fn another_program_in_the_place_of_the_interpreter_is_noticed() {
     fs::rename(user.at("share/polity/python.wasm"), earlier).unwrap();
     fs::write(user.at("work/script.py"), "print(1)").unwrap();
     let text = printed(&mut polity(&user, "run script.py"), 125);
-    assert!(text.contains("python is outdated type: polity install python;"), "{text}");
+    assert!(text.contains("python is outdated run: polity install python;"), "{text}");
 }

@@ -33,7 +33,7 @@ def train(model, path): return model + 0.01, 100
 ";
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    ensure!(env.has_python, "there is no interpreter; type: cargo xtask python");
+    ensure!(env.has_python, "there is no interpreter; run: cargo xtask python");
     let rows = env.full_or_quick(1_000_000, 20_000);
     let table = write_table(env, rows)?;
     let sites = Sites::start(env)?;

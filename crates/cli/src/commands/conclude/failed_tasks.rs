@@ -157,7 +157,7 @@ fn suggestions(run: &RunContext<'_>, job: JobId, ends: &BTreeSet<End>) -> Vec<St
         if ends.contains(&End::OutOfFuel) {
             advice.push(format!("Out of fuel: {FIRST_SEE_WHETHER_IT_ENDS}."));
         }
-        advice.push(format!("To run what failed again with a higher limit, type:\n  {command}"));
+        advice.push(format!("To run what failed again with a higher limit, run:\n  {command}"));
     }
     let reads_a_file = run.table.rows().iter().all(|task| task.inputs.len() == 1);
     if ends.contains(&End::Trap(Trap::Unreachable)) && run.table.args.is_empty() && reads_a_file {

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// The advice for a wrong clock.
 const SET_CLOCK: &str = "have it set automatically: timedatectl set-ntp true";
 /// The advice when it is unclear which clock is wrong.
-const UNCLEAR_CLOCK: &str = "if this clock is behind, type: timedatectl set-ntp true; if it is \
+const UNCLEAR_CLOCK: &str = "if this clock is behind, run: timedatectl set-ntp true; if it is \
                              right, the clocks of others were ahead: wait until that time, or \
                              found a new network with: polity found";
 

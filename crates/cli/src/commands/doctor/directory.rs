@@ -69,7 +69,7 @@ fn genesis(data: &DataDir, which: &str) -> Check {
         }
         Ok(None) => {
             Check::warn("directory", format!("{shown} ({which}) belongs to no network yet.")).next(
-                "if you founded a network, type: polity up --genesis FILE; to join one, type: \
+                "if you founded a network, run: polity up --genesis FILE; to join one, run: \
                  polity up --join -",
             )
         }

@@ -36,7 +36,7 @@ fn admission(node: &NodeAnswers) -> Check {
     }
     if !status.admitted {
         return Check::bad("admission", "This node is not a member of the network.")
-            .next("ask a member for a line of 'polity invite', then type: polity up --join -");
+            .next("ask a member for a line of 'polity invite', then run: polity up --join -");
     }
     let own = node.nodes.iter().find(|info| info.node == status.node);
     let Some(until) = own.and_then(|info| info.barred_until) else {

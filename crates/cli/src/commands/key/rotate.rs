@@ -78,7 +78,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .print_message(context.advice(&describe_machines(&machines, keys.recovery_keys.len())));
         let stopped = describe_stopped(&node).await.unwrap_or_else(|error| {
             vec![format!(
-                "Your services and flows stop, but cannot be listed now: {}. Later, type:\n  \
+                "Your services and flows stop, but cannot be listed now: {}. Later, run:\n  \
                  polity service list\n  polity stream list",
                 error.message
             )]
@@ -91,7 +91,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     if !status.admitted {
         context.out.print_message(format!(
-            "This machine is not yet a member. Stop its node, and type:\n  polity up --data {} \
+            "This machine is not yet a member. Stop its node, and run:\n  polity up --data {} \
              --owner-key {}",
             text::shell_quote(&data.root().to_string_lossy()),
             text::shell_quote(&data.root().join("owner.key").to_string_lossy()),
@@ -134,7 +134,7 @@ fn describe_machines(machines: &[NodeInfo], recovery_keys: usize) -> String {
         let names: Vec<_> = machines.iter().map(|info| text::short_id(info.node)).collect();
         message.push_str(&format!(
             "\nBesides this one, these nodes run in your name: {}. If one is not yours, or is \
-             lost, type:\n  polity node remove NODE",
+             lost, run:\n  polity node remove NODE",
             names.join(", ")
         ));
     }

@@ -38,7 +38,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&schedule, || schedule.as_ref().map(describe).unwrap_or_default())?;
     if schedule.is_none() {
         let message =
-            "Your key has no schedule. To set one, type:\n  polity key rotate --every 90d";
+            "Your key has no schedule. To set one, run:\n  polity key rotate --every 90d";
         context.out.print_message(context.advice(message));
     }
     Ok(Exit::Success)

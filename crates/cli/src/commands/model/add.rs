@@ -126,7 +126,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .print_message("It computes in 32 bits: int64 values wrap, and doubles are rounded.");
     }
     if program::find(&manifest.architecture).is_none() {
-        context.out.print_message("Before its first run, type: polity install models");
+        context.out.print_message("Before its first run, run: polity install models");
     }
     Ok(Exit::Success)
 }

@@ -23,7 +23,7 @@ fn description(model: &Model) -> String {
     let untrusted =
         |field: &str| text::escape(&text::truncate(field, MAX_FIELD_CHARS)).into_owned();
     let program = ModelProgram::of(&manifest.architecture);
-    let state = program.find().map_or("missing; type: polity install models", |_| "installed");
+    let state = program.find().map_or("missing; run: polity install models", |_| "installed");
     let mut fields = vec![
         ("model", model.reference()),
         ("purpose", manifest_name(manifest.purpose)),

@@ -53,7 +53,7 @@ pub(in crate::commands) async fn program_file(
     }
     program.find().ok_or_else(|| {
         Failure::usage(format!("the program {}, which runs this model, is {state}", program.name))
-            .next("type: polity install models")
+            .next("run: polity install models")
     })
 }
 

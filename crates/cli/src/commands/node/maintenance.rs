@@ -53,7 +53,7 @@ pub(in crate::commands) struct UncordonArgs {
 #[command(after_help = "\
 The node gets no new tasks, and the command waits until its tasks have ended.
 Then you can stop the node. The command warns you if your jobs or the ledger
-would stop too, as with two machines. Afterwards, type: polity node uncordon
+would stop too, as with two machines. Afterwards, run: polity node uncordon
 
 Examples:
   polity node drain && systemctl stop polity

@@ -127,7 +127,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         && select::find(&node, name).await?.is_some()
     {
         return Err(Failure::new(Exit::Refused, format!("a flow is named {name} already"))
-            .next(format!("choose another name, or type: polity stream remove {name}")));
+            .next(format!("choose another name, or run: polity stream remove {name}")));
     }
     let name = match &kept {
         Some(name) => name.clone(),

@@ -317,7 +317,7 @@ fn print_result(
 fn print_how_to_go_on(name: &str, served: &StandardStreams, context: &Context<'_>) {
     let mut lines = vec![
         format!("See the flow with: polity stream describe {name}"),
-        format!("It runs until you type: polity stream stop {name}"),
+        format!("It runs until you run: polity stream stop {name}"),
     ];
     lines.extend(served.stdin.iter().map(|source| {
         format!("Its source {source} waits for: polity stream send {name} --source {source}")

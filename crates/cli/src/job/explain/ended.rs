@@ -98,18 +98,18 @@ impl JobFacts<'_> {
             // Only the grant of a guest stops a job that has no budget of its own.
             NotAgreed::OverBudget if self.detail.order.payload.terms.budget.is_none() => {
                 explanation.or_next(format!(
-                    "to run the rest, add a new grant and type: polity rerun {} --failed",
+                    "to run the rest, add a new grant and run: polity rerun {} --failed",
                     self.id()
                 ))
             }
             NotAgreed::OverBudget => explanation.or_next(format!(
-                "to run the rest, type: polity rerun {} --failed --budget AMOUNT",
+                "to run the rest, run: polity rerun {} --failed --budget AMOUNT",
                 self.id()
             )),
             NotAgreed::Poison => {
                 let explanation = explanation.and(self.replicas_at_end(task));
                 explanation.or_next(format!(
-                    "test the program with this input on your machine; to try again, type: polity \
+                    "test the program with this input on your machine; to try again, run: polity \
                      rerun {} --failed",
                     self.id()
                 ))

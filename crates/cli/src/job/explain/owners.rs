@@ -207,7 +207,7 @@ impl JobFacts<'_> {
                 "submit it again with all its files: polity run …".into()
             }
             NoResult::BadProgram => {
-                "compile it for wasm32-wasip1 or wasm32-wasip2, then type: polity run …".into()
+                "compile it for wasm32-wasip1 or wasm32-wasip2, then run: polity run …".into()
             }
             NoResult::HostFailure => {
                 "look for the problem on that machine with: polity doctor".into()

@@ -148,7 +148,7 @@ impl Installer<'_> {
         };
         let (other, name) = (text::path(&other), self.version.name);
         Err(Failure::usage(format!("{other} is a different version that you cannot replace"))
-            .next(format!("ask its owner to type: polity install {name}")))
+            .next(format!("ask its owner to run: polity install {name}")))
     }
 
     /// Checks a program, and moves it into its place by way of the directory `parts`.

@@ -148,9 +148,9 @@ pub(crate) fn versions_in(program: &str, directories: &[PathBuf]) -> Vec<PathBuf
 pub fn with_install_advice(failure: Failure) -> Failure {
     let mut versions = INTERPRETERS.iter().flat_map(Interpreter::versions);
     let install = match versions.find(|it| failure.message.contains(it.cid)) {
-        Some(it) => format!("the program is an interpreter; type: polity install {}", it.name),
+        Some(it) => format!("the program is an interpreter; run: polity install {}", it.name),
         None if PROGRAMS.iter().any(|it| failure.message.contains(&it.cid().to_string())) => {
-            "the program runs models; type: polity install models".into()
+            "the program runs models; run: polity install models".into()
         }
         None => return failure,
     };
@@ -183,16 +183,16 @@ impl Interpreter {
             return Failure::usage(format!("{} names {path}, which is no file", self.variable));
         }
         if let Some(reason) = self.passed_over_in(&directories()) {
-            return Failure::usage(reason).next(format!("type: polity install {name}"));
+            return Failure::usage(reason).next(format!("run: polity install {name}"));
         }
         match self.is_outdated() {
             true => Failure::usage(format!("the installed interpreter {name} is outdated")).next(
                 format!(
-                    "type: polity install {name}; the old one stays for reruns of its receipts"
+                    "run: polity install {name}; the old one stays for reruns of its receipts"
                 ),
             ),
             false => Failure::usage(format!("the interpreter {name} is not installed here"))
-                .next(format!("type: polity install {name}; or install the package polity-python")),
+                .next(format!("run: polity install {name}; or install the package polity-python")),
         }
     }
 
@@ -282,7 +282,7 @@ mod tests {
         };
         for Version { cid, .. } in INTERPRETERS.iter().flat_map(Interpreter::versions) {
             let next = missing(&format!("  the program  {cid}"));
-            let (_, name) = next.split_once("type: polity install ").unwrap();
+            let (_, name) = next.split_once("run: polity install ").unwrap();
             assert_eq!(Installer::named(name).unwrap().cid().to_string(), *cid);
             assert!(missing(&format!("  the program  {cid}\n  a.csv  x")).contains("--inputs"));
         }

@@ -327,7 +327,7 @@ impl Home {
                 Exit::Refused,
                 "this node is not a member of the network yet",
             )
-            .next("ask a member for a line of 'polity invite', then type: polity up --join -"));
+            .next("ask a member for a line of 'polity invite', then run: polity up --join -"));
         }
         Ok(Self { status, genesis, key, present_key: present })
     }

@@ -79,7 +79,7 @@ fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failure> {
         let literal: PathBuf = literal.components().collect();
         return Err(Failure::usage(format!("{} is a directory", text::path(&literal))).next(
             format!(
-                "to run one task for each file in it, type: --each '{}/*'",
+                "to run one task for each file in it, run: --each '{}/*'",
                 text::path(&literal)
             ),
         ));
