@@ -8,7 +8,8 @@ use protocol::{
 };
 use std::collections::BTreeMap;
 
-/// The balances that follow from a set of entries, in whichever order and however often they arrive.
+/// The balances that follow from a set of entries, in whichever order and however often they
+/// arrive.
 #[derive(Clone, Debug)]
 pub struct Accounts {
     owner: PublicKey,
@@ -16,7 +17,7 @@ pub struct Accounts {
     counted: CountedLines,
     /// The latest credit, by debtor and creditor. The limit breaks a tie of times.
     credits: BTreeMap<(PublicKey, PublicKey), (Time, Option<Amount>)>,
-    /// Only of debtors with a limit.
+    /// Only debtors with a limit have one.
     exposures: BTreeMap<PublicKey, Exposure>,
 }
 
@@ -78,10 +79,11 @@ impl Accounts {
     }
 
     /// How much more this machine may deliver to `debtor`; `None` without a limit. The owner's
-    /// `machines` do not see each other's deliveries, so each gets an equal part of the unused credit.
+    /// `machines` do not see each other's deliveries, so each gets an equal part of the unused
+    /// credit.
     pub fn available(&self, debtor: PublicKey, machines: usize) -> Option<Sum> {
         let account = self.account(debtor);
-        // This owner's own debt is no security: it may pay that before the work is acknowledged.
+        // This owner's own debt is not collateral: it may pay that before the work is acknowledged.
         let unused = Sum::from(account.credit_given?) - account.balance.max(Sum::ZERO);
         Some(Sum(unused.0 / machines.max(1) as i128) - account.unacknowledged)
     }

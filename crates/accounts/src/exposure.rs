@@ -1,7 +1,7 @@
 //! Work that a machine has handed to a home, and that no entry bills yet.
 //!
-//! A home sees outcomes before the ledger does, and can keep them without an agreement. Such work is
-//! not a debt, because nothing proves it, but it uses up the credit.
+//! A home sees outcomes before the ledger does, and can keep them without an agreement. Such work
+//! is not a debt, because nothing proves it, but it uses up the credit.
 
 use identity::PublicKey;
 use protocol::{

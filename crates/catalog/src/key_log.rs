@@ -14,7 +14,8 @@ pub const KV_NAMES: &str = ".kv/";
 /// The latest changes that are kept for the watchers of one owner's keys.
 const KEPT_CHANGES: usize = 10_000;
 
-/// The changes to one owner's records below [`KV_NAMES`], in the order in which this replica got them.
+/// The changes to one owner's records below [`KV_NAMES`], in the order in which this replica got
+/// them.
 #[derive(Debug, Default)]
 pub struct KeyLog {
     count: u64,
@@ -60,8 +61,8 @@ impl Catalog {
         self.key_logs.get(owner)
     }
 
-    /// An owner's entries of the type `free` from the name `start` on, sorted by key. Deletions do not
-    /// slow this down.
+    /// An owner's entries of the type `free` from the name `start` on, sorted by key. Deletions do
+    /// not slow this down.
     pub fn free_entries(&self, owner: PublicKey, start: &str) -> FreeEntries<'_> {
         let first = EntryKey { owner, name: Name::lower_bound(start), version: None };
         let free = Term::text(Field::Type, EntryType::Free.as_str());

@@ -2,9 +2,9 @@
 //! in.
 //!
 //! A [`Catalog`] keeps, for each version of a name, the highest deletion and above it the highest
-//! record of each writer. That is a join: every order, loss and repetition of records ends in the same
-//! state. [`Query`] searches it. A [`Reconciliation`] says what to ask another replica, which responds
-//! with [`Catalog::answer`].
+//! record of each writer. That is a join: every order, loss and repetition of records ends in the
+//! same state. [`Query`] searches it. A [`Reconciliation`] says what to ask another replica, which
+//! responds with [`Catalog::answer`].
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

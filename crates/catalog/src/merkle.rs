@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 /// A branch with no more ids than this is a leaf.
 pub(crate) const LEAF_IDS: usize = 32;
-/// A prefix has at most so many groups of four bits. No honest tree is nearly as deep.
+/// A prefix has at most this many groups of four bits. No honest tree is nearly as deep.
 pub(crate) const MAX_DEPTH: u8 = 15;
 pub(crate) const CHILDREN: u64 = 16;
 /// Bytes of a child's hash that a message carries.

@@ -72,7 +72,7 @@ impl Query {
     fn add(&mut self, word: &str) -> Result<(), String> {
         let at = word
             .find(['=', '<', '>', '!'])
-            .ok_or("it is no condition; put prefix= or tag= before it")?;
+            .ok_or("it is not a condition; put prefix= or tag= before it")?;
         let (field, rest) = word.split_at(at);
         let operator = OPERATORS.into_iter().find(|it| rest.starts_with(it) && !field.is_empty());
         let operator = operator.ok_or("write a field, one of = != < <= > >=, and a value")?;
@@ -144,7 +144,7 @@ fn words(text: &str) -> Result<Vec<String>, Refusal> {
         }
     }
     if is_quoted {
-        return Err(Refusal::Query("a quotation mark in the query has no partner".into()));
+        return Err(Refusal::Query("a quotation mark in the query is not closed".into()));
     }
     words.retain(|word| !word.is_empty());
     Ok(words)

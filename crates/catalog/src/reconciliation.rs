@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub enum Next {
     /// Sends the request, and gives the reply to [`Reconciliation::receive`].
     Ask(SyncRequest),
-    /// Forgets these records, which others deleted while this replica was away. Then writes those anew
+    /// Forgets these records, which others deleted while this replica was away. Then rewrites those
     /// that are `unsent`: nobody else can have seen them.
     Drop { ids: Vec<Digest>, unsent: Vec<Arc<CheckedRecord>> },
     /// The replicas have equal roots.
@@ -31,7 +31,7 @@ pub enum Next {
     PeerOutdated,
 }
 
-/// One side of a reconciliation: that which asks.
+/// The requesting side of a reconciliation.
 #[derive(Debug)]
 pub struct Reconciliation {
     me: PublicKey,
@@ -249,7 +249,7 @@ impl Catalog {
                 let (answered, records) = self.first_records(ids.iter());
                 Ok(SyncReply::Records { answered: answered as u32, records })
             }
-            _ => Err(Refusal::Protocol("its request is beyond the bounds")),
+            _ => Err(Refusal::Protocol("its request exceeds the limits")),
         }
     }
 

@@ -74,7 +74,7 @@ impl CheckedRecord {
     /// Reads a record from this node's own disk, whose signature was checked before it was stored.
     ///
     /// # Errors
-    /// If the bytes are no record.
+    /// If the bytes are not a record.
     pub fn read_stored(bytes: &[u8]) -> Result<Self, Refusal> {
         Self::of(canonical::parse(bytes, bytes.len()).map_err(unreadable)?, bytes)
     }
@@ -112,14 +112,14 @@ impl CheckedRecord {
         self.terms.is_empty()
     }
 
-    /// Whether a replica may lack the record because it was deleted: the replica has seen later records
-    /// of the writer, and both are so old that a deletion can be gone.
+    /// Whether a replica may lack the record because it was deleted: the replica has seen later
+    /// records of the writer, and both are so old that a deletion can be gone.
     pub fn may_be_deleted(&self, clock: &VectorClock, began: Time, now: Time) -> bool {
         now.since_ms(self.number.time().max(began)) > DELETION_KEPT_MS
             && clock.of(&self.writer) >= self.number
     }
 
-    /// About what the record takes in a replica, if it shares no term with another one.
+    /// The approximate memory of the record in a replica, if it shares no term with another one.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let terms: usize = self.terms.iter().map(|term| TERM_BYTES + term.text_bytes()).sum();
         (RECORD_BYTES + self.bytes.len() + terms) as u64

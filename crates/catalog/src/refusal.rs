@@ -13,9 +13,9 @@ pub enum Refusal {
     TooManyValues,
     #[error("the record is not signed by {0}, as it claims")]
     Forged(PublicKey),
-    #[error("{writer} was no node of {owner} when it wrote the record")]
+    #[error("{writer} was not a node of {owner} when it wrote the record")]
     NotAWriter { writer: PublicKey, owner: PublicKey },
-    #[error("the record is of {0}, which lies in the future: one of the clocks is wrong")]
+    #[error("the record is dated {0}, which is in the future: one of the clocks is wrong")]
     FromTheFuture(Time),
     #[error("the catalog of {0} is full")]
     Full(PublicKey),

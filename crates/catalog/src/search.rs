@@ -1,4 +1,5 @@
-//! Answers a query in the order of the keys, from the part of the index that has the fewest entries.
+//! Answers a query in the order of the keys, from the part of the index that has the fewest
+//! entries.
 
 use crate::{
     Catalog, CheckedRecord, EntryKey, Query,
@@ -63,7 +64,8 @@ impl Catalog {
         all.filter(move |owner| only.is_none_or(|only| only == *owner) && Some(*owner) >= first)
     }
 
-    /// The parts of the index with the terms in these ranges, unless it takes too long to sort them.
+    /// The parts of the index with the terms in these ranges, unless it takes too long to sort
+    /// them.
     fn postings(&self, ranges: &[TermRange]) -> Option<Vec<&Postings>> {
         let all = ranges.iter().flat_map(|range| self.index.range(range.clone()));
         let all: Vec<_> = all.take(SORTED_ENTRIES + 1).collect();

@@ -30,8 +30,8 @@ const OUTDATED_MS: u64 = DELETION_KEPT_MS - 86_400_000;
 #[serde(deny_unknown_fields)]
 pub struct SyncState {
     pub clock: VectorClock,
-    /// When the oldest replica began whose state this one has taken. Only from then on does the lack of
-    /// a record show that it was deleted.
+    /// The start time of the oldest replica whose state this one has taken over. Only from then on
+    /// does the lack of a record show that it was deleted.
     pub began: Time,
     /// When the replica was last equal to one that was not outdated.
     pub current: Time,
@@ -76,9 +76,9 @@ impl Catalog {
         }
     }
 
-    /// Whether a record would change the replica. `writer` is what the ledger says about its signer: the
-    /// owner, and until when the node was that owner's. `share_quota` says whether two owners have one
-    /// limit together.
+    /// Whether a record would change the replica. `writer` is what the ledger says about its
+    /// signer: the owner, and until when the node was that owner's. `share_quota` says whether two
+    /// owners have one limit together.
     ///
     /// # Errors
     /// Why the replica must not take the record.
@@ -228,7 +228,8 @@ impl Catalog {
         of_name.filter_map(|(_, all)| all.last().filter(|winner| !winner.is_deletion())).collect()
     }
 
-    /// The entry that a reader means. Without a choice it is the one without a version, or the latest.
+    /// The entry that a reader asks for. Without a choice it is the one without a version, or the
+    /// latest.
     pub fn choose(
         &self,
         owner: PublicKey,
@@ -273,7 +274,7 @@ impl Catalog {
         self.records.hash(Prefix::default())
     }
 
-    /// The way from [`Self::root`] to the leaf where a record with this id belongs.
+    /// The path from [`Self::root`] to the leaf where a record with this id belongs.
     pub fn path_to(&mut self, id: &Digest) -> CatalogPath {
         self.records.path_to(id)
     }
@@ -286,13 +287,14 @@ impl Catalog {
         &self.equivocators
     }
 
-    /// Notes that most nodes of the network have this replica's state. That makes it current even if
-    /// all of them were away.
+    /// Notes that most nodes of the network have this replica's state. That makes it current even
+    /// if all of them were away.
     pub fn confirm(&mut self, now: Time) {
         self.sync_state.current = now;
     }
 
-    /// Whether an owner has an entry whose name begins with `prefix`. Deletions do not slow this down.
+    /// Whether an owner has an entry whose name begins with `prefix`. Deletions do not slow this
+    /// down.
     pub fn has_names(&self, owner: PublicKey, prefix: &str) -> bool {
         let first = EntryKey { owner, name: Name::lower_bound(prefix), version: None };
         let is_inside =

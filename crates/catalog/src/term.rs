@@ -4,7 +4,7 @@ use crate::{Refusal, record::unreadable};
 use protocol::{catalog::Entry, limits};
 use serde_json::{Map, Value as Json};
 
-/// Numbers are compared with so many decimal places.
+/// Numbers are compared with this many decimal places.
 const PLACES: i32 = 12;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -131,7 +131,7 @@ pub enum Event {
     Blocked(PublicKey),
 }
 
-/// How far this validator has come.
+/// The progress of this validator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// The last block that the application confirmed.

@@ -30,8 +30,8 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// Most blocks that may wait for finality. If there are more, the chain has a fault that further
-/// blocks would only make worse.
+/// The maximum number of blocks that may wait for finality. If there are more, the chain has a
+/// fault that further blocks would only make worse.
 const MAX_PENDING_BLOCKS: usize = 1_024;
 /// Space in a block for everything except transactions.
 const HEADER_BYTES: usize = 64 << 10;

@@ -10,16 +10,17 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Most transactions that may wait for a block.
+    /// The maximum number of transactions that may wait for a block.
     pub pool_txs: usize,
-    /// Most bytes of all waiting transactions.
+    /// The maximum number of bytes of all waiting transactions.
     pub pool_bytes: usize,
     /// Final blocks that the engine keeps for validators that were away, in addition to the ledger.
     /// A validator that was away for longer gets its blocks elsewhere ([`crate::Handle::advance`]).
     pub retain_blocks: u64,
-    /// Most bytes of these blocks on the disk. The limit is exact to 64 MiB, or to a 256th of it if
-    /// that is more. The newest 64 to 128 blocks are stored twice, and stay in any case. After this
-    /// validator was away for long, the disk holds up to twice as much for a while.
+    /// The maximum number of bytes of these blocks on the disk. The limit is exact to 64 MiB, or to
+    /// a 256th of it if that is more. The newest 64 to 128 blocks are stored twice, and stay in any
+    /// case. After this validator was away for long, the disk holds up to twice as much for a
+    /// while.
     pub retain_bytes: u64,
     /// Worker threads of the engine.
     pub threads: usize,

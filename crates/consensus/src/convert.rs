@@ -31,9 +31,10 @@ pub(crate) fn digest(digest: Digest) -> sha256::Digest {
 /// Converts a key to the engine's form.
 ///
 /// # Errors
-/// If the bytes are no point of the curve.
+/// If the bytes are not a point on the curve.
 pub(crate) fn key(key: &PublicKey) -> Result<Key, Error> {
-    Key::decode(Copying(&key.0)).map_err(|_| Error::Settings(format!("validator {key} is no key")))
+    Key::decode(Copying(&key.0))
+        .map_err(|_| Error::Settings(format!("validator {key} is not a valid key")))
 }
 
 /// Converts a key to the protocol's form.
@@ -63,7 +64,7 @@ pub(crate) fn validators(validators: &[PublicKey]) -> Result<Set<Key>, Error> {
 /// [`Error::NotAValidator`] or [`Error::Settings`].
 pub(crate) fn scheme(settings: &Settings, secret: &SecretKey) -> Result<Scheme, Error> {
     let private = ed25519::PrivateKey::decode(Copying(secret.seed()))
-        .map_err(|_| Error::Settings("the secret key is no key".into()))?;
+        .map_err(|_| Error::Settings("the secret key is not a valid key".into()))?;
     assert_eq!(
         public(&private.public_key()),
         secret.public(),

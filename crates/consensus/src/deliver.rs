@@ -26,7 +26,7 @@ use std::{
 };
 use tokio::sync::{mpsc, watch};
 
-/// Most blocks that the engine delivers before the first one is confirmed.
+/// The maximum number of blocks that the engine delivers before the first one is confirmed.
 pub(crate) const MAX_UNCONFIRMED: NonZeroUsize = NZUsize!(16);
 
 /// Pause between two looks for a finalization that must come.
@@ -150,8 +150,8 @@ impl Delivery {
         // If a later block became final in another view first, this height has no certificate of
         // its own.
         let mut finalization = self.store.get_finalization(height).await;
-        // The ledger needs the certificate of the last block of an epoch. After a crash the store may
-        // have the block alone, until the engine has finalized it again.
+        // The ledger needs the certificate of the last block of an epoch. After a crash the store
+        // may have the block alone, until the engine has finalized it again.
         while finalization.is_none()
             && block.header.next_validators.is_some()
             && self.app.height().0 < height.get()

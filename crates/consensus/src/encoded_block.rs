@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_block_are_refused() {
+    fn bytes_that_are_not_a_block_are_refused() {
         let block = child(&genesis_block(), vec![tx(1)]);
         let bytes = EncodedBlock::new(block).unwrap().encode().to_vec();
         for cut in 0..bytes.len() {

@@ -52,18 +52,18 @@ use std::{
 };
 use tokio::sync::{mpsc, watch};
 
-/// Most messages that wait for one actor of the engine.
+/// The maximum number of messages that wait for one actor of the engine.
 const MAILBOX: NonZeroUsize = NZUsize!(1024);
 /// Views behind the last final one that the engine keeps, in memory and as one file each.
 pub(crate) const RETAINED_VIEWS: ViewDelta = ViewDelta::new(64);
-/// Most unrequested blocks of one sender that the engine keeps.
+/// The maximum number of unrequested blocks of one sender that the engine keeps.
 const BLOCKS_OF_ONE_SENDER: usize = 16;
 /// Heights that a returning validator fetches at once.
 const MAX_REPAIR: NonZeroUsize = NZUsize!(64);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 const FETCH_RETRY: Duration = Duration::from_millis(20);
-/// Most fresh transactions that wait to be sent. Others are sent with the next repetition, a second
-/// later.
+/// The maximum number of fresh transactions that wait to be sent. Others are sent with the next
+/// repetition, a second later.
 const FRESH_TXS: usize = 4_096;
 /// With its checksum, a page fills a block of the disk.
 const PAGE_BYTES: NonZeroU16 = NZU16!(4084);

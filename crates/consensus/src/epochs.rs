@@ -25,7 +25,7 @@ struct Inner {
 
 impl Epochs {
     /// # Errors
-    /// If a validator of an earlier epoch is no key.
+    /// If a validator of an earlier epoch is not a key.
     pub(crate) fn new(
         settings: &Settings,
         present: Scheme,
@@ -50,8 +50,8 @@ impl Epochs {
         &self.0.present
     }
 
-    /// Whether a node that is no validator of this epoch may be one of another: it was one, or others
-    /// are elected.
+    /// Whether a node that is not a validator of this epoch may be one of another: it was one, or
+    /// others are elected.
     pub(crate) fn may_be_validator(&self, node: &PublicKey) -> bool {
         self.0.former.contains(node) || self.0.app.last_height().is_some()
     }

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 pub enum Error {
     #[error("consensus settings: {0}")]
     Settings(String),
-    /// This key is no validator. Other nodes follow the chain without this crate.
-    #[error("{0} is no validator of this network; it can follow, but not vote")]
+    /// This key is not a validator. Other nodes follow the chain without this crate.
+    #[error("{0} is not a validator of this network; it can follow, but not vote")]
     NotAValidator(PublicKey),
     /// The journal of earlier votes is missing.
     #[error(

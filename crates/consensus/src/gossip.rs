@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 
 /// Time between repetitions of waiting transactions. A message may be lost with its connection.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// Most transactions of one repetition.
+/// The maximum number of transactions of one repetition.
 const REPEAT_TXS: usize = 256;
 /// A message collects transactions up to about this size.
 const FULL_BYTES: usize = 64 << 10;

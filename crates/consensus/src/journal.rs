@@ -8,8 +8,7 @@ use crate::Error;
 use disk::{Disk, RealDisk};
 use identity::Digest;
 use std::{
-    fs::{self, OpenOptions},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -133,9 +132,9 @@ pub(crate) fn prepare(dir: &Path, epoch: u64, required: bool) -> Result<(), Erro
     }
 }
 
-/// Deletes the engine's copies of blocks and certificates, unless it has started after `epoch`. If that
-/// epoch ended with a recovery, the engine may hold blocks that the ledger has left out. The votes
-/// stay until [`prepare`] has written the marker, so a crash in between repeats this.
+/// Deletes the engine's copies of blocks and certificates, unless it has started after `epoch`. If
+/// that epoch ended with a recovery, the engine may hold blocks that the ledger has left out. The
+/// votes stay until [`prepare`] has written the marker, so a crash in between repeats this.
 pub(crate) fn discard_blocks_until(dir: &Path, epoch: u64) -> Result<(), Error> {
     let discard = || {
         if read_marker(dir)?.is_none_or(|marker| marker.epoch > epoch) {
@@ -153,7 +152,8 @@ pub(crate) fn discard_blocks_until(dir: &Path, epoch: u64) -> Result<(), Error> 
     discard().map_err(|source| Error::Journal { path: dir.to_path_buf(), source })
 }
 
-/// Records after which block this validator starts an epoch, and refuses another one for that epoch.
+/// Records after which block this validator starts an epoch, and refuses another one for that
+/// epoch.
 pub(crate) fn pin_anchor(dir: &Path, epoch: u64, anchor: Digest) -> Result<(), Error> {
     let io = |source| Error::Journal { path: dir.join(ANCHOR), source };
     let text = format!("{epoch} {anchor}\n");
@@ -210,12 +210,7 @@ fn read_marker(dir: &Path) -> io::Result<Option<Marker>> {
 
 /// Replaces the marker atomically: after a power loss either the old or the new text is there.
 fn write_marker(dir: &Path, marker: Marker) -> io::Result<()> {
-    let draft = dir.join("journal.new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).open(&draft)?;
-    file.write_all(marker.encode().as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&draft, dir.join(MARKER))?;
-    RealDisk.sync_dir(dir)
+    RealDisk.replace(dir, MARKER, marker.encode().as_bytes())
 }
 
 /// Whether the engine's journal of votes of an epoch has content.

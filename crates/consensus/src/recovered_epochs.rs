@@ -1,9 +1,9 @@
 //! Lets the engine start after a recovery, whose block no engine has finalized.
 //!
-//! The engine's store continues only from a block with a finalization that it can verify. The ledger
-//! has checked the recovery already. So this validator tells its own engine that a local key was the
-//! only validator of that epoch, and finalizes the block with that key. No other node knows the key,
-//! and no engine asks a peer for blocks up to its anchor.
+//! The engine's store continues only from a block with a finalization that it can verify. The
+//! ledger has checked the recovery already. So this validator tells its own engine that a local key
+//! was the only validator of that epoch, and finalizes the block with that key. No other node knows
+//! the key, and no engine asks a peer for blocks up to its anchor.
 
 use crate::{Anchor, Settings};
 use identity::{Digest, SecretKey};

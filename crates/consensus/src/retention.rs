@@ -3,7 +3,7 @@
 use crate::{Config, engine::RETAINED_VIEWS};
 use std::collections::VecDeque;
 
-/// The engine deletes old blocks every so many heights.
+/// The engine deletes old blocks at intervals of this many heights.
 const PRUNE_EVERY: u64 = 16;
 /// The newest blocks that stay whatever their size.
 const MIN_BLOCKS: usize = 8;

@@ -27,11 +27,11 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Most events that wait for their receiver.
+/// The maximum number of events that wait for their receiver.
 const EVENTS: usize = 256;
-/// Most transactions that wait for their check.
+/// The maximum number of transactions that wait for their check.
 const SUBMISSIONS: usize = 1_024;
-/// Most calls of [`Handle::advance`] that wait.
+/// The maximum number of calls of [`Handle::advance`] that wait.
 const FLOORS: usize = 4;
 /// Timeout for the engine to sync its journals at a stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -185,7 +185,7 @@ fn catch_panic(work: impl FnOnce() -> Result<(), String>) -> Result<(), String> 
 fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without words").to_string()
+    text.unwrap_or("a panic without a message").to_string()
 }
 
 /// Checks a block and its certificate for the engine. `validators` are those of each epoch.

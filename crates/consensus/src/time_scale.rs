@@ -9,8 +9,9 @@
 //! time, which is the heartbeat of the genesis in wall time. When work arrives, the leader proposes
 //! at once; if it is dead, the rest of its timeout passes at full speed.
 //!
-//! Validators that are overloaded or far apart may all miss the timeout, for ever. So after several turns
-//! of this validator without a final block, full speed halves with each one. It recovers in the same steps.
+//! Validators that are overloaded or far apart may all miss the timeout, forever. So after several
+//! turns of this validator without a final block, full speed halves with each one. It recovers in
+//! the same steps.
 //!
 //! Safety does not depend on time, and validators need not agree on it. Transactions reach all of
 //! them within one message delay, and a validator whose time lags only votes later.
@@ -19,9 +20,9 @@ use crate::signal::Signal;
 use commonware_utils::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-/// The most by which failed rounds lengthen the timeouts.
+/// The maximum factor by which failed rounds lengthen the timeouts.
 const MAX_BACKOFF: u32 = 16;
-/// So many failed turns in a row may come from lost messages, where longer timeouts only harm.
+/// This many failed turns in a row may come from lost messages, where longer timeouts only harm.
 const TOLERATED_TURNS: u32 = 8;
 
 /// The speed of engine time.

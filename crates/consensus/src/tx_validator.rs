@@ -7,7 +7,7 @@ use protocol::HashedTx;
 use std::{collections::HashSet, sync::Arc};
 use tokio::sync::{mpsc, oneshot};
 
-/// Most transactions of one batch. No other submission is checked meanwhile.
+/// The maximum number of transactions of one batch. No other submission is checked meanwhile.
 const BATCH_TXS: usize = 1_024;
 
 /// A submitted transaction.

@@ -12,7 +12,7 @@ use rand_core::{TryCryptoRng, TryRng};
 use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 
-/// Signatures that are checked together. This is several times cheaper than one by one, above all
+/// Signatures that are checked together. This is several times cheaper than one by one, especially
 /// if few keys signed them, and always gives the same answer.
 #[derive(Default)]
 pub struct Batch {

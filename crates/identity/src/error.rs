@@ -3,10 +3,10 @@
 /// Why a key, a digest, a signature or an encoding was refused.
 #[derive(Debug, thiserror::Error, Clone, PartialEq, Eq)]
 pub enum Error {
-    /// The text or the bytes are no key.
+    /// The text or the bytes are not a key.
     #[error("not a key: {0}; a key looks like z6Mk… (did:key, Ed25519)")]
     Key(String),
-    /// The text or the bytes are no digest.
+    /// The text or the bytes are not a digest.
     #[error("not a digest: {0}; a digest is 52 characters of base32 (a-z, 2-7)")]
     Digest(String),
     /// The signature is not valid for these bytes, this key, this domain and this network.

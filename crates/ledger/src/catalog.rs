@@ -20,7 +20,7 @@ pub(crate) struct CatalogState {
     removals: Trie<RemovedAt>,
 }
 
-/// Where an attested request stands on the ledger.
+/// Where the ledger has recorded an attested request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Attested {

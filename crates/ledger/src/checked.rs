@@ -15,7 +15,7 @@ const MIN_SPLIT: usize = 4;
 /// applies. The checks are expensive, so they are done once for each transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedTx {
-    named: Arc<HashedTx>,
+    hashed: Arc<HashedTx>,
     /// The transaction's leaf in the Merkle tree of a block.
     leaf: Digest,
     effort: u64,
@@ -48,8 +48,8 @@ impl CheckedTx {
     }
 
     /// As [`Self::new`], for a transaction of a block whose certificate the caller has checked. In
-    /// agreements it verifies only the signature of the order, and relies on the validators for those
-    /// of the home and the executors, and for the draw.
+    /// agreements it verifies only the signature of the order, and relies on the validators for
+    /// those of the home and the executors, and for the draw.
     ///
     /// # Errors
     /// The first check that fails.
@@ -61,7 +61,7 @@ impl CheckedTx {
         let job = agreements.order.payload.id();
         let result = CheckResult::Certified(job, agreements.settled(&job)?);
         let (leaf, effort) = (merkle::leaf(tx.bytes()), effort::within_block(tx.tx())?);
-        Ok(Self { named: tx, leaf, effort, result })
+        Ok(Self { hashed: tx, leaf, effort, result })
     }
 
     /// Checks many transactions, and verifies the signatures of all of them together. The results
@@ -85,18 +85,18 @@ impl CheckedTx {
     }
 
     fn check(
-        named: Arc<HashedTx>,
+        hashed: Arc<HashedTx>,
         network: NetworkId,
         verifier: &mut impl SignatureVerifier,
     ) -> Result<Self, Error> {
-        let size_bytes = named.bytes().len();
+        let size_bytes = hashed.bytes().len();
         if size_bytes > protocol::limits::TX_BYTES {
             let limit_bytes = protocol::limits::TX_BYTES;
             return Err(identity::Error::TooLarge { size_bytes, limit_bytes }.into());
         }
-        let effort = effort::within_block(named.tx())?;
+        let effort = effort::within_block(hashed.tx())?;
         let mut result = CheckResult::Nothing;
-        match named.tx() {
+        match hashed.tx() {
             Tx::Admit(admission) => Admission::check(admission, network)?,
             Tx::Second(endorsement) => endorsement.check(network)?,
             Tx::Remove(removal) => removal.check(network)?,
@@ -130,17 +130,17 @@ impl CheckedTx {
                 result = CheckResult::Proven(accusation.payload.check(network).ok());
             }
         }
-        let leaf = merkle::leaf(named.bytes());
-        Ok(Self { named, leaf, effort, result })
+        let leaf = merkle::leaf(hashed.bytes());
+        Ok(Self { hashed, leaf, effort, result })
     }
 
     pub fn tx(&self) -> &Tx {
-        self.named.tx()
+        self.hashed.tx()
     }
 
     /// The digest that identifies the transaction.
     pub fn digest(&self) -> Digest {
-        self.named.digest()
+        self.hashed.digest()
     }
 
     /// The transaction's leaf in the Merkle tree of a block.
@@ -150,7 +150,7 @@ impl CheckedTx {
 
     /// Length of the encoding.
     pub fn size_bytes(&self) -> usize {
-        self.named.bytes().len()
+        self.hashed.bytes().len()
     }
 
     /// The cost of checking the transaction. The sum in a block is limited.

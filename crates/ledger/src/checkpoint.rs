@@ -4,17 +4,17 @@
 
 use crate::Ledger;
 use identity::{Digest, PublicKey, canonical};
-use protocol::{Error, Header, Height, Time, limits};
+use protocol::{Error, Header, Height, Time, limits, proofs::state_hash};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The first rules with checkpoints.
 pub const CHECKPOINT_RULES: u32 = 4;
-/// Most nodes in all kept rosters together. A checkpoint has every roster in full, and validators must
-/// make it while the others wait.
+/// The maximum number of nodes in all kept rosters together. A checkpoint has every roster in full,
+/// and validators must make it while the others wait.
 const MAX_ROSTER_ENTRIES: usize = 50_000;
 /// Bytes of transactions after which a busy ledger has a checkpoint, however few blocks hold them.
-/// A new node has to fetch and check up to so many.
+/// A new node has to fetch and check up to this many.
 const TX_BYTES: u64 = 16 << 20;
 /// The same for each job in the state, if that is more. The work for a checkpoint grows with the
 /// state, and so stays a fixed share of the work for the transactions.
@@ -42,8 +42,7 @@ pub(crate) fn content_digest(content: &[u8]) -> Digest {
 }
 
 fn digest(root: &Digest, content: &[u8]) -> Digest {
-    let content = content_digest(content);
-    Digest::of("polity checkpoint", &[root.as_bytes(), content.as_bytes()])
+    state_hash::with_checkpoint(*root, content_digest(content))
 }
 
 /// The whole state after a block, except for the header, which commits to it.
@@ -84,9 +83,9 @@ impl Ledger {
         }
     }
 
-    /// Whether the state shows that a key has voted: it has proposed a final block, or was a validator
-    /// when the network adopted checkpoints. Validators propose in turn, so this misses only a key that
-    /// voted for less than one round.
+    /// Whether the state shows that a key has voted: it has proposed a final block, or was a
+    /// validator when the network adopted checkpoints. Validators propose in turn, so this misses
+    /// only a key that voted for less than one round.
     pub fn has_voted(&self, key: &PublicKey) -> bool {
         self.checkpoints.as_ref().is_some_and(|tracking| tracking.voters.contains(key))
     }

@@ -17,7 +17,7 @@ pub struct PastEpoch {
     pub recovery: Option<Digest>,
 }
 
-/// Everything about the change of validators. It stays as it is by default until the first vote.
+/// The state of validator elections. It keeps its default value until the first vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Election {

@@ -82,16 +82,16 @@ pub enum Refusal {
     /// The executors do not follow from the draw.
     #[error("task {0}: the executors are not those that the draw gives")]
     Unfair(TaskIndex),
-    /// The node of the first replica, which the score chose, was no candidate of the draw: it was
-    /// not admitted then, or barred.
+    /// The node of the first replica, which the score chose, was not a candidate of the draw: it
+    /// was not admitted then, or barred.
     #[error("task {task}: {node} was given the first replica, and could not have been drawn")]
     NotEligible {
         task: TaskIndex,
         /// The node of the first replica.
         node: PublicKey,
     },
-    /// The signer of agreements, or of tasks that were added to a standing order, does not belong to
-    /// the home.
+    /// The signer of agreements, or of tasks that were added to a standing order, does not belong
+    /// to the home.
     #[error("{0} signed for a job of another home")]
     NotTheHome(PublicKey),
     #[error("the job's home has not signed these results")]
@@ -172,9 +172,9 @@ pub enum Refusal {
     /// Other validators have been elected already.
     #[error("other validators are elected, and take over after block {0}; propose again then")]
     HandOver(Height),
-    /// The transaction would not change anything.
     #[error("it was attested at {0}, more than an hour from the time of the block")]
     AttestedAtAnotherTime(Time),
+    /// The transaction would not change anything.
     #[error("nothing in it is new")]
     NothingNew,
     /// The disputed task may use more fuel than validators spend on a verdict.
@@ -195,7 +195,7 @@ pub enum Refusal {
     #[error("{owner} has {most} disputes open, wait for the verdicts")]
     TooManyDisputes { owner: PublicKey, most: u32 },
     /// Only validators can rule.
-    #[error("{0} is no validator")]
+    #[error("{0} is not a validator")]
     NotAValidator(PublicKey),
     /// The auditor found another outcome, which must be filed as a dispute.
     #[error("the audit of task {task} of {job} found another outcome: file a dispute")]
@@ -206,7 +206,7 @@ pub enum Refusal {
     OtherLabels(PublicKey),
     #[error("{0} is not the submitter's own, and no grant covers it")]
     NoRight(PublicKey),
-    #[error("the grant comes from {0}, which is no owner in this network")]
+    #[error("the grant comes from {0}, which is not an owner in this network")]
     GrantOfStranger(PublicKey),
     #[error("the grant was not given to {0}")]
     NotTheHolder(PublicKey),
@@ -244,7 +244,7 @@ pub enum Refusal {
     #[error("a later statement has replaced it")]
     Outdated,
     /// The transaction was checked as another kind.
-    #[error("the transaction was not checked as what it is")]
+    #[error("the transaction was checked as another kind")]
     Unchecked,
 }
 
@@ -289,7 +289,7 @@ pub enum Error {
         time: Time,
     },
     /// The proposer is not a validator.
-    #[error("block {0} was proposed by no validator")]
+    #[error("block {0} was not proposed by a validator")]
     Proposer(Height),
     #[error("block {0} is not the recovery that follows from the block before")]
     Recovery(Height),
@@ -300,7 +300,7 @@ pub enum Error {
     #[error(transparent)]
     Beacon(protocol::Error),
     /// The root of the transactions, or of the state after them, does not match the header.
-    #[error("block {height}: the {root} root is another one")]
+    #[error("block {height}: the {root} root does not match")]
     Root {
         /// Height of the block.
         height: Height,

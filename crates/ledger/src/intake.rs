@@ -1,5 +1,5 @@
-//! Decides which submitted transactions may wait for a block. Each validator decides that for itself,
-//! so none of this is a rule of the ledger.
+//! Decides which submitted transactions may wait for a block. Each validator decides that for
+//! itself, so none of this is a rule of the ledger.
 
 use crate::{CheckedTx, Ledger, Refusal, effort};
 use identity::PublicKey;
@@ -8,14 +8,14 @@ use protocol::{
     fleet::{FleetTx, GrantChain},
 };
 
-/// The extra cost of a transaction that is not refundable: every node applies and stores it. A peer can
-/// send a validator about 80 at once, and then four a second.
+/// The extra cost of a transaction that is not refundable: every node applies and stores it. A peer
+/// can send a validator about 80 at once, and then four a second.
 const ADMINISTRATIVE_COST: u64 = 400;
 
 /// The conditions under which a node checks the transaction of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screening {
-    /// What the sender pays, in units of about 10 µs.
+    /// The sender's cost, in units of about 10 µs.
     pub cost: u64,
     /// Whether it must apply now. Strangers cannot park transactions, and a node that does not vote
     /// passes transactions on at its own expense.
@@ -26,8 +26,8 @@ pub struct Screening {
 }
 
 impl Ledger {
-    /// Looks at a transaction that `peer` sends to `receiver`. This checks no signature, so the peer
-    /// can be charged first.
+    /// Looks at a transaction that `peer` sends to `receiver`. This checks no signature, so the
+    /// peer can be charged first.
     ///
     /// # Errors
     /// If the transaction is not worth a check: it is too large, or a peer outside the roster sends

@@ -21,8 +21,8 @@ pub(crate) struct OwnerKeys {
     pub(crate) present: PublicKey,
     /// Earlier keys that are not revoked, each with the block time at which it was replaced.
     pub(crate) retired: Vec<(PublicKey, Time)>,
-    /// The keys that a schedule has replaced since the last manual rotation or revocation, each with
-    /// the block that replaced it.
+    /// The keys that a schedule has replaced since the last manual rotation or revocation, each
+    /// with the block that replaced it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) retired_on_schedule: Vec<(PublicKey, Height)>,
     /// Each overrules those after it.
@@ -82,8 +82,8 @@ impl Ledger {
         self.keys.0.get(owner).map_or(&[], |keys| &keys.recovery_keys)
     }
 
-    /// Whether only scheduled rotations lead from `key` to the present key of this node's owner, and
-    /// the node was admitted before the first of them.
+    /// Whether only scheduled rotations lead from `key` to the present key of this node's owner,
+    /// and the node was admitted before the first of them.
     pub fn may_follow_rotations(&self, node: &PublicKey, key: &PublicKey) -> bool {
         let Some(node) = self.roster.node(node) else { return false };
         self.keys.0.get(&node.owner).is_some_and(|keys| {
@@ -91,7 +91,8 @@ impl Ledger {
         })
     }
 
-    /// Checks that the sponsor's present key signed an invitation, or that its last rotation kept it.
+    /// Checks that the sponsor's present key signed an invitation, or that its last rotation kept
+    /// it.
     ///
     /// # Errors
     /// If neither is the case.
@@ -145,9 +146,9 @@ impl Ledger {
         Err(Refusal::NotAnOwner(*key))
     }
 
-    /// Checks that an order may get results: its home is not removed, and its owner signed it with the
-    /// present key, or with an earlier one before that was replaced and has not revoked it since.
-    /// Disputes do not ask for this, or a submitter could protect wrong results by revoking.
+    /// Checks that an order may get results: its home is not removed, and its owner signed it with
+    /// the present key, or with an earlier one before that was replaced and has not revoked it
+    /// since. Disputes do not ask for this, or a submitter could protect wrong results by revoking.
     ///
     /// # Errors
     /// If the order may not.
@@ -174,8 +175,8 @@ impl Ledger {
         self.check_present_key(owner, key)
     }
 
-    /// The changes that lead from the first keys of their owners to these keys, in the order in which
-    /// a reader follows them.
+    /// The changes that lead from the first keys of their owners to these keys, in the order in
+    /// which a reader follows them.
     pub fn key_proofs(&self, keys: impl IntoIterator<Item = PublicKey>) -> Vec<Signed<KeyChange>> {
         let mut needed: BTreeSet<_> = keys.into_iter().collect();
         let mut proofs = Vec::new();

@@ -1,5 +1,5 @@
-//! The keys of all owners on the ledger, the outcomes of recent writes, and the decisions of commits
-//! in two phases.
+//! The keys of all owners on the ledger, the outcomes of recent writes, and the decisions of
+//! commits in two phases.
 //!
 //! The state root leads to a key through two tries: that of the owners, and that of one owner's
 //! entries.
@@ -18,7 +18,9 @@ use protocol::{
         Prefixes, Refresh, Rejection, Table, View,
     },
     merkle::{self, Inclusion},
-    proofs::{ChallengeAnswer, ChallengePath, Freshness, KeyPath, Refreshed, TablePath},
+    proofs::{
+        ChallengeAnswer, ChallengePath, Freshness, KeyPath, Refreshed, TablePath, state_hash,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{cmp::Ordering, sync::Arc};
@@ -27,7 +29,7 @@ use std::{cmp::Ordering, sync::Arc};
 const OUTCOME_KEPT_MS: u64 = 60_000;
 /// How far the `issued` of a write may be ahead of its block.
 const AHEAD_MS: u64 = 60_000;
-/// What a decision takes of the quota.
+/// The bytes that a decision counts against the quota.
 const DECISION_BYTES: u64 = 48;
 /// This many acknowledgements take as much of a block as a key with the largest value.
 const ACKNOWLEDGEMENTS_PER_KEY: usize = 32;
@@ -51,7 +53,8 @@ pub struct KvTable {
     prefixes: Arc<Prefixes>,
     routes: u64,
     rewinds: u64,
-    /// The ids and versions of applied commits that the cluster has not acknowledged, the oldest first.
+    /// The ids and versions of applied commits that the cluster has not acknowledged, the oldest
+    /// first.
     decisions: Arc<Vec<(Digest, u64)>>,
 }
 
@@ -85,9 +88,9 @@ impl Expires for KvTable {
         NEVER
     }
 
-    /// The roots of the entries and of the prefixes, then a digest of everything else.
     fn hashed_bytes(&self) -> Vec<u8> {
-        [self.table.entries().0.root().0, self.prefixes_root().0, self.rest_digest().0].concat()
+        let entries = self.table.entries().0.root();
+        state_hash::table_bytes(entries, self.prefixes_root(), self.rest_digest())
     }
 }
 
@@ -158,10 +161,7 @@ impl KvState {
     }
 
     pub(crate) fn root(&self) -> Digest {
-        let (owners, outcomes, refreshes) =
-            (self.owners.root(), self.outcomes.root(), self.refreshes.root());
-        let parts: [&[u8]; 3] = [owners.as_bytes(), outcomes.as_bytes(), refreshes.as_bytes()];
-        Digest::of("polity kv state", &parts)
+        state_hash::kv(self.owners.root(), self.outcomes.root(), self.refreshes.root())
     }
 }
 
@@ -197,7 +197,7 @@ impl KvTable {
         self.decisions.iter().map(|(id, _)| *id)
     }
 
-    /// What it takes of the quota.
+    /// The bytes that it counts against the quota.
     pub fn size_bytes(&self) -> u64 {
         let decisions = self.decisions.len() as u64 * DECISION_BYTES;
         self.table.state().size_bytes + self.prefixes.size_bytes() + decisions
@@ -310,8 +310,8 @@ impl Ledger {
         self.kv.owners.get(&Digest(owner.0)).cloned().unwrap_or_default()
     }
 
-    /// The path from a key to the state root of the last block. `None` if the state has nothing about
-    /// keys, or lacks the refresh of `answer`. At a checkpoint this encodes the whole state.
+    /// The path from a key to the state root of the last block. `None` if the state has nothing
+    /// about keys, or lacks the refresh of `answer`. At a checkpoint this encodes the whole state.
     pub fn key_path(
         &self,
         owner: PublicKey,
@@ -360,8 +360,8 @@ impl Ledger {
         self.kv.refreshes.get(&Digest(node.0)).map(|last| last.refresh)
     }
 
-    /// The present block's time has gone back. That ends all writes that were issued before, and leases
-    /// keep their remaining time.
+    /// The present block's time has gone back. That ends all writes that were issued before, and
+    /// leases keep their remaining time.
     pub(crate) fn rewind_keys(&mut self, back_ms: u64) {
         let only_owner = self.roster.owners().next().map(|(owner, _)| *owner);
         let Some(owner) = only_owner.filter(|_| self.rules() >= KV_RULES) else { return };

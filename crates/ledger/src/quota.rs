@@ -144,8 +144,8 @@ impl Ledger {
             .unwrap_or(time)
     }
 
-    /// Takes all of `costs` from the quotas of an account, or nothing. A handler calls this after its
-    /// last check, and before its first change.
+    /// Takes all of `costs` from the quotas of an account, or nothing. A handler calls this after
+    /// its last check, and before its first change.
     pub(crate) fn charge(
         &mut self,
         account: Account,

@@ -24,8 +24,8 @@ impl Ledger {
         self.election.past.iter().filter_map(|epoch| epoch.recovery)
     }
 
-    /// Computes the state after the block of a recovery. The caller has checked its certificate, and
-    /// that the owner of this node agrees.
+    /// Computes the state after the block of a recovery. The caller has checked its certificate,
+    /// and that the owner of this node agrees.
     pub(crate) fn apply_recovery(&self, block: &Block) -> Result<(Self, Vec<Effect>), Error> {
         let height = block.header.height;
         let [tx @ Tx::Recover(validators)] = block.txs.as_slice() else {

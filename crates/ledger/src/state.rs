@@ -25,7 +25,7 @@ use identity::{Digest, NetworkId, PublicKey};
 use protocol::{
     AuditCount, Block, Cause, Finding, Genesis, Header, Height, JobId, Machine, NodeRecord,
     OwnerRecord, Params, Right, Roster, Sanction, TaskIndex, Time, ValidatorsVote,
-    merkle::GrowingTree,
+    merkle::GrowingTree, proofs::state_hash,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -47,8 +47,8 @@ pub struct Ledger {
     #[serde(default, skip_serializing_if = "ChangeLog::is_empty")]
     pub(crate) roster_changes: ChangeLog,
     pub(crate) beacons: Beacons,
-    /// Facts that consist of their expiry: used and withdrawn invitations, removed nodes whose owners
-    /// answer for them, votes to expel an owner, and quotas that are not full.
+    /// Facts that consist of their expiry: used and withdrawn invitations, removed nodes whose
+    /// owners answer for them, votes to expel an owner, and quotas that are not full.
     pub(crate) spent: Trie<Time>,
     pub(crate) jobs: Jobs,
     /// Sealed orders.
@@ -253,7 +253,8 @@ impl Ledger {
         of_right.filter(move |sanction| self.accountable_party(&sanction.owner) == party)
     }
 
-    /// Records a finding with the next strike of its owner's party. See [`Standing::record_finding`].
+    /// Records a finding with the next strike of its owner's party. See
+    /// [`Standing::record_finding`].
     fn sanction(&mut self, finding: Finding, effects: &mut Vec<Effect>) -> Option<Time> {
         let (owner, right) = (finding.owner, finding.cause.right());
         let earlier = self.sanctions_of_party(&owner, right);
@@ -299,8 +300,9 @@ impl Ledger {
         self.orders.height(job)
     }
 
-    /// Whether the next block is needed: its beacon by a sealed order for its draw, or by final tasks
-    /// for their audit; or the block itself because adopted rules and elected validators count blocks.
+    /// Whether the next block is needed: its beacon by a sealed order for its draw, or by final
+    /// tasks for their audit; or the block itself because adopted rules and elected validators
+    /// count blocks.
     pub fn needs_next_block(&self) -> bool {
         let audits = self.params.audit_per_mille > 0 && self.params.auditors > 0;
         (audits && !self.audits.recent.is_empty())
@@ -394,15 +396,12 @@ impl Ledger {
     /// of the header.
     pub(crate) fn root(&self) -> Digest {
         let rest = self.root_without_kv();
-        if self.kv.is_empty() {
-            return rest;
-        }
-        // The last part has the shortest path from the root, which proofs of keys follow.
-        Digest::of("polity state and kv", &[rest.as_bytes(), self.kv.root().as_bytes()])
+        if self.kv.is_empty() { rest } else { state_hash::with_kv(rest, self.kv.root()) }
     }
 
     pub(crate) fn root_without_kv(&self) -> Digest {
-        // A part counts only while it has content, so that the roots under older rules stay the same.
+        // A part counts only while it has content, so that the roots under older rules stay the
+        // same.
         let mut root = self.root_without_fleet();
         let mut add =
             |tag, part: Digest| root = Digest::of(tag, &[root.as_bytes(), part.as_bytes()]);

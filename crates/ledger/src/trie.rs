@@ -6,13 +6,16 @@
 //! keys differ, so the keys alone determine the shape: equal maps have equal roots, in whatever
 //! order their entries were added.
 
-use identity::{Digest, Hasher, canonical};
-use protocol::{Time, proofs::TriePath};
+use identity::{Digest, canonical};
+use protocol::{
+    Time,
+    proofs::{
+        TriePath,
+        state_hash::{self, CHILDREN, child_index},
+    },
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::{Arc, OnceLock};
-
-/// Children of a branch: one for each value of four bits.
-const CHILDREN: usize = 16;
 
 /// A value that expires.
 pub(crate) trait Expires: Clone + Serialize {
@@ -85,7 +88,7 @@ impl<V: Expires> Trie<V> {
         let (mut path, mut node) = (TriePath::default(), self.root_node.as_ref());
         while let Some(Node::Branch(branch)) = node {
             let index = child_index(key, path.branches.len());
-            let mut roots = branch.children.each_ref().map(|child| child.as_ref().map(Node::root));
+            let mut roots = branch.roots();
             roots[index] = None;
             path.branches.push(roots);
             node = branch.children[index].as_ref();
@@ -147,14 +150,8 @@ impl<V: Expires> Trie<V> {
 
     /// A digest of the whole content.
     pub(crate) fn root(&self) -> Digest {
-        self.root_node.as_ref().map_or_else(|| Digest::of("polity nothing", &[]), Node::root)
+        self.root_node.as_ref().map_or_else(state_hash::empty_trie, Node::root)
     }
-}
-
-/// Index of the child that leads to `key`, at a branch of this depth.
-fn child_index(key: &Digest, depth: usize) -> usize {
-    let byte = key.as_bytes()[depth / 2];
-    usize::from(if depth.is_multiple_of(2) { byte >> 4 } else { byte & 15 })
 }
 
 impl<V: Expires> Node<V> {
@@ -234,10 +231,12 @@ impl<V: Expires> Node<V> {
 
     fn root(&self) -> Digest {
         match self {
-            Self::Leaf(leaf) => *leaf.root.get_or_init(|| {
-                Digest::of("polity leaf", &[leaf.key.as_bytes(), &leaf.value.hashed_bytes()])
-            }),
-            Self::Branch(branch) => *branch.root.get_or_init(|| branch.digest()),
+            Self::Leaf(leaf) => {
+                *leaf.root.get_or_init(|| state_hash::leaf(&leaf.key, &leaf.value.hashed_bytes()))
+            }
+            Self::Branch(branch) => {
+                *branch.root.get_or_init(|| state_hash::branch(&branch.roots()))
+            }
         }
     }
 }
@@ -272,18 +271,8 @@ impl<V: Expires> Branch<V> {
         self.expires = below.unwrap_or(Time(u64::MAX));
     }
 
-    fn digest(&self) -> Digest {
-        let mut present = 0_u16;
-        let mut roots = Vec::with_capacity(CHILDREN * 32);
-        for (index, child) in self.children.iter().enumerate() {
-            let Some(child) = child else { continue };
-            present |= 1 << index;
-            roots.extend(child.root().as_bytes());
-        }
-        let mut hasher = Hasher::new("polity branch");
-        hasher.part(&present.to_be_bytes());
-        hasher.part(&roots);
-        hasher.finish()
+    fn roots(&self) -> [Option<Digest>; CHILDREN] {
+        self.children.each_ref().map(|child| child.as_ref().map(Node::root))
     }
 }
 

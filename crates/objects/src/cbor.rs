@@ -17,7 +17,7 @@ const LIST: u8 = 4;
 const MAP: u8 = 5;
 const TAG: u8 = 6;
 
-/// Why the bytes are no DAG-CBOR.
+/// Why the bytes are not DAG-CBOR.
 pub(crate) type ScanError = &'static str;
 
 /// Where a path leads inside a value.
@@ -46,7 +46,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn take(&mut self, length: u64) -> Result<&'a [u8], ScanError> {
-        let length = usize::try_from(length).map_err(|_| "a length beyond all bounds")?;
+        let length = usize::try_from(length).map_err(|_| "a length that is too large")?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or("it ends too early")?;
         self.0 = rest;
         Ok(taken)
@@ -62,7 +62,7 @@ impl<'a> Cursor<'a> {
                 let wide = self.take(1 << (low - 24))?;
                 wide.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
             }
-            _ => return Err("a length that is not said"),
+            _ => return Err("an indefinite length"),
         };
         Ok((major, low, argument))
     }
@@ -70,19 +70,19 @@ impl<'a> Cursor<'a> {
     fn text(&mut self) -> Result<&'a str, ScanError> {
         match self.head()? {
             (TEXT, _, length) => Ok(as_text(self.take(length)?)?),
-            _ => Err("a key that is no text"),
+            _ => Err("a key that is not text"),
         }
     }
 
     /// Reads the CID after the head of tag 42.
     fn link(&mut self) -> Result<LinkCid, ScanError> {
-        let (BYTES, _, length) = self.head()? else { return Err("a link that is no bytes") };
+        let (BYTES, _, length) = self.head()? else { return Err("a link that is not bytes") };
         let bytes = self.take(length)?;
         let bytes = bytes.strip_prefix(&[0]).ok_or("a link without its zero")?;
         match LinkCid::read(bytes) {
             Ok((cid, [])) => Ok(cid),
-            Ok(_) => Err("a link with a tail"),
-            Err(_) => Err("a link that is no CID"),
+            Ok(_) => Err("a link with trailing bytes"),
+            Err(_) => Err("a link that is not a CID"),
         }
     }
 
@@ -90,7 +90,7 @@ impl<'a> Cursor<'a> {
     pub(crate) fn map(&mut self) -> Result<u64, ScanError> {
         match self.head()? {
             (MAP, _, pairs) => Ok(pairs),
-            _ => Err("it is no map"),
+            _ => Err("it is not a map"),
         }
     }
 
@@ -103,16 +103,16 @@ impl<'a> Cursor<'a> {
     pub(crate) fn number(&mut self) -> Result<u64, ScanError> {
         match self.head()? {
             (UNSIGNED, _, number) => Ok(number),
-            _ => Err("it is no number"),
+            _ => Err("it is not a number"),
         }
     }
 
     pub(crate) fn list_of_links(&mut self) -> Result<Vec<LinkCid>, ScanError> {
-        let (LIST, _, items) = self.head()? else { return Err("it is no list") };
+        let (LIST, _, items) = self.head()? else { return Err("it is not a list") };
         let mut links = Vec::new();
         for _ in 0..items {
             if self.head()? != (TAG, 24, 42) {
-                return Err("it is no link");
+                return Err("it is not a link");
             }
             links.push(self.link()?);
         }
@@ -130,7 +130,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn skip_link(&mut self) -> Result<(), ScanError> {
-        let (BYTES, _, length) = self.head()? else { return Err("a link that is no bytes") };
+        let (BYTES, _, length) = self.head()? else { return Err("a link that is not bytes") };
         self.take(length).map(drop)
     }
 
@@ -158,7 +158,7 @@ impl<'a> Cursor<'a> {
                 (kind @ (LIST | MAP), _, items) if open.len() <= MAX_NESTING => {
                     open.push((items, kind == MAP));
                 }
-                (LIST | MAP, ..) => return Err("too many values in each other"),
+                (LIST | MAP, ..) => return Err("values are nested too deeply"),
                 (TAG, _, 42) => on_link(self)?,
                 (TAG, ..) => return Err("a tag other than that of links"),
                 // False, true, null, and floating-point numbers.

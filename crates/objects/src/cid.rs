@@ -103,7 +103,7 @@ impl Cid {
     ///
     /// # Errors
     /// [`Error::ForeignCid`] for a CID of another codec, hash or length, [`Error::Cid`] for bytes
-    /// that are no CID.
+    /// that are not a CID.
     pub fn read_foreign(bytes: &[u8]) -> Result<(Self, &[u8]), Error> {
         if let Some((start, rest)) = bytes.split_at_checked(CID_BYTES)
             && let Some(cid) = Self::from_array(start)

@@ -88,8 +88,8 @@ fn decode_link(node: Cid, bytes: &[u8]) -> Result<Link, Error> {
             (1, Value::Bytes(bytes)) if cid.is_none() && name.is_none() && size.is_none() => {
                 cid = match LinkCid::read(bytes) {
                     Ok((cid, [])) => Some(cid),
-                    Ok(_) => return Err(malformed("a hash with a tail")),
-                    Err(_) => return Err(malformed("the hash of a link is no CID")),
+                    Ok(_) => return Err(malformed("a hash with trailing bytes")),
+                    Err(_) => return Err(malformed("the hash of a link is not a CID")),
                 };
             }
             (2, Value::Bytes(bytes)) if name.is_none() && size.is_none() => {

@@ -5,7 +5,7 @@ use crate::Cid;
 /// Why content was refused.
 #[derive(Debug, thiserror::Error, Clone, PartialEq, Eq)]
 pub enum Error {
-    /// The text or the bytes are no CID.
+    /// The text or the bytes are not a CID.
     #[error("not a CID: {0}; expected one like bafy… or bafk…")]
     Cid(String),
     /// A valid CID, but of a codec or a hash that is not supported here.
@@ -31,7 +31,7 @@ pub enum Error {
         reason: String,
     },
     /// The block is well formed, but its type cannot be read here.
-    #[error("{cid} is {what}, which is not what can be read here")]
+    #[error("{cid} is {what}, which cannot be read here")]
     Unsupported {
         /// The block.
         cid: Cid,
@@ -79,7 +79,7 @@ pub enum Error {
         /// The missing part of the path, shortened.
         name: String,
     },
-    /// A path that continues below something that is no directory.
+    /// A path that continues below something that is not a directory.
     #[error("{cid} is {what}, so there is nothing called {name:?} below it")]
     NotADirectory {
         /// The block to which the path leads.

@@ -19,7 +19,7 @@ pub fn file_name(name: &[u8]) -> Result<&str, Error> {
     let Ok(text) = std::str::from_utf8(name) else { return bad("it is not UTF-8") };
     match text {
         "" => bad("a name cannot be empty"),
-        "." | ".." => bad("it has a meaning of its own"),
+        "." | ".." => bad("it is a reserved name"),
         _ if text.contains('/') => bad("a slash would lead elsewhere"),
         _ if text.contains('\0') => bad("a zero byte"),
         _ if text.len() > NAME_BYTES => bad("it is longer than 255 bytes"),

@@ -38,7 +38,7 @@ impl LinkCid {
     /// Reads the CID at the start of foreign bytes, and returns the bytes after it, too.
     ///
     /// # Errors
-    /// [`Error::Cid`] for bytes that are no CID.
+    /// [`Error::Cid`] for bytes that are not a CID.
     pub fn read(bytes: &[u8]) -> Result<(Self, &[u8]), Error> {
         if let Ok((cid, rest)) = Cid::read_foreign(bytes) {
             let is_old = bytes[0] != 1;
@@ -123,7 +123,8 @@ impl LinkCid {
     }
 }
 
-/// Splits `bytes` after their first CID, if that contains a block of more than [`MAX_DIGEST_BYTES`].
+/// Splits `bytes` after their first CID, if that contains a block of more than
+/// [`MAX_DIGEST_BYTES`].
 fn split_oversized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut fields = Fields(bytes);
     let mut number = || fields.varint().ok();
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_cid_is_refused() {
+    fn invalid_cids_are_refused() {
         for text in ["", "bafy", "/ipfs/bafkqaaly", "a.csv", &"b".repeat(1000)] {
             assert!(matches!(text.parse::<LinkCid>(), Err(Error::Cid(_))), "{text}");
         }

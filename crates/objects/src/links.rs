@@ -43,7 +43,7 @@ pub(crate) fn stored_links(cid: Cid, bytes: &Bytes) -> Result<Vec<LinkCid>, Erro
     if !links.iter().any(LinkCid::is_inline) {
         return Ok(links);
     }
-    // The size of a CID bounds how deep they can be in each other.
+    // The size of a CID bounds how deeply they can be nested.
     let below = |link: LinkCid| match link.inline() {
         Some(block) => stored_links(block.cid, &block.bytes).unwrap_or_default(),
         None => vec![link],
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_no_unixfs_gives_its_links_too() {
+    fn a_node_that_is_not_unixfs_gives_its_links_too() {
         // "One link without data" of the fixtures of the codec: a link of CIDv0.
         let hash = "7521fe19c374a97759226dc5c0c8e674e73950e81b211f7dd3b6b30883a08a51";
         let digest: Vec<u8> = (0..64)

@@ -67,7 +67,7 @@ impl<'a> Fields<'a> {
 
     /// The next `length` bytes.
     pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], &'static str> {
-        let length = usize::try_from(length).map_err(|_| "a length beyond all bounds")?;
+        let length = usize::try_from(length).map_err(|_| "a length that is too large")?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or("it ends too early")?;
         self.0 = rest;
         Ok(taken)

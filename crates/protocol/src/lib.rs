@@ -8,8 +8,8 @@
 //! [`Commits`] and [`Reveals`] are their results, and [`Agreements`] put these on the ledger.
 //! [`Dispute`] and [`Contradiction`] deal with false results. [`Block`] and [`Certificate`] make
 //! transactions final. [`Receipt`] and [`Evidence`] are the files that a third party verifies.
-//! [`fleet`] has commands to devices, and [`catalog`] names for content. [`durability`] spreads objects
-//! over nodes, so that they survive the loss of some.
+//! [`fleet`] has commands to devices, and [`catalog`] names for content. [`durability`] spreads
+//! objects over nodes, so that they survive the loss of some.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -73,7 +73,7 @@ pub struct PeerReport {
     pub vote: Option<Signed<RulesVote>>,
 }
 
-/// The question of a home how far a worker is with replicas that it was given. At most
+/// A home's request for a worker's progress with its replicas. At most
 /// [`crate::limits::PROGRESS_REPLICAS`] of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -90,7 +90,7 @@ pub struct ProgressReply {
     pub replicas: Vec<ReplicaProgress>,
 }
 
-/// How far a worker is with a replica.
+/// A worker's progress with a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaProgress {
@@ -99,8 +99,8 @@ pub enum ReplicaProgress {
     /// The replica runs, or waits in the worker's queue.
     AtWork,
     /// The replica waits until the worker has prepared its program, which may take longer than the
-    /// task may run. Workers say this only of jobs for their own engine, so a home whose version does
-    /// not know it never reads it.
+    /// task may run. Workers say this only of jobs for their own engine, so a home whose version
+    /// does not know it never reads it.
     Preparing,
     /// The replica has an outcome.
     Done,

@@ -1,7 +1,8 @@
 //! The trailer of transient blocks, which a store frees as soon as nothing needs them.
 //!
-//! The trailer is part of the content, so it travels with a block, and nobody can declare the blocks of
-//! others transient. It includes the block's size, so an archive that ends with such a block is not one.
+//! The trailer is part of the content, so it travels with a block, and nobody can declare the
+//! blocks of others transient. It includes the block's size, so an archive that ends with such a
+//! block is not one.
 
 const TAG: &[u8; 16] = b"polity transient";
 pub const TRAILER_BYTES: usize = TAG.len() + size_of::<u64>();

@@ -95,7 +95,7 @@ fn a_change_says_what_is_wrong_with_it() {
     assert!(refusal(&[], &[]).contains("changes nothing"));
     assert!(refusal(&[101], &[]).contains("is a validator already"));
     assert!(refusal(&[101], &[101]).contains("is a validator already"));
-    assert!(refusal(&[], &[105]).contains("is no validator"));
+    assert!(refusal(&[], &[105]).contains("is not a validator"));
     assert!(refusal(&[], &[101, 102, 103, 104]).contains("0 validators would be left"));
 }
 

@@ -10,7 +10,8 @@ pub(crate) const DAY_MS: u64 = 1_440 * MINUTE_MS;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The quarantine for each strike, unless the ledger's sanction is longer. The last one repeats.
+    /// The quarantine for each strike, unless the ledger's sanction is longer. The last one
+    /// repeats.
     pub quarantine_ms: Vec<u64>,
     /// The minimum observation after a quarantine.
     pub observation_ms: u64,

@@ -258,7 +258,7 @@ impl Judge {
         }
     }
 
-    /// Has the ranks computed again at the end of this step.
+    /// Schedules a new ranking for the end of this step.
     pub(crate) fn outdate_ranks(&mut self) {
         self.next_ranking = Some(self.now);
     }

@@ -86,7 +86,8 @@ impl Reputations {
         for (owner, party) in &speakers {
             keep_best(&mut direct, *party, this.own_grade(owner).map_or(0, praise));
         }
-        // A party speaks through the members that the judging owner trusts, or else through its head.
+        // A party speaks through the members that the judging owner trusts, or else through its
+        // head.
         speakers.retain(|owner, party| match this.own_grade(owner) {
             Some(grade) => grade >= Grade::TRUSTED,
             None => owner == party && !direct.contains_key(party),

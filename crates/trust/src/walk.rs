@@ -1,9 +1,9 @@
 //! The chance that a random walk of at most four steps reaches each vertex of a graph.
 //!
-//! PageRank counts every visit, so a vertex gains from cycles that lead back to it. This walk counts
-//! only the first visit, which the vertex's own edges cannot influence (Hopcroft and Sheldon,
-//! "Manipulation-resistant reputations using hitting time", 2008). Nothing is rounded before the
-//! end, so that holds exactly.
+//! PageRank counts every visit, so a vertex gains from cycles that lead back to it. This walk
+//! counts only the first visit, which the vertex's own edges cannot influence (Hopcroft and
+//! Sheldon, "Manipulation-resistant reputations using hitting time", 2008). Nothing is rounded
+//! before the end, so that holds exactly.
 
 /// Bits after the point in the chance of one step. A product of four fits into 128 bits.
 const BITS: usize = 30;

@@ -22,8 +22,8 @@ fn merge(
     }
 }
 
-/// Drives a reconciliation as a node does, whose key is that of writer 1. Returns its end, and the bytes
-/// of all messages.
+/// Drives a reconciliation as a node does, whose key is that of writer 1. Returns its end, and the
+/// bytes of all messages.
 pub(crate) fn reconcile(own: &mut Catalog, peer: &mut Catalog, now: Time) -> (Next, usize) {
     let mut reconciliation = Reconciliation::new(writer(1).public(), now);
     let mut bytes = 0;

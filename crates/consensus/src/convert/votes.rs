@@ -29,7 +29,7 @@ pub(crate) fn is_contradiction(activity: &Observed) -> bool {
 }
 
 /// Converts two contradicting votes, which the engine has checked. Returns `None` for any other
-/// activity, and for votes of a key that is no validator.
+/// activity, and for votes of a key that is not a validator.
 pub(crate) fn contradiction(activity: &Observed, validators: &Set<Key>) -> Option<VotePair> {
     let (first, second) = match activity {
         Activity::ConflictingNotarize(pair) => {

@@ -59,13 +59,13 @@ impl Acceptor {
         }
     }
 
-    /// Refuses a stream of a node that is no validator of this epoch. A validator of another one
+    /// Refuses a stream of a node that is not a validator of this epoch. A validator of another one
     /// learns which epoch this is.
     fn refuse(&self, context: &impl Spawner, name: PublicKey, mut stream: Stream) {
         if !self.table.epochs.may_be_validator(&name) {
-            // It is no offence: the node may be a validator of an epoch that this one does not know
-            // of yet.
-            tracing::debug!(peer = ?name, "refused a stream of a node that is no validator");
+            // It is not an offence: the node may be a validator of an epoch that this one does not
+            // know of yet.
+            tracing::debug!(peer = ?name, "refused a stream of a node that is not a validator");
             if self.kind == ChannelKind::Votes {
                 self.table.report_later_epoch(name);
             }

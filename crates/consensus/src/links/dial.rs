@@ -51,7 +51,8 @@ pub(super) async fn keep_connected(clock: impl Clock, table: Arc<PeerTable>, pee
 
 async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer) {
     let mut connects = peer.connects.subscribe();
-    // All engines of an epoch start within a moment, so the first attempts follow each other quickly.
+    // All engines of an epoch start within a moment, so the first attempts follow each other
+    // quickly.
     let (mut wait, mut epoch_wait) = (EPOCH_PAUSE / 2, EPOCH_PAUSE);
     loop {
         connects.mark_unchanged();

@@ -7,7 +7,8 @@ use commonware_runtime::IoBuf;
 use std::num::NonZeroUsize;
 use tokio::sync::mpsc;
 
-/// Most bytes that wait here. When the queue is full, the readers wait, and so do their peers.
+/// The maximum number of bytes that wait here. When the queue is full, the readers wait, and so do
+/// their peers.
 const QUEUE_BYTES: usize = 8 << 20;
 const MIN_FRAMES: usize = 4;
 const MAX_FRAMES: usize = 1_024;

@@ -4,8 +4,8 @@
 //! The side that opens a stream writes, and the side that accepts it reads. The accepting side
 //! first says that the stream has arrived, and in which epoch it votes: two validators exchange
 //! frames only in the same epoch. Frames are those of [`protocol::port`]. A validator that sends an
-//! oversized or invalid frame is blocked until this node restarts. Nothing is queued for a validator
-//! that is not connected, because the engine repeats important messages.
+//! oversized or invalid frame is blocked until this node restarts. Nothing is queued for a
+//! validator that is not connected, because the engine repeats important messages.
 
 mod accept;
 mod blocker;

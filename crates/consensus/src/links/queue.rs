@@ -6,7 +6,7 @@ use commonware_utils::sync::Mutex;
 use std::collections::VecDeque;
 use tokio::sync::Notify;
 
-/// Most frames that wait.
+/// The maximum number of frames that wait.
 const MAX_FRAMES: usize = 1_024;
 /// Several frames are written together up to this size.
 const BATCH_BYTES: usize = 96 << 10;

@@ -1,5 +1,5 @@
-//! The first bytes of the accepting side, which tell the other side that its stream has arrived, and
-//! the epoch in which this validator votes.
+//! The first bytes of the accepting side, which tell the other side that its stream has arrived,
+//! and the epoch in which this validator votes.
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use std::io;

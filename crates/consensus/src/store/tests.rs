@@ -142,7 +142,7 @@ fn archive_config() -> prunable::Config<EightCap, ()> {
     }
 }
 
-/// Imports at most so many blocks and bytes, for a ledger with all blocks up to `ledger`.
+/// Imports at most this many blocks and bytes, for a ledger with all blocks up to `ledger`.
 async fn import(
     context: &Sim,
     store: BlockStore<Sim>,

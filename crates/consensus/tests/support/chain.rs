@@ -16,14 +16,14 @@ use tokio::sync::watch;
 
 pub const NETWORK: NetworkId = NetworkId(Digest([42; 32]));
 
-/// Most milliseconds that a block may be ahead of a validator's clock.
+/// How far a block may be ahead of a validator's clock.
 const DRIFT_MS: u64 = 10_000;
 
 pub fn key(number: u8) -> SecretKey {
     SecretKey::from_seed([number + 1; 32])
 }
 
-/// The keys of so many validators, in the order of a genesis.
+/// The keys of this many validators, in the order of a genesis.
 pub fn keys(count: usize) -> Vec<SecretKey> {
     let mut keys: Vec<_> = (0..count as u8).map(key).collect();
     keys.sort_by_key(SecretKey::public);
@@ -184,7 +184,7 @@ impl Chain {
         self.state.lock().unwrap().refused.insert(digest);
     }
 
-    /// Wants so many blocks after the one with this transaction.
+    /// Wants this many blocks after the one with this transaction.
     pub fn want_after(&self, digest: Digest, blocks: u64) {
         self.state.lock().unwrap().orders.insert(digest, blocks);
     }
@@ -209,7 +209,7 @@ impl Chain {
         self.paused.send_replace(paused);
     }
 
-    /// Adds so many bytes to each proposed block.
+    /// Adds this many bytes to each proposed block.
     pub fn pad(&self, bytes: usize) {
         self.state.lock().unwrap().padding = bytes;
     }

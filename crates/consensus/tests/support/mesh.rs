@@ -13,9 +13,9 @@ use std::{
 use tokio::sync::mpsc;
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
-/// Most streams that wait to be accepted.
+/// The maximum number of streams that wait to be accepted.
 const WAITING: usize = 64;
-/// Most bytes on their way in one stream.
+/// The maximum number of bytes on their way in one stream.
 const WINDOW: usize = 1 << 20;
 
 /// The network of all nodes.

@@ -9,7 +9,7 @@ use crate::Error;
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Initial capacity of the buffer, which is enough for most values.
-const USUAL_BYTES: usize = 256;
+const INITIAL_BYTES: usize = 256;
 
 /// The canonical bytes of a value.
 ///
@@ -17,7 +17,7 @@ const USUAL_BYTES: usize = 256;
 /// If the value has no canonical form (a map whose keys are not text, a floating-point number). A
 /// type with such a field is a bug in the program, not an error in its input.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    encode_into(value, USUAL_BYTES)
+    encode_into(value, INITIAL_BYTES)
 }
 
 fn encode_into<T: Serialize>(value: &T, size_bytes: usize) -> Vec<u8> {

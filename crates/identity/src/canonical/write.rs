@@ -63,7 +63,7 @@ thread_local! {
     static IDLE_WRITER: Cell<Writer> = Cell::default();
 }
 
-/// The bytes of a value. `size_bytes` is what the caller expects of their length.
+/// The bytes of a value. `size_bytes` is their expected length.
 pub(super) fn to_vec<T: Serialize>(value: &T, size_bytes: usize) -> Result<Vec<u8>, EncodeError> {
     let mut writer = Writer::begin(size_bytes);
     value.serialize(&mut writer)?;
@@ -183,7 +183,7 @@ impl Writer {
         match declared {
             Some(declared) if declared == count => Ok(()),
             Some(declared) => {
-                Err(EncodeError(format!("{count} entries where {declared} were said to come")))
+                Err(EncodeError(format!("{count} entries where {declared} were declared")))
             }
             None => {
                 let end = self.out.len();

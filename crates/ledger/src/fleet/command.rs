@@ -28,8 +28,8 @@ pub struct LedgerCommand {
     /// The number of extra devices that a large order is charged in its quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) surcharge: Option<NonZeroU64>,
-    /// The owners that have cancelled the command on their devices; at most one for each of its grants,
-    /// and its submitter.
+    /// The owners that have cancelled the command on their devices; at most one for each of its
+    /// grants, and its submitter.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub cancelled_by: BTreeSet<PublicKey>,
 }
@@ -78,8 +78,8 @@ impl Expires for LedgerCommand {
         self.kept_until
     }
 
-    /// The id stands for the order and its surcharge, and the root for the devices, so a change costs
-    /// the same however many devices there are.
+    /// The id stands for the order and its surcharge, and the root for the devices, so a change
+    /// costs the same however many devices there are.
     fn hashed_bytes(&self) -> Vec<u8> {
         let Self {
             job,

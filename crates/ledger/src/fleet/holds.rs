@@ -104,7 +104,8 @@ impl Ledger {
         open
     }
 
-    /// The owners whose devices a command may name: its submitter, and those whose grants it carries.
+    /// The owners whose devices a command may name: its submitter, and those whose grants it
+    /// carries.
     pub fn device_owners(&self, record: &LedgerCommand) -> impl Iterator<Item = PublicKey> {
         let granting = record.command().grants.iter().map(|it| self.principal(&it.root_key()));
         granting.chain([Job::submitter(&record.order)])
@@ -133,8 +134,9 @@ impl Ledger {
 
     /// The state of those of `devices` that a command names.
     ///
-    /// A device also waits for earlier commands that change the same things, so that all devices end
-    /// with the same result. Validators leave this check to the device, which alone would suffer.
+    /// A device also waits for earlier commands that change the same things, so that all devices
+    /// end with the same result. Validators leave this check to the device, which alone would
+    /// suffer.
     pub fn device_statuses(
         &self,
         record: &LedgerCommand,

@@ -17,8 +17,8 @@ use identity::Digest;
 use protocol::{JobId, Time, fleet::NodeLabels};
 use serde::{Deserialize, Serialize};
 
-/// How long the ledger keeps a command after its expiry. A device that began in time can deliver its
-/// record until then.
+/// How long the ledger keeps a command after its expiry. A device that began in time can deliver
+/// its record until then.
 pub const COMMAND_GRACE_MS: u64 = 86_400_000;
 
 /// The state of fleets. Each device of a command takes about 350 bytes.

@@ -18,7 +18,7 @@ use std::{collections::BTreeSet, num::NonZeroU64, sync::Arc};
 const DEVICES_PER_OWNER: u64 = 300_000;
 /// A separate quota for all holders of its grants, so that they cannot use up the owner's.
 const DEVICES_OF_HOLDERS: u64 = 100_000;
-/// Each command counts as so many devices more.
+/// Each command counts as this many extra devices.
 const COMMAND_OVERHEAD_DEVICES: u64 = 50;
 /// This many bytes of an order count as one device. Decoded, they take about as much memory.
 const ORDER_BYTES_PER_DEVICE: u64 = 32;
@@ -281,7 +281,7 @@ mod tests {
         let genesis = Genesis::found("test".into(), Time(0), founders.into(), 1, params).unwrap();
         let mut ledger = Ledger::genesis(&genesis);
         let first = give(&mut ledger, 1, 0).unwrap();
-        // Real orders for so many devices would take ten seconds. This leaves room for one more.
+        // Real orders for that many devices would take ten seconds. This leaves room for one more.
         let devices = DEVICES_PER_OWNER - 2 * COMMAND_OVERHEAD_DEVICES - 1;
         ledger.fleet.change(&first, |record| {
             let command = Arc::make_mut(&mut record.order).payload.command.as_mut().unwrap();

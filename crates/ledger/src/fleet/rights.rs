@@ -40,8 +40,8 @@ impl Ledger {
         }
     }
 
-    /// Checks that a chain holds at `time`, and returns the owner from whom it comes. The caller has
-    /// checked its signatures.
+    /// Checks that a chain holds at `time`, and returns the owner from whom it comes. The caller
+    /// has checked its signatures.
     ///
     /// # Errors
     /// The first grant that does not hold.

@@ -157,8 +157,8 @@ fn cancel_on_own_devices(
     if record.cancelled_by.contains(&owner) {
         return Err(Refusal::NothingNew);
     }
-    // This stays outside the home's sequence of controls. Otherwise a home that pauses and resumes in
-    // every block could keep the owner out.
+    // This stays outside the home's sequence of controls. Otherwise a home that pauses and resumes
+    // in every block could keep the owner out.
     if after != record.ordered || after >= height {
         return Err(Refusal::Outdated);
     }

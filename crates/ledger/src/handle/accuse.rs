@@ -54,8 +54,9 @@ pub(crate) fn apply(
     }
 }
 
-/// Two outcomes of one replica are an offence only if the task has one right outcome, so the accuser
-/// must show the job. An accusation that proves nothing counts against its author without one.
+/// Two outcomes of one replica are an offence only if the task has one right outcome, so the
+/// accuser must show the job. An accusation that proves nothing counts against its author without
+/// one.
 fn check_job(ledger: &Ledger, accusation: &Accusation, is_proven: bool) -> Result<(), Refusal> {
     let shown = accusation.job.as_deref();
     if ledger.rules() < ACCUSED_JOB_RULES {

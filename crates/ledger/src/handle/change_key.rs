@@ -1,8 +1,8 @@
 //! An owner gets a new key.
 //!
-//! The keys of an owner have ranks: first the recovery keys, the oldest first, then the present key.
-//! A key can only remove itself and keys after it. So a thief of the present key cannot take away a
-//! recovery key that the owner made before, and that key undoes all changes of the thief.
+//! The keys of an owner have ranks: first the recovery keys, the oldest first, then the present
+//! key. A key can only remove itself and keys after it. So a thief of the present key cannot take
+//! away a recovery key that the owner made before, and that key undoes all changes of the thief.
 
 use crate::{
     Ledger, Quota, Refusal,

@@ -29,8 +29,8 @@ pub(crate) fn apply(
     Ok(())
 }
 
-/// Checks for every transaction about a job: the submitter and the home must have been admitted, and
-/// the order must be valid now.
+/// Checks for every transaction about a job: the submitter and the home must have been admitted,
+/// and the order must be valid now.
 pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<(), Refusal> {
     let job = &order.payload;
     if job.kind.names_devices() {
@@ -57,8 +57,8 @@ pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Re
     check_issued(ledger, job.issued, time)
 }
 
-/// Checks that the home of a standing order has signed what was added to it. The signatures themselves
-/// are valid.
+/// Checks that the home of a standing order has signed what was added to it. The signatures
+/// themselves are valid.
 pub(crate) fn check_additions(
     ledger: &Ledger,
     job: &Job,

@@ -1,4 +1,4 @@
-//! An owner takes one of its nodes out of the network, for ever.
+//! An owner takes one of its nodes out of the network, forever.
 
 use crate::{Effect, Ledger, Refusal, roster_history::RosterChange};
 use identity::{Digest, PublicKey, Signed};
@@ -50,9 +50,9 @@ impl Ledger {
         self.note_removal(&node, time);
     }
 
-    /// The owner that answers for a fault of a node. It does so for a removed node until the jobs of
-    /// that time have expired: no shorter, or a liar could escape; no longer, or a thief of the node's
-    /// key could have the owner sanctioned for ever.
+    /// The owner that answers for a fault of a node. It does so for a removed node until the jobs
+    /// of that time have expired: no shorter, or a liar could escape; no longer, or a thief of the
+    /// node's key could have the owner sanctioned forever.
     pub(crate) fn liable_owner(&self, node: &PublicKey) -> Result<PublicKey, Refusal> {
         if self.roster.removed_node(node).is_some()
             && self.spent.get(&liability_key(node)).is_none()

@@ -49,7 +49,7 @@ pub(crate) fn forget_former_validators(
     time: Time,
     effects: &mut Vec<Effect>,
 ) {
-    // What is decided here, the new validators decide.
+    // These decisions belong to the first block of the new validators.
     let height = last.next();
     let validators = ledger.validators.clone();
     let open: Vec<_> =

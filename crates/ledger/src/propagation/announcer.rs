@@ -36,14 +36,15 @@ impl Head {
 }
 
 /// Tells submitters of each block, and neighbours of each batch of blocks. Block time divides the
-/// batches, so all nodes end them at the same block, and a batch crosses the network without a pause.
+/// batches, so all nodes end them at the same block, and a batch crosses the network without a
+/// pause.
 #[derive(Debug, Default)]
 pub struct Announcer {
     head: Head,
     /// The end of the last batch, and when this node announced it.
     batch: (Head, Time),
     neighbours: BTreeSet<PublicKey>,
-    /// With the time until which each waits.
+    /// Peers that submitted a transaction, with the time until which each waits.
     submitters: BTreeMap<PublicKey, Time>,
     /// The height that each listener has, or has been told.
     known: BTreeMap<PublicKey, Height>,

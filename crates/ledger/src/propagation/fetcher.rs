@@ -16,13 +16,13 @@ const TURN_MS: u64 = 5_000;
 #[derive(Debug, Default)]
 pub struct Fetcher {
     head: Height,
-    /// Those of validators first, then those of other members, each by arrival.
+    /// Validators' offers first, then those of other members, each in order of arrival.
     offers: Vec<Offer>,
     requests: Vec<Offer>,
     /// When the head last grew or a request last began.
     last_progress: Time,
     last_request: Time,
-    /// So many validators may be asked at once, however many other requests are open.
+    /// This many validators may be asked at once, however many other requests are open.
     reserved: usize,
 }
 
@@ -41,7 +41,8 @@ impl Fetcher {
         self.add(Offer { peer, height, is_member, is_validator: false });
     }
 
-    /// As [`Self::hear`], for one of so many `validators`. The faulty ones cannot fill all places.
+    /// As [`Self::hear`], for one of this many `validators`. The faulty ones cannot fill all
+    /// places.
     pub fn hear_validator(&mut self, peer: PublicKey, height: Height, validators: usize) {
         self.reserved = Certificate::tolerated_faults(validators) + 1;
         self.add(Offer { peer, height, is_member: true, is_validator: true });

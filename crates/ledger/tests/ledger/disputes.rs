@@ -96,7 +96,7 @@ fn only_candidates_of_the_draw_can_claim_an_outcome() {
         "the node was admitted after the draw"
     );
     assert_eq!(polity.refusal(polity.dispute(&order, 0, &claims)), None);
-    // A node that was barred at the draw was no candidate. If it was barred later, its claim
+    // A node that was barred at the draw was not a candidate. If it was barred later, its claim
     // counts.
     let before = polity.disputed(&order, 1, &[(104, fair(1)), (105, lie(1))]);
     polity.refute(&order, 0, 105);

@@ -1,5 +1,5 @@
-//! Owner 1 changes its keys. Its later keys have the numbers from 11 on, its recovery keys those from
-//! 21 on, and the keys of a thief those from 61 on.
+//! Owner 1 changes its keys. Its later keys have the numbers from 11 on, its recovery keys those
+//! from 21 on, and the keys of a thief those from 61 on.
 
 use crate::fixture::{Polity, agree, fair, key, lie, public};
 use identity::{Digest, SecretKey, Signed};

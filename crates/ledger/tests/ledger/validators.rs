@@ -106,7 +106,7 @@ fn impossible_changes_are_refused_with_the_reason() {
         (&[][..], &[][..], "changes nothing"),
         (&[106], &[], "is not an admitted node"),
         (&[104], &[], "is a validator already"),
-        (&[], &[105], "is no validator"),
+        (&[], &[105], "is not a validator"),
         (&[], &[101, 102, 103, 104], "0 validators would be left"),
     ] {
         assert!(refusal(add, remove).contains(reason), "{}", refusal(add, remove));

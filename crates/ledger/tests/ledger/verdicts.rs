@@ -313,7 +313,7 @@ fn wrong_claims_after_the_verdict_are_refuted_at_once() {
 }
 
 #[test]
-fn a_changed_verdict_is_invalid_and_an_audit_is_no_verdict() {
+fn a_changed_verdict_is_invalid_and_an_audit_is_not_a_verdict() {
     let (polity, order) = disputed();
     let Tx::Verdict(mut verdicts) = polity.verdict(101, &order, &[(0, Some(fair(0)))]) else {
         panic!("the transaction is a verdict")

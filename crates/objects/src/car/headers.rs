@@ -26,7 +26,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Header, Error> {
     match (version, roots) {
         (Some(1), Some(roots)) => Ok(Header::V1(roots)),
         (Some(2), None) => Ok(Header::V2),
-        (Some(1 | 2), _) => Err(Error::Car("its header has too little or too much".into())),
+        (Some(1 | 2), _) => Err(Error::Car("its header has missing or extra fields".into())),
         (Some(other), _) => Err(Error::Car(format!("version {other}, only 1 and 2 are read here"))),
         (None, _) => Err(Error::Car("its header has no version".into())),
     }
@@ -41,7 +41,7 @@ fn fields(bytes: &[u8]) -> Result<Fields, ScanError> {
         match cursor.key()? {
             "roots" if roots.is_none() => roots = Some(cursor.list_of_links()?),
             "version" if version.is_none() => version = Some(cursor.number()?),
-            _ => return Err("a field that is unknown, or there twice"),
+            _ => return Err("an unknown or repeated field"),
         }
     }
     cursor.finish()?;
@@ -65,7 +65,7 @@ pub(super) fn data_range(bytes: &[u8; V2_BYTES]) -> Result<DataRange, Error> {
     let gap_bytes = data_offset.checked_sub(PRAGMA_BYTES + V2_BYTES as u64);
     let gap_bytes = gap_bytes.ok_or_else(|| wrong("the data begins inside the header"))?;
     let end = data_offset.checked_add(data_bytes).filter(|_| data_bytes > 0);
-    let end = end.ok_or_else(|| wrong("the data has no size that can be"))?;
+    let end = end.ok_or_else(|| wrong("the size of the data is invalid"))?;
     if index_offset != 0 && index_offset < end {
         return Err(wrong("the index begins inside the data"));
     }

@@ -46,7 +46,7 @@ enum State {
     Start,
     /// Before the rest of the header of version 2.
     V2Header,
-    /// So many bytes before the stream inside version 2.
+    /// This many bytes before the stream inside version 2.
     Gap(u64),
     /// Before the header of the stream inside version 2.
     InnerHeader,

@@ -1,4 +1,4 @@
-//! The scan finds all links, and refuses bytes that are no DAG-CBOR.
+//! The scan finds all links, and refuses bytes that are not DAG-CBOR.
 
 use super::*;
 use crate::{Cid, Codec};

@@ -1,7 +1,7 @@
 //! Permissions and times of files, directories and links.
 //!
 //! Source: UnixFS specification 1.5, `mode` and `mtime`. They change the CID, so content has them
-//! only if somebody wants to keep them.
+//! only on request.
 
 use super::{
     FileRoot,
@@ -53,7 +53,7 @@ impl Attributes {
     }
 }
 
-/// Reads the message with a time; `None` if it is none that can be.
+/// Reads the message with a time; `None` if it is invalid.
 pub(crate) fn read_time(message: &[u8]) -> Option<UnixTime> {
     let (seconds, rest) = unsigned_varint::decode::u64(message.strip_prefix(&[1 << 3])?).ok()?;
     let nanos = match rest {
@@ -64,7 +64,7 @@ pub(crate) fn read_time(message: &[u8]) -> Option<UnixTime> {
     (nanos < SECOND_NS).then_some(UnixTime { seconds: seconds as i64, nanos })
 }
 
-/// The attributes in a block; empty ones if it has none, or is no UnixFS.
+/// The attributes in a block; empty ones if it has none, or is not UnixFS.
 pub fn attributes(cid: Cid, bytes: &Bytes) -> Attributes {
     let node = (cid.codec() == Codec::DagPb).then(|| dag_pb::decode(cid, bytes).ok()).flatten();
     let data = node.and_then(|node| data::decode(node.data?).ok());

@@ -57,8 +57,8 @@ impl FileBuilder {
         }
     }
 
-    /// Adds a whole chunk by its CID. False, and no change, if the file does not end at the boundary
-    /// of a chunk, or the CID is of another kind than those made here.
+    /// Adds a whole chunk by its CID. False, and no change, if the file does not end at the
+    /// boundary of a chunk, or the CID is of another kind than those made here.
     pub fn push_chunk(&mut self, cid: Cid, blocks: &mut Vec<Block>) -> bool {
         let fits = self.chunk.is_empty() && cid == Cid::from_digest(Codec::Raw, cid.digest());
         if fits {

@@ -40,8 +40,8 @@ impl DirectoryWalker {
         Self { lenient: true, ..Self::new(root, limit_entries) }
     }
 
-    /// An error for each entry that was left out so far: [`Error::Name`], and [`Error::ForeignEntry`]
-    /// for a codec or hash that is not supported here.
+    /// An error for each entry that was left out so far: [`Error::Name`], and
+    /// [`Error::ForeignEntry`] for a codec or hash that is not supported here.
     pub fn refused(&self) -> &[Error] {
         &self.refused
     }
@@ -68,7 +68,7 @@ impl DirectoryWalker {
     ///
     /// # Errors
     /// [`Error::NotWanted`] and [`Error::Mismatch`] leave the walker as it was. After
-    /// [`Error::Malformed`], [`Error::Unsupported`] for a block that is no directory, or
+    /// [`Error::Malformed`], [`Error::Unsupported`] for a block that is not a directory, or
     /// [`Error::TooMuch`], the directory cannot be read.
     pub fn give(&mut self, cid: Cid, bytes: Bytes) -> Result<Vec<Entry>, Error> {
         let all = self.give_links(cid, bytes)?;

@@ -35,7 +35,8 @@ pub const CHUNK_BYTES: usize = 1 << 20;
 pub const NODE_LINKS: usize = 1024;
 /// Links of one node of a file that is read here; other profiles use 174 or 1,024.
 pub const MAX_FILE_LINKS: usize = 8192;
-/// Levels of a file that is read here, leaves included. Four levels of the profile hold an exbibyte.
+/// Levels of a file that is read here, leaves included. Four levels of the profile hold an
+/// exbibyte.
 pub const MAX_DEPTH: usize = 16;
 /// Bytes of one node that is read here.
 pub const NODE_BYTES: usize = 4 << 20;

@@ -1,7 +1,7 @@
 //! The hash that assigns names to slots of sharded directories: the first 64 bits of MurmurHash3
 //! x64 128 with seed 0 (multicodec `murmur3-x64-64`).
 //!
-//! Source: Austin Appleby, MurmurHash3 (public domain). It is no cryptographic hash: names with
+//! Source: Austin Appleby, MurmurHash3 (public domain). It is not a cryptographic hash: names with
 //! equal hashes can be constructed. Code that uses it has to limit the work that such names cause.
 
 const C1: u64 = 0x87c3_7b91_1142_53d5;

@@ -6,7 +6,7 @@ use crate::Error;
 pub(crate) fn fault(name: &str) -> Option<&'static str> {
     match name {
         "" => Some("a name cannot be empty"),
-        "." | ".." => Some("it has a meaning of its own"),
+        "." | ".." => Some("it is a reserved name"),
         name if name.contains(['/', '\0']) => Some("a slash or a zero byte"),
         _ => None,
     }

@@ -197,7 +197,7 @@ fn file(
     for (link, size_bytes) in links.into_iter().zip(data.block_sizes.iter().copied()) {
         let is_value = link.cid.cid().is_ok_and(|cid| cid.codec() == Codec::DagCbor);
         if !link.name.is_empty() || is_value {
-            return malformed("a part has a name, or is no file");
+            return malformed("a part has a name, or is not a file");
         }
         // If parts without content were read, a small file could require any number of blocks.
         if size_bytes > 0 {

@@ -9,7 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 
-/// The most segments that a path may have.
+/// The maximum number of segments that a path may have.
 pub const MAX_SEGMENTS: usize = 256;
 
 /// The result of resolving a path.
@@ -49,14 +49,14 @@ impl Resolver {
     /// Starts at `root`. The segments are plain names; no escapes are decoded.
     ///
     /// # Errors
-    /// [`Error::Name`] for a segment that is no valid name, [`Error::TooMuch`] for more than
+    /// [`Error::Name`] for a segment that is not a valid name, [`Error::TooMuch`] for more than
     /// [`MAX_SEGMENTS`].
     pub fn new(root: Cid, segments: Vec<String>) -> Result<Self, Error> {
         Self::of_link(root.into(), segments)
     }
 
-    /// As [`Self::new`], with the root as somebody has spelled it. If the root's block is in its
-    /// own CID, nothing may be wanted at all.
+    /// As [`Self::new`], with the root as the caller spells it. If the root's block is in its own
+    /// CID, nothing may be wanted at all.
     ///
     /// # Errors
     /// As [`Self::new`], [`Error::ForeignCid`] for a root of a codec or hash that is not supported

@@ -14,7 +14,7 @@ use crate::{Cid, Error, LinkCid, dag_pb, error::shortened};
 
 /// Slots of a shard that is written here.
 pub(crate) const FANOUT: u32 = 256;
-/// The most slots of a shard that is read here, by the specification.
+/// The maximum number of slots of a shard that is read here, by the specification.
 const MAX_FANOUT: u64 = 1024;
 
 /// A block of a sharded directory.
@@ -82,7 +82,7 @@ impl Shard<LinkCid> {
         let malformed = |reason: &str| Error::malformed(cid, reason);
         let fanout = data.fanout.ok_or_else(|| malformed("a shard without a fanout"))?;
         if !fanout.is_power_of_two() || fanout % 8 != 0 || fanout > MAX_FANOUT {
-            return Err(malformed("a shard of so many slots"));
+            return Err(malformed("a shard with an invalid number of slots"));
         }
         if data.hash_type != Some(MURMUR3_64) {
             return Err(malformed("a shard of another hash than murmur3-x64-64"));
@@ -133,7 +133,7 @@ pub(crate) fn foreign_slot(name: Option<String>, cid: &LinkCid) -> Error {
 }
 
 fn slot(link: dag_pb::Link, bits: u32) -> Result<Slot<LinkCid>, String> {
-    let wrong = || format!("{:?} is no name in a shard", shortened(&link.name));
+    let wrong = || format!("{:?} is not a valid name in a shard", shortened(&link.name));
     let (hex, name) = link.name.split_at_checked(slot_digits(bits)).ok_or_else(wrong)?;
     // `from_str_radix` would take a sign, too.
     if !hex.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'A'..=b'F')) {

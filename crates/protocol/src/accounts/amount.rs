@@ -2,7 +2,7 @@
 //!
 //! Both types are decimal text in JSON and on the wire, so no reader rounds them.
 
-use crate::{Error, printable};
+use crate::{Error, encoding::as_text, printable};
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops, str::FromStr};
 
@@ -161,18 +161,7 @@ impl<T: Into<Self>> std::iter::Sum<T> for Sum {
 
 macro_rules! decimal_text {
     ($name:ident, $pattern:literal) => {
-        impl TryFrom<String> for $name {
-            type Error = Error;
-            fn try_from(text: String) -> Result<Self, Error> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(number: $name) -> Self {
-                number.to_string()
-            }
-        }
+        as_text!($name);
 
         #[cfg(feature = "schema")]
         impl schemars::JsonSchema for $name {

@@ -1,7 +1,7 @@
 //! Accounts between two owners. There is no coin, and the ledger holds no balance.
 //!
-//! An account is a set of [`Entry`]s that only grows. Each gives a [`Posting`], whose lines count once,
-//! and these add up to an [`Account`]. A [`Statement`] holds the entries of one period.
+//! An account is a set of [`Entry`]s that only grows. Each gives a [`Posting`], whose lines count
+//! once, and these add up to an [`Account`]. A [`Statement`] holds the entries of one period.
 
 mod account;
 mod amount;

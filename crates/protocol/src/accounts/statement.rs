@@ -1,7 +1,9 @@
-//! A statement: the entries of one account in one period, in a file that anybody can verify offline.
+//! A statement: the entries of one account in one period, in a file that anybody can verify
+//! offline.
 //!
-//! After its magic the file has frames, each a 32-bit big-endian length and canonical bytes: the head,
-//! the entries by time, and a seal over all earlier bytes. A reader decodes one entry at a time.
+//! After its magic the file has frames, each a 32-bit big-endian length and canonical bytes: the
+//! head, the entries by time, and a seal over all earlier bytes. A reader decodes one entry at a
+//! time.
 
 use super::{Account, CountedLines, Entry, Posting, Subject, Sum};
 use crate::{
@@ -75,8 +77,8 @@ impl StatementWriter {
         Self { head, bytes, counted: CountedLines::default(), opening: Sum::ZERO }
     }
 
-    /// Takes the next entry. Pass all entries of the account, also those before the period, sorted by
-    /// time and id: both sides then date a line by the first entry that has it.
+    /// Takes the next entry. Pass all entries of the account, also those before the period, sorted
+    /// by time and id: both sides then date a line by the first entry that has it.
     pub fn push(&mut self, entry: &Entry) {
         let StatementHead { owner, other, period, .. } = self.head;
         if entry.other_party(owner) != Some(other) || entry.time() >= period.until {
@@ -151,7 +153,9 @@ impl Statement {
         }
         let network = Genesis::decode(&head.genesis.encode())?.network();
         if let Some(pinned) = pinned.filter(|pinned| *pinned != network) {
-            return Err(invalid(format!("it is of network {network}, not of the pinned {pinned}")));
+            return Err(invalid(format!(
+                "it is from network {network}, not from the pinned {pinned}"
+            )));
         }
         let validators = ProvenValidators::new(&head.genesis, &head.hand_overs)?;
         let owners = head.owners(network, &validators)?;
@@ -253,7 +257,8 @@ struct Frames<'a> {
 
 impl<'a> Frames<'a> {
     fn read(bytes: &'a [u8]) -> Result<Self, Error> {
-        let mut rest = bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("this file is not one"))?;
+        let mut rest =
+            bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("this file is not a statement"))?;
         let (mut frames, mut sealed) = (Vec::new(), bytes);
         while !rest.is_empty() {
             sealed = &bytes[..bytes.len() - rest.len()];

@@ -47,7 +47,7 @@ impl FromStr for AttestationType {
         Self::ALL.into_iter().find(|known| known.as_str() == text).ok_or_else(|| {
             let shown = printable(text, 80);
             let all = Self::ALL.map(Self::as_str).join(", ");
-            Error::invalid("type", format!("'{shown}' is none of {all}"))
+            Error::invalid("type", format!("'{shown}' is not one of {all}"))
         })
     }
 }
@@ -83,7 +83,7 @@ impl Attestation {
         format!(r#"{{"network":"{network}","payload":{payload},"type":"{request_type}"}}"#)
     }
 
-    /// Identifies the request. The signature is no part of it, because ECDSA lets anybody derive a
+    /// Identifies the request. The signature is not part of it, because ECDSA lets anybody derive a
     /// second valid one.
     pub fn request_id(&self, network: NetworkId) -> Digest {
         Digest::of("polity attested request", &[self.signed_text(network).as_bytes()])

@@ -1,8 +1,8 @@
 //! The catalog: names for content, as signed records that every node merges in any order.
 //!
 //! A [`Name`] and a [`Version`] identify an entry of an owner, and a [`Record`] sets or deletes it.
-//! Nodes repair their replicas with the messages of [`sync`]. An [`Attestation`] puts a request that a
-//! program has signed on the ledger.
+//! Nodes repair their replicas with the messages of [`sync`]. An [`Attestation`] puts a request
+//! that a program has signed on the ledger.
 
 mod attestation;
 mod name;

@@ -4,8 +4,8 @@ use crate::{Error, is_printable, limits, printable};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
-/// A name without its owner and version, such as `weather/2013`. Names that begin with a dot are for
-/// the records that nodes write for themselves.
+/// A name without its owner and version, such as `weather/2013`. Names that begin with a dot are
+/// for the records that nodes write for themselves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Name(Box<str>);

@@ -12,8 +12,8 @@ pub const CLOCK_DRIFT_MS: u64 = 600_000;
 /// How long replicas keep a deletion.
 pub const DELETION_KEPT_MS: u64 = 90 * 86_400_000;
 
-/// Orders the records of a name. It is a hybrid logical clock: the writer's time in microseconds, or
-/// one more than the last number of the writer or of the name, whichever is highest.
+/// Orders the records of a name. It is a hybrid logical clock: the writer's time in microseconds,
+/// or one more than the last number of the writer or of the name, whichever is highest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
@@ -133,7 +133,7 @@ impl FromStr for EntryType {
         Self::ALL.into_iter().find(|known| known.as_str() == singular).ok_or_else(|| {
             let shown = printable(text, 80);
             let all = Self::ALL.map(Self::as_str).join(", ");
-            Error::invalid("type", format!("'{shown}' is none of {all}"))
+            Error::invalid("type", format!("'{shown}' is not one of {all}"))
         })
     }
 }

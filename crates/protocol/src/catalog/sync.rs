@@ -1,8 +1,8 @@
 //! Messages with which two nodes reconcile their catalogs, and forward the writes of grant holders.
 //!
-//! Both nodes see the ids of their records as a Merkle tree with 16 children to a branch. The node that
-//! opens the stream descends into the branches that differ. Records travel as bytes, so that one which
-//! a node cannot read does not spoil a message.
+//! Both nodes see the ids of their records as a Merkle tree with 16 children to a branch. The node
+//! that opens the stream descends into the branches that differ. Records travel as bytes, so that
+//! one which a node cannot read does not spoil a message.
 
 use super::{Entry, Name, RecordNumber, Version};
 use crate::{Time, fleet::GrantChain, pairs};
@@ -11,9 +11,9 @@ use identity::{Digest, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most prefixes or ids in one request.
+/// The maximum number of prefixes or ids in one request.
 pub const REQUEST_ITEMS: usize = 1_024;
-/// The bytes of records after which a message takes no further one.
+/// A message takes no more records once they have this size.
 pub const RECORDS_BYTES: usize = 1 << 20;
 /// The largest message.
 pub const MESSAGE_BYTES: usize = 2 << 20;
@@ -65,9 +65,10 @@ pub struct ForwardedWrite {
 pub enum SyncReply {
     Hello {
         root: Digest,
-        /// Whether the replica was away for so long that it may have records whose deletions are gone.
+        /// Whether the replica was away for so long that it may have records whose deletions are
+        /// gone.
         outdated: bool,
-        /// When the oldest replica began whose state this one has taken.
+        /// The start time of the oldest replica whose state this one has taken over.
         began: Time,
         /// Empty if the roots are equal.
         clock: VectorClock,

@@ -1,6 +1,6 @@
 //! Versions of a name, and the ways to choose one of them.
 
-use crate::{Error, Time, printable};
+use crate::{Error, Time, encoding::as_text, printable};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -48,25 +48,13 @@ impl FromStr for Version {
             let shown = printable(text, 80);
             Error::invalid(
                 "version",
-                format!("'{shown}' does not have three numbers, as 1.2.0 has"),
+                format!("'{shown}' does not have three numbers, such as 1.2.0"),
             )
         })
     }
 }
 
-impl TryFrom<String> for Version {
-    type Error = Error;
-
-    fn try_from(text: String) -> Result<Self, Error> {
-        text.parse()
-    }
-}
-
-impl From<Version> for String {
-    fn from(version: Version) -> Self {
-        version.to_string()
-    }
-}
+as_text!(Version);
 
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -85,7 +73,7 @@ pub enum VersionChoice {
     Exact(Version),
     /// `^1.2`, `~1.2`, `>=1.2,<2`; `1.2` stands for every `1.2.x`.
     Range(semver::VersionReq),
-    /// `2027-01-31`: the snapshots whose time begins so.
+    /// `2027-01-31`: the snapshots whose time begins with this text.
     During(String),
 }
 
@@ -123,7 +111,7 @@ impl FromStr for VersionChoice {
         range.parse().map(Self::Range).map_err(|_| {
             let shown = printable(text, 80);
             let forms = "1.2.0, 1.2, ^1.2, latest, -1 or 2027-01-31";
-            Error::invalid("version", format!("'{shown}' has none of the forms {forms}"))
+            Error::invalid("version", format!("'{shown}' is not in one of the forms {forms}"))
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The beacon: a random value in every header, which no proposer can choose.
 //!
 //! A proposer contributes the output of its verifiable random function (RFC 9381) over the network,
-//! the previous beacon and the height. The view is no input, so a second proposal for the same
+//! the previous beacon and the height. The view is not an input, so a second proposal for the same
 //! height gives the same value. The beacon of a block is the digest of the previous beacon and that
 //! output. A leader can give up its turn, and then the output of the next leader counts, which is
 //! fixed too. No leader can choose.

@@ -40,8 +40,8 @@ pub enum Tx {
     Validators(Box<Signed<ValidatorsVote>>),
     /// An owner gets a new key.
     Key(Box<Signed<KeyChange>>),
-    /// The validators that take over after a [`crate::Recovery`]. Only the block of a recovery holds
-    /// this, and nothing else.
+    /// The validators that take over after a [`crate::Recovery`]. Only the block of a recovery
+    /// holds this, and nothing else.
     Recover(Vec<PublicKey>),
     /// A statement about a command, a device or a grant.
     Fleet(Box<crate::fleet::FleetTx>),
@@ -110,7 +110,8 @@ pub struct Header {
     pub proposer: Option<PublicKey>,
     /// The beacon after this block.
     pub beacon: Digest,
-    /// The proposer's VRF proof, from which the beacon follows (see [`beacon`]); empty without a proposer.
+    /// The proposer's VRF proof, from which the beacon follows (see [`beacon`]); empty without a
+    /// proposer.
     #[serde(with = "serde_bytes")]
     pub beacon_proof: Vec<u8>,
     /// RFC 9162 root over the canonical bytes of the transactions.

@@ -58,7 +58,7 @@ pub enum CertificateError {
     #[error("signer {0} repeats or is out of order")]
     Order(u32),
     /// A signer that is not in the set.
-    #[error("signer {signer} is none of the {validators} validators")]
+    #[error("signer {signer} is not one of the {validators} validators")]
     UnknownSigner {
         /// The index in the certificate.
         signer: u32,

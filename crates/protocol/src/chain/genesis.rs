@@ -68,8 +68,8 @@ pub struct Params {
     /// How long validators have to decide a dispute, plus an eighth of that for each dispute that
     /// is already open. Block time.
     pub verdict_ms: u64,
-    /// The most fuel that validators spend on one disputed task. The ledger refuses disputes about
-    /// tasks that may use more.
+    /// The maximum fuel that validators spend on one disputed task. The ledger refuses disputes
+    /// about tasks that may use more.
     pub verdict_fuel: u64,
     /// Disputes that one owner may have open.
     pub open_disputes: u32,
@@ -83,7 +83,7 @@ pub struct Params {
     /// The rules that the ledger follows from its first block on (see [`crate::RULES`]).
     #[serde(default = "first_rules", skip_serializing_if = "is_first_rules")]
     pub rules: u32,
-    /// The most blocks from one checkpoint to the next.
+    /// The maximum number of blocks from one checkpoint to the next.
     #[serde(default = "checkpoint_blocks", skip_serializing_if = "is_checkpoint_blocks")]
     pub checkpoint_blocks: u64,
 }
@@ -234,7 +234,7 @@ impl Genesis {
             return wrong("validators repeat, or are out of order".into());
         }
         if let Some(unknown) = self.validators.iter().find(|v| !nodes.contains(v)) {
-            return wrong(format!("validator {unknown} is no founder's node"));
+            return wrong(format!("validator {unknown} is not a founder's node"));
         }
         let p = &self.params;
         if p.rules == 0 || p.rules > RULES {

@@ -22,8 +22,8 @@ pub struct Recovery {
     pub validators: Vec<PublicKey>,
 }
 
-/// What a remaining validator signs. Votes of consensus have another domain, so neither can pass for
-/// the other.
+/// What a remaining validator signs. Votes of consensus have another domain, so neither can pass
+/// for the other.
 #[derive(Serialize)]
 struct RecoveryVote {
     header: Digest,
@@ -40,7 +40,7 @@ fn id_of(after: Height, parent: &Digest, validators: &Digest) -> Digest {
 
 impl Recovery {
     /// How many of the old validators must sign: one more than the tolerated faults. So one of them
-    /// is honest, and the others are no quorum without them.
+    /// is honest, and the others cannot form a quorum without them.
     pub fn threshold(validators: usize) -> usize {
         Certificate::tolerated_faults(validators) + 1
     }
@@ -81,8 +81,8 @@ impl Header {
         Some(id_of(Height(self.height.0.checked_sub(1)?), &self.parent, &validators))
     }
 
-    /// Checks the certificate of this very block: that of a quorum of `validators`, or for a recovery
-    /// that of [`Recovery::threshold`] of them.
+    /// Checks the certificate of this very block: that of a quorum of `validators`, or for a
+    /// recovery that of [`Recovery::threshold`] of them.
     ///
     /// # Errors
     /// The first check that fails.

@@ -11,18 +11,18 @@ use serde::{Deserialize, Serialize};
 
 /// The newest rules that this version can follow.
 ///
-/// 2: kinds of jobs ([`crate::Kind`]). 3: standing orders ([`crate::Kind::Standing`]). 4: validators
-/// that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]), new keys
-/// of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]). 5: commands to
-/// devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and boxes
-/// ([`crate::service`]). 8: agreements that their home signs, headers that name their rules, owners
-/// that are expelled, bounds for each party, and the rights of a device's owner over its commands;
-/// also CSV sinks and the remarks of steps in a cluster's log, and the engine with kernels.
-/// Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too.
+/// 2: kinds of jobs ([`crate::Kind`]). 3: standing orders ([`crate::Kind::Standing`]). 4:
+/// validators that change ([`crate::ValidatorsVote`]), nodes that are removed ([`crate::Removal`]),
+/// new keys of owners ([`crate::KeyChange`]), and checkpoints ([`crate::CHECKPOINT_BLOCKS`]). 5:
+/// commands to devices ([`crate::fleet`]). 6: the catalog ([`crate::catalog`]). 7: services and
+/// boxes ([`crate::service`]). 8: agreements that their home signs, headers that name their rules,
+/// owners that are expelled, bounds for each party, and the rights of a device's owner over its
+/// commands; also CSV sinks and the remarks of steps in a cluster's log, and the engine with
+/// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too.
 pub const RULES: u32 = 8;
 
-/// The first rules under which a home signs its agreements, and a header names its rules and commits
-/// to the members.
+/// The first rules under which a home signs its agreements, and a header names its rules and
+/// commits to the members.
 pub const PROOF_RULES: u32 = 8;
 
 /// The first rules under which every node has the engine with kernels.

@@ -60,7 +60,7 @@ impl ValidatorChange {
         }
         let mut all: BTreeSet<_> = validators.iter().copied().collect();
         if let Some(key) = self.remove.iter().find(|key| !all.remove(key)) {
-            return wrong(format!("{key} is no validator"));
+            return wrong(format!("{key} is not a validator"));
         }
         if let Some(key) = self.add.iter().find(|key| validators.contains(key)) {
             return wrong(format!("{key} is a validator already"));

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_of_two_keys_views_epochs_or_networks_are_no_evidence() {
+    fn votes_of_two_keys_views_epochs_or_networks_are_not_evidence() {
         let [one, two, ..] = kinds();
         let first = signed(1, 0, 300, one);
         assert!(pair(&first, &signed(1, 0, 300, two)).check(NETWORK).is_ok());

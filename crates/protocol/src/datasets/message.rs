@@ -71,8 +71,8 @@ pub struct Delivery {
     pub spending: Signed<Spending>,
 }
 
-/// The epsilon that a site has spent in total. Aggregators keep it, so that a site that was restored
-/// from a backup learns it again.
+/// The epsilon that a site has spent in total. Aggregators keep it, so that a site that was
+/// restored from a backup learns it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spending {

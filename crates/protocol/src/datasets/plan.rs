@@ -49,9 +49,10 @@ impl Plan {
         Digest::of("polity dataset plan", &[&canonical::encode(self)])
     }
 
-    /// The number of sites without which the aggregators release nothing. Answers without noise need all
-    /// of them, because two totals that differ in one site reveal that site. Other questions need a
-    /// majority: a site shares only once, so no plan can have two totals, even after a restart.
+    /// The number of sites without which the aggregators release nothing. Answers without noise
+    /// need all of them, because two totals that differ in one site reveal that site. Other
+    /// questions need a majority: a site shares only once, so no plan can have two totals, even
+    /// after a restart.
     pub fn min_sites(&self) -> usize {
         let all = self.sites.len();
         if self.question.cost() == Decimal::ZERO { all } else { MIN_SITES.max(all / 2 + 1) }

@@ -1,8 +1,9 @@
 //! The statistics that an owner asks of the sites of a dataset.
 //!
-//! The asker states every bound, category and bin, so the shape of an answer never depends on a row.
+//! The asker states every bound, category and bin, so the shape of an answer never depends on a
+//! row.
 
-use crate::Error;
+use crate::{Error, encoding::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -261,19 +262,7 @@ impl fmt::Display for Decimal {
     }
 }
 
-impl TryFrom<String> for Decimal {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl From<Decimal> for String {
-    fn from(number: Decimal) -> Self {
-        number.to_string()
-    }
-}
+as_text!(Decimal);
 
 fn check_count(column: &str, count: usize, noun: &str) -> Result<(), Error> {
     require((1..=MAX_CELLS).contains(&count), || {

@@ -1,17 +1,14 @@
-//! The receipt of a question: its plan, and the public messages of its sum, signed by their authors.
+//! The receipt of a question: its plan, and the public messages of its sum, signed by their
+//! authors.
 //!
-//! This module checks who signed what. The crate `statistics` computes the total from the messages, so
-//! the file does not state it.
+//! This module checks who signed what. The crate `statistics` computes the total from the messages,
+//! so the file does not state it.
 
 use super::Plan;
 use crate::{
     Admission, Error, Genesis, HandOver, KeyChange, MembershipProof, ProvenValidators,
-    ReceiptError, Warning,
-    disputes::evidence::warnings_of,
-    encoding::checksummed_file::{self, FileError},
-    limits,
-    members::owner_keys::ProvenKeys,
-    receipts::owner_proofs::OwnerProofs,
+    ReceiptError, Warning, disputes::evidence::warnings_of, encoding::checksummed_file, limits,
+    members::owner_keys::ProvenKeys, receipts::owner_proofs::OwnerProofs,
 };
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed};
 use serde::{Deserialize, Serialize};
@@ -51,7 +48,7 @@ pub struct QuestionReceipt {
     /// Never trusted by itself.
     pub genesis: Genesis,
     pub plan: Signed<Plan>,
-    /// Those of all steps but [`Step::Check`], which only aggregators can evaluate.
+    /// The contributions of all steps except [`Step::Check`], which only aggregators can evaluate.
     pub contributions: Vec<Signed<Contribution>>,
     /// Admissions of the nodes that the genesis does not name.
     pub vouchers: Vec<Signed<Admission>>,
@@ -65,7 +62,7 @@ pub struct QuestionReceipt {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signers {
     pub network: NetworkId,
-    /// By node. It has the asker, all sites and all aggregators.
+    /// The owner of each node: the asker, all sites and all aggregators.
     pub owners: BTreeMap<PublicKey, PublicKey>,
     pub warnings: Vec<Warning>,
 }
@@ -85,13 +82,11 @@ impl QuestionReceipt {
     /// # Errors
     /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, ReceiptError> {
-        checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES).map_err(|error| match error {
-            FileError::Format(reason) => ReceiptError::Damaged(reason),
-            FileError::Content(error) => ReceiptError::Part(error.into()),
-        })
+        checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES).map_err(ReceiptError::from)
     }
 
-    /// Checks that the plan names nodes of distinct members, and that these signed the contributions.
+    /// Checks that the plan names nodes of distinct members, and that these signed the
+    /// contributions.
     ///
     /// # Errors
     /// The first check that fails.

@@ -16,8 +16,8 @@ pub const ACCUSED_JOB_RULES: u32 = 8;
 pub enum Contradiction {
     /// Two commitments for one replica.
     Commits { first: ProvenCommitment, second: ProvenCommitment },
-    /// Two different reveals of one replica. Reveals that differ only in the set of commitments are
-    /// no contradiction, because the home may have shown the node two sets.
+    /// Two different reveals of one replica. Reveals that differ only in the set of commitments do
+    /// not contradict each other, because the home may have shown the node two sets.
     Reveals { first: ProvenReveal, second: ProvenReveal },
     /// A reveal that does not open its commitment.
     Opening { commit: ProvenCommitment, reveal: ProvenReveal },
@@ -105,7 +105,7 @@ fn reveals(
 ) -> Result<(PublicKey, Cause), Error> {
     let (by, job, task, attempt) = replica(at_reveal(first), at_reveal(second), network)?;
     if (first.leaf.outcome, first.leaf.salt) == (second.leaf.outcome, second.leaf.salt) {
-        return proves_nothing("these reveals open to the same");
+        return proves_nothing("these reveals have the same outcome and salt");
     }
     Ok((by, Cause::Reveals { job, task, attempt }))
 }
@@ -140,7 +140,7 @@ fn verdicts(
     });
     match differs {
         Some(ruling) => Ok((first.by, Cause::Verdicts { job: ruling.job, task: ruling.task })),
-        None => proves_nothing("these verdicts can stand beside each other"),
+        None => proves_nothing("these verdicts do not contradict each other"),
     }
 }
 

@@ -261,8 +261,8 @@ impl Verdicts {
 }
 
 /// The outcome that a quorum of validators found for each task of a job. The caller gives the epoch
-/// whose validators decided about a task: those of another one may have found another outcome before
-/// they handed over.
+/// whose validators decided about a task: those of another one may have found another outcome
+/// before they handed over.
 ///
 /// # Errors
 /// If a verdict is invalid, or not signed by a validator.
@@ -277,7 +277,7 @@ pub(crate) fn verdicts_of<'a>(
     for verdict in verdicts {
         Verdicts::check(verdict, network)?;
         if !validators.contains(&verdict.by) {
-            return Err(Error::invalid("verdicts", "signed by no validator"));
+            return Err(Error::invalid("verdicts", "not signed by a validator"));
         }
         let of_job = |ruling: &&Ruling| ids.get(ruling.task) == Some(ruling.job);
         for ruling in verdict.payload.rulings.iter().filter(of_job) {

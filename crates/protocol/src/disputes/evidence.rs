@@ -20,11 +20,11 @@ const MAGIC: &[u8; 8] = b"POLITYE1";
 /// Why an evidence file was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvidenceError {
-    /// The bytes are no evidence file, or the file is cut short or changed.
+    /// The bytes are not an evidence file, or the file is cut short or changed.
     #[error("not a whole evidence file: {0}")]
     Damaged(&'static str),
     /// The genesis inside is not the pinned one.
-    #[error("the evidence is of network {found}, not of the pinned {pinned}")]
+    #[error("the evidence is from network {found}, not from the pinned {pinned}")]
     OtherNetwork {
         /// The network that the reader pins.
         pinned: NetworkId,
@@ -32,7 +32,7 @@ pub enum EvidenceError {
         found: NetworkId,
     },
     /// The accused has no voucher in the file.
-    #[error("nothing in the file says whose {0} is")]
+    #[error("nothing in the file shows who owns {0}")]
     Unvouched(PublicKey),
     /// The disputes are about several tasks, or there are none.
     #[error("the disputes in the file are not about one task")]
@@ -46,8 +46,8 @@ pub enum EvidenceError {
     /// The verdict refutes nobody.
     #[error("the verdict refutes nobody in the file")]
     NobodyRefuted,
-    /// The contradiction is one that only a validator can commit, and the accused node is none.
-    #[error("{0} is no validator")]
+    /// The contradiction is one that only a validator can commit, and the accused node is not one.
+    #[error("{0} is not a validator")]
     NoValidator(PublicKey),
     /// A part of the evidence is invalid.
     #[error("{0}")]

@@ -102,7 +102,7 @@ impl Group {
             _ => shard.bytes == longest && shard.cid.codec() == Codec::Raw,
         };
         match self.parity.iter().find(|shard| !fits(shard)) {
-            Some(shard) => Err(format!("{} is no parity of its group", shard.cid)),
+            Some(shard) => Err(format!("{} is not a parity shard of its group", shard.cid)),
             None => Ok(()),
         }
     }
@@ -152,7 +152,7 @@ impl Groups {
     pub fn check(&self, manifest: &Manifest, first: u64) -> Result<(), Error> {
         let wrong = |reason: String| Err(Error::invalid("page of a manifest", reason));
         if self.kind != Self::KIND {
-            return wrong("it is none".into());
+            return wrong("it is another kind of object".into());
         }
         let end = first.saturating_add(self.groups.len() as u64);
         if self.first != first || self.groups.is_empty() || end > manifest.groups {

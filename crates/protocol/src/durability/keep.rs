@@ -17,7 +17,7 @@ pub enum KeepRequest {
         placement: Signed<Placement>,
         /// Nodes that may have these shards. The node asks them before it reconstructs any.
         from: Vec<PublicKey>,
-        /// The most bytes that the node fetches per second.
+        /// The maximum number of bytes that the node fetches per second.
         pace: Option<u64>,
     },
     /// Tells the node about a new placement. The node releases slots that it no longer holds.
@@ -109,10 +109,10 @@ impl fmt::Display for NotKept {
             Self::Full { free_bytes, wanted_bytes } => {
                 write!(f, "it lends {free_bytes} more bytes, and {wanted_bytes} were asked for")
             }
-            Self::Busy => f.write_str("it is taking in this object already"),
+            Self::Busy => f.write_str("it is already fetching this object"),
             Self::Stranger => f.write_str("it keeps nothing for this node"),
             Self::Outdated => f.write_str("it knows of a later placement"),
-            Self::Wrong(reason) => write!(f, "what it was given does not hold: {reason}"),
+            Self::Wrong(reason) => write!(f, "the request is invalid: {reason}"),
             Self::Unobtainable(reason) => write!(f, "it could not get all shards: {reason}"),
             Self::Failed(reason) => write!(f, "its store failed: {reason}"),
         }

@@ -4,9 +4,9 @@ use crate::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{fmt, str::FromStr};
 
-/// Data shards of one group, at most.
+/// The maximum number of data shards in a group.
 pub const DATA_MAX: usize = 64;
-/// Shards of one group, at most.
+/// The maximum number of shards in a group.
 pub const TOTAL_MAX: usize = 128;
 
 /// How many data shards and how many parity shards a group has. Any `data` shards restore the
@@ -42,7 +42,7 @@ impl Durability {
         usize::from(self.data)
     }
 
-    /// Parity shards of a group: so many of its shards may be lost.
+    /// Parity shards of a group: this many of its shards may be lost.
     pub fn parity(&self) -> usize {
         usize::from(self.parity)
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the only erasure code in use: see `storage::erasure`.
 pub const CODE: &str = "rs-cauchy-gf256/1";
-/// Bytes of a stripe: the code processes so many bytes of each shard at a time.
+/// Bytes of a stripe: the code processes this many bytes of each shard at a time.
 pub const UNIT_BYTES: u32 = 64 << 10;
 
 /// How an object is protected. The node that protects it signs the manifest, and the signed

@@ -37,7 +37,7 @@ impl Placement {
     /// Reads a signed placement. The caller has to [`Self::check`] it against its manifest.
     ///
     /// # Errors
-    /// [`Error::Identity`] if the bytes are no signed placement.
+    /// [`Error::Identity`] if the bytes are not a signed placement.
     pub fn decode(bytes: &[u8]) -> Result<Signed<Self>, Error> {
         Ok(canonical::decode(bytes, limits::PLACEMENT_BYTES)?)
     }

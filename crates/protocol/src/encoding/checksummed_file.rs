@@ -33,7 +33,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     }
     let (content, digest) = rest.split_at(rest.len() - 32);
     if Digest::plain(&bytes[..bytes.len() - 32]).as_bytes() != digest {
-        return Err(FileError::Format("its checksum does not hold"));
+        return Err(FileError::Format("its checksum does not match"));
     }
     canonical::decode(content, limit_bytes).map_err(FileError::Content)
 }

@@ -1,11 +1,11 @@
-//! What a command wants to touch on a device.
+//! The access that a command needs on a device.
 
 use crate::{Error, is_variable_name, limits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Paths and variables of a device. A command runs only where the operator has granted all of them to
-/// its submitter. Paths are absolute, and the program finds them under the same names.
+/// Paths and variables of a device. A command runs only where the operator has granted all of them
+/// to its submitter. Paths are absolute, and the program finds them under the same names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
@@ -30,7 +30,7 @@ impl Access {
     }
 
     /// # Errors
-    /// If there are too many entries, or one is no plain absolute path or name.
+    /// If there are too many entries, or one is not a plain absolute path or name.
     pub fn check(&self) -> Result<(), Error> {
         let paths = || self.read.iter().chain(&self.write).chain(&self.devices);
         let count = paths().count() + self.env.len();
@@ -40,7 +40,7 @@ impl Access {
             return Err(Error::invalid("access", reason));
         }
         if let Some(name) = self.env.iter().find(|name| !is_variable_name(name)) {
-            return Err(Error::invalid("access", format!("{name:?} is no name of a variable")));
+            return Err(Error::invalid("access", format!("{name:?} is not a valid variable name")));
         }
         paths().try_for_each(|path| check_absolute_path(path))
     }
@@ -71,6 +71,6 @@ pub fn check_absolute_path(path: &str) -> Result<(), Error> {
         return Ok(());
     }
     let shown: String = path.chars().take(80).collect();
-    let reason = format!("{shown:?} is no plain absolute path on a device, such as /srv/app");
+    let reason = format!("{shown:?} is not a plain absolute path on a device, such as /srv/app");
     Err(Error::invalid("path", reason))
 }

@@ -2,7 +2,7 @@
 
 use super::{Access, GrantChain, check_absolute_path};
 use crate::{Error, Job, JobId, NodeRequirements, Placement, Scheduling, limits};
-use crate::{jobs::scheduling::is_default, table::check_file_name};
+use crate::{encoding::is_default, table::check_file_name};
 use identity::PublicKey;
 use objects::Cid;
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ pub enum Launch {
     Native(String),
 }
 
-/// The program that takes a command back. It gets the same access.
+/// The program that undoes a command. It gets the same access.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -61,8 +61,8 @@ pub struct Undo {
     pub launch: Launch,
 }
 
-/// The relation to an earlier command, which itself follows none. A device completes at most one of a
-/// command and its reruns, and at most one of its rollbacks.
+/// The relation to an earlier command, which itself follows none. A device completes at most one of
+/// a command and its reruns, and at most one of its rollbacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -101,7 +101,7 @@ impl DeviceCount {
 }
 
 impl Command {
-    /// The most numbers in [`Self::waves`].
+    /// The maximum length of [`Self::waves`].
     pub const WAVE_SIZES: usize = 32;
     /// How often a device begins a command that may repeat. The command may be what restarts it.
     pub const ATTEMPTS: u8 = 3;
@@ -139,7 +139,7 @@ impl Command {
         matches!(self.follows, Some(Follows::Undoes(_)))
     }
 
-    /// Whether further devices wait when so many waves are open.
+    /// Whether further devices wait when this many waves are open.
     pub fn has_wave_after(&self, open_waves: u32) -> bool {
         self.devices_in(open_waves) < self.device_count()
     }

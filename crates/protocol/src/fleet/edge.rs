@@ -1,8 +1,8 @@
 //! The messages between a node and its edge devices. `docs/edge.md` describes their bytes.
 //!
-//! The node repeats an [`Instruction`] until the ledger shows its effect, and the device answers each
-//! one from its journal. So the broker may drop, repeat and reorder messages, and a device needs no
-//! timer.
+//! The node repeats an [`Instruction`] until the ledger shows its effect, and the device answers
+//! each one from its journal. So the broker may drop, repeat and reorder messages, and a device
+//! needs no timer.
 
 use super::{DeviceRecord, Start};
 use crate::{Error, JobId};
@@ -12,7 +12,7 @@ use objects::{Cid, Codec};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// The most that a device sends of stdout, and of stderr.
+/// The maximum size of the stdout that a device sends, and of its stderr.
 pub const OUTPUT_BYTES: usize = 64 << 10;
 /// The largest encoded [`Script`].
 pub const SCRIPT_BYTES: usize = 128 << 10;
@@ -64,12 +64,12 @@ pub enum NextAttempt {
 #[serde(rename_all = "snake_case")]
 pub enum Program {
     Script(Arc<Script>),
-    /// A program that is no script, in words.
+    /// A description of a program that is not a script.
     Other(String),
 }
 
-/// A script with its files. The content of a file is that of its blocks in order. All blocks are raw,
-/// with SHA-256.
+/// A script with its files. The content of a file is that of its blocks in order. All blocks are
+/// raw, with SHA-256.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Script {
@@ -99,7 +99,8 @@ impl DeviceMessage {
     /// Reads a message. The caller checks its signature.
     ///
     /// # Errors
-    /// If the bytes are too many or not canonical, or a report has other output than its record names.
+    /// If the bytes are too many or not canonical, or a report has other output than its record
+    /// names.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
         let message: Self = canonical::decode(bytes, MESSAGE_BYTES)?;
         if let Self::Report(report) = &message {

@@ -1,20 +1,22 @@
 //! Rights that an owner gives to other keys, and that their holders narrow and pass on offline.
 //!
-//! Every grant names the key of its holder, so a chain is no secret and can stand on the ledger.
+//! Every grant names the key of its holder, so a chain is not secret and can go on the ledger.
 
 use super::{FLEET_RULES, GrantLimits, Labels, has_labels};
 use crate::{
     Error, Time,
     accounts::ACCOUNT_RULES,
     catalog::{CATALOG_RULES, Name},
-    check_labels, limits, printable,
+    check_labels,
+    encoding::as_text,
+    limits, printable,
 };
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// The label that marks a grant as one that reads nothing. Every version can read a label, and every
-/// grant that is derived from this one must repeat it.
+/// The label that marks a grant as one that reads nothing. Every version can read a label, and
+/// every grant that is derived from this one must repeat it.
 const CALLS_ONLY: (&str, &str) = ("polity/api", "calls-only");
 
 /// What the holder of a grant may do: `read`, `run`, `submit`, `write:NAME` or `call:SERVICE`.
@@ -59,7 +61,7 @@ impl FromStr for Permission {
             (_, Some(name)) if !name.starts_with('.') => name.parse().map(Self::Write),
             _ => {
                 let reason = format!(
-                    "'{}' is none of run, read, submit, write:NAME, call:SERVICE",
+                    "'{}' is not one of run, read, submit, write:NAME, call:SERVICE",
                     printable(text, 80)
                 );
                 Err(Error::invalid("right", reason))
@@ -68,18 +70,7 @@ impl FromStr for Permission {
     }
 }
 
-impl TryFrom<String> for Permission {
-    type Error = Error;
-    fn try_from(text: String) -> Result<Self, Error> {
-        text.parse()
-    }
-}
-
-impl From<Permission> for String {
-    fn from(permission: Permission) -> Self {
-        permission.to_string()
-    }
-}
+as_text!(Permission);
 
 /// A right for one key. Signed by an owner, or by the holder of the grant before it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +102,7 @@ impl Sign for Grant {
 }
 
 impl Grant {
-    /// The id of a grant. The signature is no part of it, because a signer can make many.
+    /// The id of a grant. The signature is not part of it, because a signer can make many.
     pub fn id(grant: &Signed<Self>) -> Digest {
         Digest::of("polity grant", &[&grant.by.0, &canonical::encode(&grant.payload)])
     }
@@ -130,8 +121,8 @@ impl Grant {
     }
 
     /// Whether the holder may read from the API. [`GrantChain::sign`] marks a grant that has only
-    /// rights to call or submit, and such a grant reads nothing. Earlier versions signed rights to call
-    /// without the mark.
+    /// rights to call or submit, and such a grant reads nothing. Earlier versions signed rights to
+    /// call without the mark.
     pub fn reads_api(&self) -> bool {
         self.allows(&Permission::Read)
             && self.labels.get(CALLS_ONLY.0).is_none_or(|value| value != CALLS_ONLY.1)
@@ -219,7 +210,8 @@ impl GrantChain {
     }
 
     /// Checks the number of rights. It is cheap, and comes first wherever a chain is new;
-    /// [`Self::check`] leaves it out, because blocks and receipts of older rules have no such limit.
+    /// [`Self::check`] leaves it out, because blocks and receipts of older rules have no such
+    /// limit.
     ///
     /// # Errors
     /// If a grant has too many rights.

@@ -1,12 +1,12 @@
 //! How much the holder of a grant may use.
 
-use super::Permission;
-use crate::{Error, accounts::Amount, jobs::scheduling::is_default, printable};
+use super::{Permission, is_within};
+use crate::{Error, accounts::Amount, encoding::is_default, printable};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The maximum number of paths, and of nodes. A token must fit into a header of HTTP.
+/// The maximum number of paths, and of nodes. A token must fit into an HTTP header.
 const MAX_ITEMS: usize = 16;
 const MAX_PATH_BYTES: usize = 200;
 
@@ -67,11 +67,8 @@ impl GrantLimits {
 
     /// Whether a request may have this path, as it is on the wire and without its query.
     pub fn allows_path(&self, path: &str) -> bool {
-        let is_below = |allowed: &String| {
-            let rest = path.strip_prefix(allowed.trim_end_matches('/'));
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        self.paths.is_empty() || (is_unambiguous(path) && self.paths.iter().any(is_below))
+        let covers = |allowed: &String| is_within(path, allowed.trim_end_matches('/'));
+        self.paths.is_empty() || (is_unambiguous(path) && self.paths.iter().any(covers))
     }
 
     /// Checks that the limits fit the rights, and each other.
@@ -103,8 +100,8 @@ impl GrantLimits {
     }
 }
 
-/// Servers differ in how they resolve dots, backslashes and their escapes, so such a path could lead
-/// anywhere.
+/// Servers differ in how they resolve dots, backslashes and their escapes, so such a path could
+/// lead anywhere.
 fn is_unambiguous(path: &str) -> bool {
     let is_risky = |escape: &str| {
         let byte = escape.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());

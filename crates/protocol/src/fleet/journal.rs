@@ -1,4 +1,4 @@
-//! What a device writes down about a command, and what it does next.
+//! The journal in which a device records a command, and the device's next step.
 
 use super::{DeviceEnd, DeviceRecord, DeviceStatus, Start};
 use crate::JobId;
@@ -42,8 +42,9 @@ pub enum DeviceStep {
 }
 
 impl DeviceStep {
-    /// The next step of a device on which the command does not run at this moment; `None` while there
-    /// is nothing to do. `status` may be outdated. `attempts` is [`super::Command::attempts`].
+    /// The next step of a device on which the command does not run at this moment; `None` while
+    /// there is nothing to do. `status` may be outdated. `attempts` is
+    /// [`super::Command::attempts`].
     pub fn next(
         job: JobId,
         attempts: u8,
@@ -79,7 +80,8 @@ impl DeviceStep {
                 }
                 Some(_) => publish(DeviceEnd::Unknown, INTERRUPTED),
             },
-            // The device was killed during the run, or has lost its journal, and may not begin again.
+            // The device was killed during the run, or has lost its journal, and may not begin
+            // again.
             _ if attempt > attempts || stopped.is_some() => match journal {
                 Some(JournalEntry::Running(_)) => publish(DeviceEnd::Unknown, INTERRUPTED),
                 Some(JournalEntry::Asked(start)) if start.attempt == attempt => {

@@ -1,9 +1,9 @@
 //! Commands to devices: jobs of the kind [`crate::Kind::Fleet`].
 //!
 //! A device is a node, or an edge device that reaches a node through an MQTT broker. The order of a
-//! [`Command`] names its devices and goes on the ledger. Each device asks the ledger for its turn with
-//! a [`Start`], runs the program, and signs a [`DeviceRecord`]. The home opens further waves with a
-//! [`Control`]. [`Grant`]s let other keys than the owner's give commands.
+//! [`Command`] names its devices and goes on the ledger. Each device asks the ledger for its turn
+//! with a [`Start`], runs the program, and signs a [`DeviceRecord`]. The home opens further waves
+//! with a [`Control`]. [`Grant`]s let other keys than the owner's give commands.
 
 mod access;
 mod command;
@@ -31,7 +31,8 @@ pub use status::{
 
 /// The first rules of the ledger with commands to devices.
 pub const FLEET_RULES: u32 = 5;
-/// The first rules under which the owner of devices cancels and rolls back others' commands on them.
+/// The first rules under which the owner of devices cancels and rolls back others' commands on
+/// them.
 pub const DEVICE_OWNER_RULES: u32 = 8;
 
 /// The labels of a device, or those that an order or a grant asks for.

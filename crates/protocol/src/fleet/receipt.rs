@@ -1,18 +1,14 @@
 //! The receipt of a command: the transactions about it, with the proofs that they are final.
 //!
-//! Any node can make one from its ledger at any time, so it has no seal. It proves the records that it
-//! has, and not that there are no others.
+//! Any node can make one from its ledger at any time, so it has no seal. It proves the records that
+//! it has, and not that there are no others.
 
 use super::{Action, DeviceRecord, EdgeVoucher, FleetTx};
 use crate::{
     Admission, Error, Finality, Genesis, HandOver, Header, Height, Job, JobId, KeyChange,
     MembershipProof, Output, ProvenValidators, ReceiptError, TaskTable, Time, Tx, Warning,
-    disputes::evidence::warnings_of,
-    encoding::{checksummed_file, checksummed_file::FileError},
-    limits,
-    members::owner_keys::ProvenKeys,
-    merkle::Inclusion,
-    receipts::owner_proofs::OwnerProofs,
+    disputes::evidence::warnings_of, encoding::checksummed_file, limits,
+    members::owner_keys::ProvenKeys, merkle::Inclusion, receipts::owner_proofs::OwnerProofs,
 };
 use identity::{Immediate, NetworkId, PublicKey, Signed};
 use objects::Cid;
@@ -74,7 +70,7 @@ pub struct ProvenDevice {
     pub wave: u32,
     pub started: Option<Time>,
     pub record: Option<(Time, DeviceRecord)>,
-    /// Empty also if the receipt lacks the list that the record names.
+    /// Also empty if the receipt lacks the list that the record names.
     pub files: Vec<Output>,
 }
 
@@ -97,10 +93,7 @@ impl CommandReceipt {
     /// # Errors
     /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, ReceiptError> {
-        checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES).map_err(|error| match error {
-            FileError::Format(reason) => ReceiptError::Damaged(reason),
-            FileError::Content(error) => ReceiptError::Part(error.into()),
-        })
+        checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES).map_err(ReceiptError::from)
     }
 
     /// Verifies everything except for output files, without a network, a clock, or trust in the
@@ -121,7 +114,9 @@ impl CommandReceipt {
             return wrong("it does not begin with an order");
         };
         Job::check(order, network)?;
-        let Some(command) = &order.payload.command else { return wrong("it is of no command") };
+        let Some(command) = &order.payload.command else {
+            return wrong("its order is not a command");
+        };
         self.table.check()?;
         if self.table.cid() != order.payload.table {
             return Err(ReceiptError::Table);
@@ -191,8 +186,8 @@ impl CommandReceipt {
             vouchers: &self.vouchers,
         };
         let mut owners = proofs.owners(network, validators, &keys)?;
-        // Anybody can sign a voucher for an edge device. The ledger has checked that its owner is one
-        // of these.
+        // Anybody can sign a voucher for an edge device. The ledger has checked that its owner is
+        // one of these.
         let chains = order.payload.command.iter().flat_map(|command| &command.grants);
         let signers = chains.map(|chain| chain.root_key()).chain([order.by]);
         let mut possible: BTreeSet<_> = signers.map(|key| keys.owner_of(key)).collect();

@@ -107,7 +107,7 @@ pub enum DeviceEnd {
     Refused,
     /// The device could not run the program to its end, or could not keep its changes.
     Failed,
-    /// The device was interrupted, and does not know how far the program came.
+    /// The device was interrupted, and does not know how far the program got.
     Unknown,
 }
 
@@ -130,7 +130,7 @@ impl fmt::Display for DeviceEnd {
     }
 }
 
-/// A device's word on what came of a command. Nobody else can check it.
+/// A device's report of how a command ended. Nobody else can check it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -199,7 +199,7 @@ pub enum Action {
     /// The order itself opens the first wave.
     OpenNextWave,
     Pause(PauseCause),
-    /// Goes on. Failures so far do not count towards another pause.
+    /// Continues. Failures so far do not count towards another pause.
     Resume,
     Cancel,
     /// Cancels the command on the devices of the owner who signs, wherever its home is.

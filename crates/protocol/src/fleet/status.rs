@@ -42,7 +42,7 @@ impl CommandStatus {
     }
 }
 
-/// How far a command has come.
+/// The progress of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rollout {
@@ -55,7 +55,7 @@ pub struct Rollout {
     pub last_control_time: Time,
     /// Devices with a record.
     pub recorded: u32,
-    /// Devices with a record that is no completion.
+    /// Devices with a record other than completion.
     pub failed: u32,
     /// Failures before the command was last resumed.
     pub failed_before_resume: u32,

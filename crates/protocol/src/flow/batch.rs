@@ -18,7 +18,7 @@ impl Offset {
         Self { lines: self.lines + size.lines, bytes: self.bytes + size.bytes }
     }
 
-    /// The size of what lies between an earlier place and this one.
+    /// The distance from an earlier position to this one.
     pub fn since(self, earlier: Self) -> Self {
         Self {
             lines: self.lines.saturating_sub(earlier.lines),
@@ -48,8 +48,8 @@ impl Span {
 /// Lines that entered a stream together. Each is UTF-8 without NUL, and ends with a newline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Its place among the batches of the stream, from 0. In the output of a stage this is the number
-    /// of the step.
+    /// Its place among the batches of the stream, from 0. In the output of a stage this is the
+    /// number of the step.
     pub number: u64,
     pub span: Span,
     /// A file that begins with the lines. It is longer if the source took some of them back.
@@ -63,9 +63,9 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
-    /// A source read it at this place, in words.
+    /// A source read it; the text describes where.
     Source(String),
-    /// It is what a step printed, which may be nothing.
+    /// The output of a step, which may be empty.
     Step(Box<StageStep>),
     /// It has the late or dead lines of the step with this number.
     Side(u64),
@@ -97,7 +97,8 @@ pub struct StepTask {
     pub stdin: Cid,
     pub state_before: Option<StateFile>,
     pub state_after: Option<StateFile>,
-    /// A digest of how the program ended and of all that it wrote, equal for an early run and its replicas.
+    /// A digest of how the program ended and of all that it wrote, equal for an early run and its
+    /// replicas.
     pub result: Digest,
     /// The lines that it added to the output.
     pub lines: u64,

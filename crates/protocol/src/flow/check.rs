@@ -27,7 +27,7 @@ fn require(holds: bool, reason: impl FnOnce() -> String) -> Result<(), FlowError
 /// Checks the name of a flow, a part of it, or a secret.
 ///
 /// # Errors
-/// What a name may have.
+/// Says which names are valid.
 pub fn check_name(name: &str) -> Result<(), FlowError> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     require(is_plain && (1..=NAME_CHARS).contains(&name.len()) && !name.starts_with('-'), || {
@@ -226,7 +226,7 @@ impl StageCode {
 
 impl Retention {
     fn check(&self) -> Result<(), FlowError> {
-        require(self.buffer_bytes > 0, || "a buffer of no bytes lets nothing through".into())
+        require(self.buffer_bytes > 0, || "the buffer must be larger than 0 bytes".into())
     }
 }
 

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// From where a source reads.
+/// Where a source reads from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -20,16 +20,16 @@ pub enum SourceAddress {
     Mqtt { url: String, password: Option<String> },
     /// The objects whose names begin with the address, in the order of their names.
     S3 { address: S3Address, follow: bool },
-    /// What a program prints.
+    /// The output of a program.
     Program { command: Vec<String>, directory: String },
 }
 
-/// To where a sink writes.
+/// Where a sink writes to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum SinkAddress {
-    /// A client reads the stream from the node's API, and says how far it is.
+    /// A client reads the stream from the node's API, and reports its position.
     Api {},
     /// An absolute path, in which `{date}` and `{hour}` stand for the time of a batch in UTC.
     Files {

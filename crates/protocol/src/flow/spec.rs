@@ -14,7 +14,7 @@ pub struct FlowSpec {
     pub sources: BTreeMap<String, SourceSpec>,
     pub stages: BTreeMap<String, StageSpec>,
     pub sinks: BTreeMap<String, SinkSpec>,
-    /// How long agreed steps gather for one transaction of the ledger.
+    /// How long agreed steps are collected for one transaction of the ledger.
     pub period_ms: u64,
     /// How long each standing order lasts. Default: as long as the network allows.
     pub order_ms: Option<u64>,
@@ -42,7 +42,7 @@ pub struct SourceSpec {
     pub from: SourceAddress,
     #[serde(default)]
     pub format: Format,
-    /// A line that consists of this text and a number takes back so many lines before it.
+    /// A line that consists of this text and a number takes back that many lines before it.
     #[serde(default)]
     pub undo: Option<String>,
     #[serde(default)]
@@ -59,10 +59,10 @@ pub struct StageSpec {
     /// Each shard has a state of its own, and gets the lines of some keys.
     #[serde(default = "one_shard")]
     pub shards: u16,
-    /// Default: the best that the owners allow who are connected at the start.
+    /// Default: the strongest that is possible with the owners connected at the start.
     #[serde(default)]
     pub verify: Option<Verification>,
-    /// Whether the result of one node goes on at once, before the replicas have confirmed it.
+    /// Whether the result of one node is passed on at once, before the replicas have confirmed it.
     #[serde(default)]
     pub early: bool,
     #[serde(default)]
@@ -73,9 +73,9 @@ pub struct StageSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price: Option<Amount>,
     /// The largest state of a shard.
-    #[serde(default = "usual_state_bytes")]
+    #[serde(default = "default_state_bytes")]
     pub state_bytes: u64,
-    /// The least time from one step to the next while few lines wait. Default: it grows with the
+    /// The minimum time from one step to the next while few lines wait. Default: it grows with the
     /// state.
     #[serde(default)]
     pub every_ms: Option<u64>,
@@ -88,7 +88,7 @@ pub struct StageSpec {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StageCode {
-    /// What people call it, such as `minute.py`.
+    /// The display name, such as `minute.py`.
     pub label: String,
     pub program: Cid,
     /// The program gets them as they are.
@@ -109,8 +109,8 @@ pub struct StageCode {
 #[serde(deny_unknown_fields)]
 pub struct StageInput {
     pub stream: String,
-    /// What chooses the shard of a line: a field of a JSON object, with dots for objects inside it, or
-    /// the number of a column between commas, from 1.
+    /// The value that chooses the shard of a line: a field of a JSON object, with dots for objects
+    /// inside it, or the number of a column between commas, from 1.
     #[serde(default)]
     pub key: Option<String>,
 }
@@ -124,14 +124,14 @@ pub struct SinkSpec {
     pub to: SinkAddress,
     #[serde(default)]
     pub wait: Wait,
-    /// The maximum size of one write. A longer line goes alone.
+    /// The maximum size of one write. A longer line is written alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_write_bytes: Option<u64>,
     /// The numbers of lines that the sink leaves out if its receiver does not take them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub skip: BTreeSet<u64>,
-    /// Makes a sink for files or for a client write CSV with these columns. `*` stands for all other
-    /// fields.
+    /// Makes a sink for files or for a client write CSV with these columns. `*` stands for all
+    /// other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub csv_columns: Option<Vec<String>>,
 }
@@ -143,7 +143,8 @@ pub struct SinkSpec {
 pub struct Wait {
     /// Whether it waits until the replicas have confirmed early results.
     pub agreed: bool,
-    /// It waits for everything that follows from the last so many lines of a source that can undo.
+    /// The reader holds back everything derived from this many of the latest lines of a source that
+    /// can undo.
     pub depth: u32,
 }
 
@@ -152,9 +153,9 @@ pub struct Wait {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Retention {
-    /// How long lines stay that all readers have had.
+    /// How long lines are kept after all readers have read them.
     pub keep_ms: u64,
-    /// The writer of the stream waits while its slowest reader is so far behind.
+    /// The writer of the stream waits while its slowest reader is this far behind.
     pub buffer_bytes: u64,
 }
 
@@ -216,7 +217,7 @@ impl StageSpec {
             limits: Limits::default(),
             needs: NodeRequirements::default(),
             price: None,
-            state_bytes: usual_state_bytes(),
+            state_bytes: default_state_bytes(),
             every_ms: None,
             retention: Retention::default(),
         }
@@ -246,6 +247,6 @@ fn one_shard() -> u16 {
     1
 }
 
-fn usual_state_bytes() -> u64 {
+fn default_state_bytes() -> u64 {
     32 << 20
 }

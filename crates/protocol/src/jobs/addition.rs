@@ -17,8 +17,8 @@ pub struct Addition {
     pub first: TaskIndex,
     /// The tasks: the CID of a [`crate::TaskTable`].
     pub table: Cid,
-    /// The signature of the home. Without it, any node could settle tasks that nobody asked for. The
-    /// additions that a reader computes from the tables of a receipt have none.
+    /// The signature of the home. Without it, any node could settle tasks that nobody asked for.
+    /// The additions that a reader computes from the tables of a receipt have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home: Option<HomeSignature>,
 }
@@ -94,7 +94,7 @@ pub struct StatementIds {
 
 impl StatementIds {
     /// The ids of a job with these additions. `None` if the additions are not sorted, or if the job
-    /// has some but is no standing order.
+    /// has some but is not a standing order.
     pub fn new<'a>(
         job: &Job,
         id: &JobId,

@@ -3,7 +3,7 @@
 //! Parties are ranked by a digest of (beacon, job, task, party), and so are the nodes of each
 //! party. The home asks the candidates in this order. It chooses a node, skips it for a stated
 //! reason, or passes over it because its party runs a replica already. Parties with a sanctioned
-//! owner are no candidates. So no node can choose its jobs, and a home that skips too often shows
+//! owner are not candidates. So no node can choose its jobs, and a home that skips too often shows
 //! it in every receipt.
 //!
 //! The home may choose the executor of one replica by score, if all others are drawn. The draw then

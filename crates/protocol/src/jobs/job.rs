@@ -2,7 +2,7 @@
 
 use crate::{
     Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time,
-    jobs::scheduling::is_default, limits,
+    encoding::is_default, limits,
 };
 use identity::{
     Digest, Immediate, NetworkId, PublicKey, Sign, SignatureVerifier, Signed, canonical,
@@ -45,7 +45,7 @@ impl Default for Limits {
 pub struct Verification {
     /// Replicas of different owners that must agree.
     pub k: u16,
-    /// Replicas at most.
+    /// The maximum number of replicas.
     pub n: u16,
 }
 
@@ -192,8 +192,8 @@ impl Job {
         task.0 < if self.kind.accepts_tasks() { self.most_tasks() } else { self.tasks }
     }
 
-    /// The most tasks for which a receipt has room. Half of the receipt of a standing order is left
-    /// for its tables, and for the proofs of its many transactions.
+    /// The maximum number of tasks for which a receipt has room. Half of the receipt of a standing
+    /// order is left for its tables, and for the proofs of its many transactions.
     pub fn most_tasks(&self) -> u32 {
         let replica_bytes = u64::from(self.verification.k) * limits::RECEIPT_REPLICA_BYTES;
         let share = if self.kind.accepts_tasks() { 2 } else { 1 };
@@ -273,7 +273,7 @@ impl Job {
             (l.wall_ms, limits::TASK_WALL_MS, "a day of wall time"),
         ] {
             if limit > most {
-                return wrong(format!("a limit over {what}, which is the most for one task"));
+                return wrong(format!("a limit over {what}, the maximum for one task"));
             }
         }
         match (&job.command, job.kind.names_devices()) {

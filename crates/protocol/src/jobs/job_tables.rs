@@ -12,7 +12,8 @@ pub struct JobTables<'a> {
 }
 
 impl<'a> JobTables<'a> {
-    /// `added` are the tables that were added to a standing order, in order; none for any other job.
+    /// `added` are the tables that were added to a standing order, in order; none for any other
+    /// job.
     pub fn new(table: &'a TaskTable, added: &'a [TaskTable]) -> Self {
         let (mut tables, mut tasks) = (Vec::with_capacity(1 + added.len()), 0_u32);
         for table in std::iter::once(table).chain(added).filter(|table| !table.is_empty()) {

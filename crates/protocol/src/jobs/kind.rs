@@ -16,8 +16,8 @@ pub enum Kind {
     /// Runs each task once, on a node of the submitter. Only networks that were founded as a
     /// demonstration accept it: their tests use it to introduce a kind.
     Trial,
-    /// An order that is signed once, and to which its home adds tasks until it is closed or expires.
-    /// Each task runs as in a sweep.
+    /// An order that is signed once, and to which its home adds tasks until it is closed or
+    /// expires. Each task runs as in a sweep.
     Standing,
     /// A command: each device that the order names runs its one task once.
     Fleet,
@@ -25,7 +25,8 @@ pub enum Kind {
     Service,
     /// Runs each task once, in a box on a node of the submitter. The outcome is that node's word.
     Box,
-    /// A sweep whose content reaches only the nodes of the submitter and of the owners that it names.
+    /// A sweep whose content reaches only the nodes of the submitter and of the owners that it
+    /// names.
     Private,
 }
 
@@ -36,7 +37,8 @@ struct Answers {
     only_in_demonstrations: bool,
     /// Whether only nodes of the submitter may run it.
     own_nodes: bool,
-    /// Whether as many replicas must agree as the order says. If not, the one replica's outcome stands.
+    /// Whether as many replicas must agree as the order says. If not, the one replica's outcome
+    /// stands.
     compared: bool,
     /// Whether its content is kept from all owners that the order does not name.
     private: bool,
@@ -46,7 +48,7 @@ struct Answers {
     ordered_first: bool,
     /// Whether the home may add tasks after the submitter signed the order.
     grows: bool,
-    /// Whether the order names the devices that run it. If not, a lot chooses nodes.
+    /// Whether the order names the devices that run it. If not, nodes are drawn at random.
     names_devices: bool,
 }
 
@@ -157,8 +159,8 @@ impl Kind {
         self.answers().private
     }
 
-    /// Whether the order has a [`crate::fleet::Command`], which names the devices that run it. Such a job
-    /// lives on the ledger, and not in the queue of its home.
+    /// Whether the order has a [`crate::fleet::Command`], which names the devices that run it. Such
+    /// a job lives on the ledger, and not in the queue of its home.
     pub fn names_devices(self) -> bool {
         self.answers().names_devices
     }
@@ -173,8 +175,8 @@ impl Kind {
         self.answers().ordered_first || placement == Placement::Sealed
     }
 
-    /// Whether the home may add tasks after the order was signed. Such a job ends after it is closed
-    /// or has expired, and every other one when its tasks have ended.
+    /// Whether the home may add tasks after the order was signed. Such a job ends after it is
+    /// closed or has expired, and every other one when its tasks have ended.
     pub fn accepts_tasks(self) -> bool {
         self.answers().grows
     }

@@ -1,8 +1,8 @@
 //! What keeps the content of a private job off the ledger (decision 63).
 //!
-//! The ledger gets a job's order and the digests of its outcomes. The task table of a private job holds
-//! a secret salt, so nobody can confirm a guess with its CID. The table also holds the program and the
-//! seed, and every outcome has a fingerprint that depends on the salt.
+//! The ledger gets a job's order and the digests of its outcomes. The task table of a private job
+//! holds a secret salt, so nobody can confirm a guess with its CID. The table also holds the
+//! program and the seed, and every outcome has a fingerprint that depends on the salt.
 
 use crate::{Class, Common, Error, Job, Kind, Roster, TaskTable};
 use identity::{Digest, PublicKey, Signed};
@@ -45,8 +45,9 @@ impl TaskTable {
 }
 
 impl Job {
-    /// Makes this order private if `table` is. `program` then repeats the CID of the table, and `seed`
-    /// commits to the fingerprint of the outcomes, so that a home can check those without the table.
+    /// Makes this order private if `table` is. `program` then repeats the CID of the table, and
+    /// `seed` commits to the fingerprint of the outcomes, so that a home can check those without
+    /// the table.
     #[must_use]
     pub fn concealed_by(mut self, table: &TaskTable) -> Self {
         let Some(terms) = table.private() else { return self };
@@ -84,8 +85,8 @@ impl Job {
             && self.accepts_fingerprint(&self.fingerprint_for(table))
     }
 
-    /// Whether a node may get the content of a job. A private job reaches only the nodes of its submitter
-    /// and of the owners that it names; owners whom these have invited do not count.
+    /// Whether a node may get the content of a job. A private job reaches only the nodes of its
+    /// submitter and of the owners that it names; owners whom these have invited do not count.
     pub fn is_open_to(order: &Signed<Self>, roster: &Roster, node: &PublicKey) -> bool {
         let (needs, submitter) = (&order.payload.terms.needs, Self::submitter(order));
         !order.payload.kind.is_private()

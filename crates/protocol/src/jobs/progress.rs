@@ -169,7 +169,7 @@ impl Factors {
     }
 }
 
-/// The most that all unfinished jobs of one owner may have in progress together.
+/// The limits for all unfinished jobs of one owner together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]

@@ -1,6 +1,8 @@
 //! The scheduling of a job: its priority, its deadline, and its requirements for nodes.
 
-use crate::{Error, Ineligible, Time, accounts::Amount, limits, trust::Grade};
+use crate::{
+    Error, Ineligible, Time, accounts::Amount, encoding::is_default, limits, trust::Grade,
+};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -57,7 +59,7 @@ impl FromStr for Priority {
         let found = Self::ALL.into_iter().find(|priority| priority.name() == text);
         found.ok_or_else(|| {
             let names = Self::ALL.map(Self::name).join(", ");
-            Error::invalid("priority", format!("'{text}' is none of {names}"))
+            Error::invalid("priority", format!("'{text}' is not one of {names}"))
         })
     }
 }
@@ -101,7 +103,7 @@ impl FromStr for Class {
             "internal" => Ok(Self::Internal),
             "restricted" => Ok(Self::Restricted),
             _ => {
-                let reason = format!("'{text}' is none of public, internal, restricted");
+                let reason = format!("'{text}' is not one of public, internal, restricted");
                 Err(Error::invalid("class", reason))
             }
         }
@@ -121,13 +123,13 @@ pub struct NodeRequirements {
     pub arch: Option<String>,
     /// Cores that one task has for itself while it runs, together with the memory of its limits.
     /// With 0 it shares cores and memory with other tasks.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub cpus: u16,
     /// GPUs that one task has for itself while it runs.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub gpus: u16,
     /// Free bytes of disk.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub disk_bytes: u64,
     /// If not empty, the node must belong to one of these owners.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -190,14 +192,6 @@ pub struct Scheduling {
     pub budget: Option<Amount>,
 }
 
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
-fn is_zero<T: Copy + Into<u64>>(count: &T) -> bool {
-    (*count).into() == 0
-}
-
 impl Scheduling {
     /// Checks every field against the others, and against when the job was issued and expires.
     ///
@@ -228,7 +222,7 @@ impl Scheduling {
             return wrong(format!("{named} owners or nodes are named, at most {}", limits::NAMED));
         }
         if needs.arch.as_ref().is_some_and(|arch| !is_label_text(arch)) {
-            return wrong("its processor has no plain name".into());
+            return wrong("its processor architecture is not a plain name".into());
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! Keys and locks that an owner's programs share.
 //!
-//! Every key lies below one of the owner's [`Prefixes`], which fixes its [`Consistency`]. The cluster's
-//! log and the ledger each keep a [`Table`], and apply the same [`Operation`]s to it. Readers get a
-//! [`View`]. A [`KvTx`] takes an operation to the ledger.
+//! Every key lies below one of the owner's [`Prefixes`], which fixes its [`Consistency`]. The
+//! cluster's log and the ledger each keep a [`Table`], and apply the same [`Operation`]s to it.
+//! Readers get a [`View`]. A [`KvTx`] takes an operation to the ledger.
 
 mod operation;
 mod prefix;

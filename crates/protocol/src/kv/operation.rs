@@ -21,7 +21,7 @@ const MAX_VERSION: u64 = 1 << 53;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     pub value_bytes: usize,
-    /// Of a cluster, or of all owners that share their quotas on the ledger.
+    /// The limit for a cluster, or for all owners that share their quotas on the ledger.
     pub table_bytes: u64,
     pub locks: usize,
     /// The latest removals that are kept for watchers.
@@ -98,8 +98,8 @@ pub enum Operation {
     RemovePrefix {
         prefix: Name,
         consistency: Consistency,
-        /// The version of the cluster's table. The ledger continues above it, so that a prefix of the
-        /// same name reuses no version.
+        /// The version of the cluster's table. The ledger continues above it, so that a prefix of
+        /// the same name reuses no version.
         floor: u64,
     },
 }
@@ -207,7 +207,7 @@ fn check_changes(
     Ok(())
 }
 
-/// What became of an operation. A rejected one has changed nothing.
+/// The result of an operation. A rejected one has changed nothing.
 pub type Outcome = Result<Applied, Rejection>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

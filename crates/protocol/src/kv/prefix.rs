@@ -106,7 +106,7 @@ impl Prefixes {
         self.0.remove(prefix);
     }
 
-    /// What a prefix takes of a quota.
+    /// The bytes that a prefix counts against a quota.
     pub fn size_of(prefix: &str) -> u64 {
         ITEM_BYTES + prefix.len() as u64
     }

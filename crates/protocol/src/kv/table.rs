@@ -151,8 +151,8 @@ impl<E: Entries> Table<E> {
         View { state: &self.state, entries: &self.entries }
     }
 
-    /// Applies an operation at the replicated time `now`. The table may grow by `room_bytes`. Written
-    /// entries get the id `write`. The caller keeps the list of prefixes.
+    /// Applies an operation at the replicated time `now`. The table may grow by `room_bytes`.
+    /// Written entries get the id `write`. The caller keeps the list of prefixes.
     ///
     /// # Errors
     /// Why the operation changes nothing.
@@ -250,7 +250,7 @@ impl<E: Entries> Table<E> {
         Ok(plan)
     }
 
-    /// Carries a plan out. All its keys get the same version.
+    /// Applies a plan. All its keys get the same version.
     pub fn write(&mut self, plan: Plan, write: Option<Digest>, limits: Limits) -> Applied {
         self.state.version += u64::from(!plan.writes.is_empty());
         let version = self.state.version;

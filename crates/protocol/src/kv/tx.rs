@@ -1,7 +1,7 @@
 //! The transactions about keys. A node signs them for its owner.
 
 use super::{Limits, Operation};
-use crate::{Error, Time};
+use crate::{Error, Time, encoding::is_default};
 use identity::{Digest, NetworkId, Sign, SignatureVerifier, Signed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -38,8 +38,8 @@ impl KvTx {
     }
 }
 
-/// An operation on the ledger's keys. The first block that holds it decides its outcome, and a failed
-/// condition is an outcome, too.
+/// An operation on the ledger's keys. The first block that holds it decides its outcome, and a
+/// failed condition is an outcome, too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LedgerWrite {
@@ -48,7 +48,7 @@ pub struct LedgerWrite {
     pub issued: Time,
     /// How often block time had gone back when it was issued. The next time ends the write, because
     /// `issued` means nothing afterwards.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub rewinds: u64,
     pub operation: Operation,
     /// Whether the owner's cluster has prepared a part of this commit. If the write is applied, the
@@ -58,10 +58,6 @@ pub struct LedgerWrite {
     /// Earlier commits that the cluster has applied.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub acknowledged: BTreeSet<Digest>,
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
 }
 
 impl LedgerWrite {
@@ -88,8 +84,8 @@ impl LedgerWrite {
     }
 }
 
-/// Asks for a block. A node that finds its nonce on the ledger has every block that was final when it
-/// chose that nonce.
+/// Asks for a block. A node that finds its nonce on the ledger has every block that was final when
+/// it chose that nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Refresh {
@@ -102,8 +98,8 @@ impl Refresh {
     /// How far `issued` may be from the time of the block.
     pub const LIFETIME_MS: u64 = 600_000;
 
-    /// Whether a block with this time cannot hold it yet. The last refresh of a node is that far ahead
-    /// only after block time has gone back, and then the next one need not be later.
+    /// Whether a block with this time cannot hold it yet. The last refresh of a node is that far
+    /// ahead only after block time has gone back, and then the next one need not be later.
     pub fn is_ahead_of(&self, time: Time) -> bool {
         self.issued > time.after_ms(Self::LIFETIME_MS)
     }

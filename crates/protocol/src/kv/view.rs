@@ -76,8 +76,8 @@ impl<'a> View<'a> {
         (page, false)
     }
 
-    /// What a watcher lacks. Without a cursor that is every key with a value. `None` if the table has
-    /// dropped a removal that the watcher may need.
+    /// The changes that a watcher lacks. Without a cursor that is every key with a value. `None` if
+    /// the table has dropped a removal that the watcher may need.
     pub fn updates(self, keys: &Selection, cursor: Option<Cursor>) -> Option<Updates<'a>> {
         let TableState { version, horizon, .. } = *self.state;
         let cursor = cursor.unwrap_or(Cursor { after: 0, base: version });

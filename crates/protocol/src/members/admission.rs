@@ -8,7 +8,7 @@ use crate::{Error, Time, chain::genesis::check_name};
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 
-/// Whom an invitation admits.
+/// The kind of member that an invitation admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

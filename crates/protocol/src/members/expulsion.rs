@@ -4,8 +4,8 @@ use crate::Time;
 use identity::{PublicKey, Sign};
 use serde::{Deserialize, Serialize};
 
-/// A validator's vote to expel an owner. The vote that completes a quorum expels it for ever, together
-/// with its [dependants](crate::Roster::with_dependants).
+/// A validator's vote to expel an owner. The vote that completes a quorum expels it forever,
+/// together with its [dependants](crate::Roster::with_dependants).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExpulsionVote {

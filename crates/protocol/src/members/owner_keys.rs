@@ -1,6 +1,6 @@
 //! The keys of an owner over time.
 //!
-//! An owner keeps its first public key as its id for ever. Each later key is signed by an earlier
+//! An owner keeps its first public key as its id forever. Each later key is signed by an earlier
 //! one, so the signed changes alone lead a reader from the id to any key of the owner.
 
 use crate::{Error, limits::KEPT_INVITATIONS};

@@ -1,6 +1,6 @@
 //! The profile of a node: its hardware, labels, price and measured speed.
 
-use crate::{Error, Time, jobs::scheduling::check_labels, limits};
+use crate::{Error, Time, encoding::is_default, jobs::scheduling::check_labels, limits};
 use identity::{NetworkId, Sign, Signed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -42,14 +42,10 @@ pub struct Profile {
     /// None until the node has measured it.
     pub speed: Option<Speed>,
     /// Price of a billion units of fuel in credits; 0 if the node charges nothing.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub price: u64,
     /// When the node signed the profile.
     pub at: Time,
-}
-
-fn is_zero(price: &u64) -> bool {
-    *price == 0
 }
 
 impl Sign for Profile {

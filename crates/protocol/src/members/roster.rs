@@ -87,7 +87,8 @@ impl Roster {
         self.nodes.get(node)
     }
 
-    /// The record of a node that was taken out of the network. Receipts about its work still need it.
+    /// The record of a node that was taken out of the network. Receipts about its work still need
+    /// it.
     pub fn removed_node(&self, node: &PublicKey) -> Option<&NodeRecord> {
         self.removed.get(node)
     }
@@ -149,8 +150,8 @@ impl Roster {
         self.expelled.insert(owner);
     }
 
-    /// An owner and its dependants: those whom it invited, directly or through other dependants, and
-    /// for whom nobody has vouched. Leaves out owners that are expelled.
+    /// An owner and its dependants: those whom it invited, directly or through other dependants,
+    /// and for whom nobody has vouched. Leaves out owners that are expelled.
     pub fn with_dependants(&self, owner: &PublicKey) -> BTreeSet<PublicKey> {
         let present = self.owners.keys().copied().filter(|key| !self.is_expelled(key));
         present.filter(|key| self.sponsor_chain(key).any(|sponsor| sponsor == *owner)).collect()

@@ -1,4 +1,5 @@
-//! Temporary nodes, such as workers in Slurm allocations: they end at a known time and never return.
+//! Temporary nodes, such as workers in Slurm allocations: they end at a known time and never
+//! return.
 
 use crate::Time;
 use std::collections::BTreeMap;

@@ -31,7 +31,7 @@ fn a_packed_receipt_is_unpacked_to_the_same_receipt() {
 
 #[test]
 fn stored_values_that_can_be_computed_are_refused() {
-    let not_canonical = "it is not written as receipts are";
+    let not_canonical = "it is not in canonical form";
     let changes: [(&str, Change); 13] = [
         ("the name of an input", |f| f.tasks[0].1[0].0 = Some("0.csv".into())),
         ("the path of an output", |f| f.outcomes[0].content.3[0].0 = Some("0.csv".into())),
@@ -57,7 +57,7 @@ fn stored_values_that_can_be_computed_are_refused() {
 #[test]
 fn executors_chosen_by_score_are_stored_once_and_in_order() {
     let (not_canonical, missing_item) =
-        ("it is not written as receipts are", "it refers to something that it does not hold");
+        ("it is not in canonical form", "it refers to something that it does not hold");
     let node = |n: u8| identity::PublicKey([n; 32]);
     for (firsts, expected) in [
         (vec![(node(1), vec![0]), (node(2), vec![1])], Ok(())),
@@ -82,7 +82,7 @@ fn executors_chosen_by_score_are_stored_once_and_in_order() {
 
 #[test]
 fn items_that_are_unused_repeated_or_out_of_order_are_refused() {
-    let not_canonical = "it is not written as receipts are";
+    let not_canonical = "it is not in canonical form";
     let changes: [(&str, Change); 9] = [
         ("names in another order", |f| {
             f.cids.swap(0, 1);

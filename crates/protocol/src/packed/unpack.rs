@@ -31,7 +31,7 @@ const PIECE: usize = 256;
 /// Why a file is refused that refers to an item which it does not contain.
 const MISSING_ITEM: &str = "it refers to something that it does not hold";
 /// Why a file is refused that could be read, but is not the canonical file of its receipt.
-const NOT_CANONICAL: &str = "it is not written as receipts are";
+const NOT_CANONICAL: &str = "it is not in canonical form";
 
 /// The result of unpacking, or the reason why the file is refused.
 type Unpacked<T> = Result<T, &'static str>;
@@ -216,7 +216,7 @@ fn unpack_outcome(
     cids: &mut CidReader<'_>,
 ) -> Unpacked<Outcome> {
     let PackedOutcome { job, fingerprint, content } = outcome;
-    let usual_fingerprint =
+    let default_fingerprint =
         tables.tables().next().map_or(order.engine, |table| order.fingerprint_for(table));
     let (task, end, fuel, outputs, stdout, stderr) = content;
     let task_name = tables.name(task);
@@ -233,7 +233,7 @@ fn unpack_outcome(
         task,
         end,
         fuel,
-        fingerprint: stored_or_computed(fingerprint, Some(usual_fingerprint))?,
+        fingerprint: stored_or_computed(fingerprint, Some(default_fingerprint))?,
         outputs: outputs.into_iter().map(unpack).collect::<Unpacked<_>>()?,
         stdout: cids.at(stdout)?,
         stderr: cids.at(stderr)?,

@@ -97,6 +97,6 @@ pub trait Archive: Send + Sync + 'static {
     /// The names that begin with `prefix`, in order.
     fn list<'a>(&'a self, prefix: &'a str) -> Answer<'a, Result<Vec<String>, ArchiveError>>;
 
-    /// Deletes an object. A missing one is no error.
+    /// Deletes an object. A missing one is not an error.
     fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, Result<(), ArchiveError>>;
 }

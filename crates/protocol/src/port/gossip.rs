@@ -21,7 +21,7 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GossipError {
     /// No other node is subscribed to this topic. The message is not kept.
-    #[error("nobody listens to this topic now")]
+    #[error("no peer is subscribed to this topic")]
     NoPeers,
     /// The queue towards the network is full.
     #[error("too many messages at once")]

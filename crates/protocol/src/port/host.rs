@@ -1,4 +1,5 @@
-//! The files and devices of its machine that a program gets from a runtime, and its changes to them.
+//! The files and devices of its machine that a program gets from a runtime, and its changes to
+//! them.
 
 use bytes::Bytes;
 use std::{

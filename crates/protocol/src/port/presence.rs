@@ -1,11 +1,11 @@
-//! What a node knows of peers, of which it is connected to only a few.
+//! Whether peers can be reached. A node is connected to only a few of them.
 
 use super::Streams;
 use futures::{StreamExt as _, future::ready, stream};
 use identity::PublicKey;
 use std::{any::Any, collections::BTreeSet};
 
-/// Most nodes that [`reachable`] dials at once.
+/// The maximum number of nodes that [`reachable`] dials at once.
 const MAX_DIALS: usize = 256;
 
 /// Whether a peer can be reached, as far as this node knows without asking.
@@ -33,7 +33,7 @@ impl Hold {
     }
 }
 
-/// Those of `nodes` that are connected or answer a dial. The node of `streams` always counts.
+/// The `nodes` that are connected or answer a dial. The node of `streams` always counts.
 pub async fn reachable(
     streams: &(impl Streams + ?Sized),
     nodes: Vec<PublicKey>,

@@ -8,10 +8,10 @@ use objects::Cid;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProvideError {
     /// Provider records are switched off.
-    #[error("providers are not looked for here; set ipfs.dht in config.toml")]
+    #[error("provider lookup is turned off; set ipfs.dht in config.toml")]
     Off,
     /// The node already announces as many objects as it may.
-    #[error("{limit} objects are announced already, which is the most")]
+    #[error("{limit} objects are announced already, which is the maximum")]
     Full { limit: usize },
     /// The network is shutting down.
     #[error("the network is closed")]

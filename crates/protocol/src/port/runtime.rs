@@ -39,12 +39,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// [`Preparation::Ready`] or an error. Dropping the stream does not undo anything.
     fn prepare(&self, program: Cid, bytes: Bytes) -> Events<Result<Preparation, NoResult>>;
 
-    /// A program that the runtime still has from an earlier preparation or run, so that nobody needs
-    /// to read its content. `None` if the runtime does not have it, or has dropped it.
+    /// A program that the runtime still has from an earlier preparation or run, so that nobody
+    /// needs to read its content. `None` if the runtime does not have it, or has dropped it.
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>>;
 
-    /// Runs a program to its end. Returns [`NoResult::Busy`] at once if too many runs wait. Dropping
-    /// the future stops the program.
+    /// Runs a program to its end. Returns [`NoResult::Busy`] at once if too many runs wait.
+    /// Dropping the future stops the program.
     fn run(&self, request: RunRequest) -> Answer<'_, RunResult>;
 }
 

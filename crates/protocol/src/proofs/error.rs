@@ -8,7 +8,7 @@ pub enum InvalidProof {
     Damaged(&'static str),
     #[error("this version of Polity cannot read the file; try a newer one")]
     Unsupported,
-    #[error("the proof is of network {found}, not of the pinned {pinned}")]
+    #[error("the proof is from network {found}, not from the pinned {pinned}")]
     ForeignNetwork { pinned: NetworkId, found: NetworkId },
     /// A signature, a hash or an equation does not hold.
     #[error("the proof is forged: {0}")]

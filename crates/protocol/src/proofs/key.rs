@@ -1,9 +1,9 @@
 //! The proof of a ledger key's value, or of its absence, as of a final block.
 //!
-//! Validators sign no challenge. The node puts it into the nonce of a refresh, and the proof shows that
-//! refresh in the same state as the key.
+//! Validators sign no challenge. The node puts it into the nonce of a refresh, and the proof shows
+//! that refresh in the same state as the key.
 
-use super::{CheckedMembers, InvalidProof, ProvenMembers, TriePath, check_challenge};
+use super::{CheckedMembers, InvalidProof, ProvenMembers, TriePath, check_challenge, state_hash};
 use crate::{
     Certificate, Header, Height, ProvenValidators,
     catalog::Name,
@@ -47,8 +47,8 @@ pub struct TablePath {
     /// An entry without a value is a removal.
     pub entry: Option<Entry>,
     pub entries: TriePath,
-    /// The key's prefix, unless it is built in. Keys of other consistencies are never on the ledger,
-    /// so their absence would say nothing.
+    /// The key's prefix, unless it is built in. Keys of other consistencies are never on the
+    /// ledger, so their absence would say nothing.
     pub prefix: Option<(String, Consistency, Inclusion)>,
     pub prefixes_root: Digest,
     /// The digest of the rest of the table.
@@ -165,12 +165,9 @@ impl KeyPath {
             Freshness::Unchallenged(root) => *root,
             Freshness::Answered(path) => path.root()?,
         };
-        let kv = Digest::of("polity kv state", &[&owners.0, &self.outcomes_root.0, &refreshes.0]);
-        let root = Digest::of("polity state and kv", &[&self.rest_root.0, &kv.0]);
-        Some(match self.checkpoint {
-            Some(content) => Digest::of("polity checkpoint", &[&root.0, &content.0]),
-            None => root,
-        })
+        let kv = state_hash::kv(owners, self.outcomes_root, refreshes);
+        let root = state_hash::with_kv(self.rest_root, kv);
+        Some(self.checkpoint.map_or(root, |content| state_hash::with_checkpoint(root, content)))
     }
 }
 
@@ -179,7 +176,7 @@ impl TablePath {
         let entry = self.entry.as_ref().map(Entry::digest);
         let value = entry.as_ref().map(|digest| digest.0.as_slice());
         let entries = self.entries.root(&Entry::path(key.as_str()), value)?;
-        Some([entries.0, self.prefixes_root.0, self.rest.0].concat())
+        Some(state_hash::table_bytes(entries, self.prefixes_root, self.rest))
     }
 }
 

@@ -12,7 +12,8 @@ pub const MAX_LOG_ENTRIES: u64 = 200_000;
 #[serde(deny_unknown_fields)]
 pub struct LogProof {
     pub members: ProvenMembers,
-    /// One for each entry. The entries stay in the cluster, because they hold other people's orders.
+    /// One for each entry. The entries stay in the cluster, because they hold other people's
+    /// orders.
     pub digests: Vec<Digest>,
     /// Sorted by voter.
     pub statements: Vec<Signed<LogStatement>>,

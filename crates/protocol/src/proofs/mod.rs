@@ -1,8 +1,9 @@
 //! The files of `polity proof`, which anybody can verify offline.
 //!
-//! A [`NameProof`] is one node's word, and a [`LogProof`] one owner's. Both show with [`ProvenMembers`]
-//! whose nodes signed them. A [`PossessionProof`] needs nobody's word, and the crate `possession` checks
-//! it. Each proof can answer a challenge: 32 random bytes that its verifier chose.
+//! A [`NameProof`] is one node's word, and a [`LogProof`] one owner's. Both show with
+//! [`ProvenMembers`] whose nodes signed them. A [`PossessionProof`] needs nobody's word, and the
+//! crate `possession` checks it. Each proof can answer a challenge: 32 random bytes that its
+//! verifier chose.
 //!
 //! A [`KeyProof`] is the word of the validators.
 
@@ -12,6 +13,7 @@ mod log;
 mod members;
 mod name;
 mod possession;
+pub mod state_hash;
 mod trie_path;
 
 pub use self::possession::{DataCommitment, PossessionProof};

@@ -36,7 +36,8 @@ impl Sign for CatalogStatement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogPath {
-    /// For each branch, the hashes of the 15 children that are not on the path. The root comes first.
+    /// For each branch, the hashes of the 15 children that are not on the path. The root comes
+    /// first.
     pub siblings: Vec<Vec<Digest>>,
     /// The ids of all records in the leaf.
     pub leaf: Vec<Digest>,

@@ -1,9 +1,9 @@
 //! Steps of a flow that are agreed, but not on the ledger, and their check in a receipt.
 //!
-//! The table of each step names the outcomes of the steps before it by a digest, its [`Cover`]. Only
-//! the last steps of a period go on the ledger. The ledger then has their table by its CID, so nobody
-//! can change the earlier outcomes afterwards. Their signed agreements are in the receipt alone, where
-//! the seal is the home's signature on them.
+//! The table of each step names the outcomes of the steps before it by a digest, its [`Cover`].
+//! Only the last steps of a period go on the ledger. The ledger then has their table by its CID, so
+//! nobody can change the earlier outcomes afterwards. Their signed agreements are in the receipt
+//! alone, where the seal is the home's signature on them.
 
 use super::receipt::CheckedFacts;
 use crate::{
@@ -50,8 +50,8 @@ pub struct AgreedTask {
     pub outcome: OutcomeDigest,
     /// Node and owner of each replica that agrees.
     pub executors: Vec<(PublicKey, PublicKey)>,
-    /// The block with a later task whose table covers this outcome, directly or through other covered
-    /// tasks.
+    /// The block with a later task whose table covers this outcome, directly or through other
+    /// covered tasks.
     pub covered_at: Option<Height>,
 }
 
@@ -68,7 +68,8 @@ impl Body {
         self.outcomes.iter().chain(self.unrecorded.iter().flat_map(|part| &part.outcomes))
     }
 
-    /// Checks the tasks that are agreed but not final, as far as that is possible without the ledger.
+    /// Checks the tasks that are agreed but not final, as far as that is possible without the
+    /// ledger.
     pub(super) fn agreed(
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
@@ -141,8 +142,9 @@ impl Body {
         Ok(())
     }
 
-    /// Follows the covers of covered tasks too, because an outcome names the table of its task. A home
-    /// relies on this if a step has to wait for the next period. Hashes at most `budget` outcomes.
+    /// Follows the covers of covered tasks too, because an outcome names the table of its task. A
+    /// home relies on this if a step has to wait for the next period. Hashes at most `budget`
+    /// outcomes.
     fn mark_covered_indirectly(
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
@@ -174,6 +176,6 @@ impl Body {
     }
 }
 
-/// How often the covers of a receipt may name its tasks on average, which bounds the cost of a check.
-/// A home names a task in the covers of its own period, and of steps that outlast that.
+/// How often the covers of a receipt may name its tasks on average, which bounds the cost of a
+/// check. A home names a task in the covers of its own period, and of steps that outlast that.
 const OVERLAP: usize = 256;

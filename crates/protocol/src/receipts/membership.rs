@@ -1,8 +1,8 @@
 //! The proof that the ledger admitted some nodes, and for which owners.
 //!
 //! Each header commits to all nodes that were admitted up to its block. Removed nodes stay in that
-//! tree, because receipts of their work still need them. So the present roster gives the tree of any
-//! earlier block, and a proof needs no block with an admission.
+//! tree, because receipts of their work still need them. So the present roster gives the tree of
+//! any earlier block, and a proof needs no block with an admission.
 
 use crate::{
     Certificate, Error, Header, Height, NodeRecord, ProvenValidators, Roster,
@@ -39,8 +39,8 @@ impl MembershipProof {
         merkle::root(admitted_nodes(roster, height).iter().map(canonical::encode))
     }
 
-    /// Proves `nodes` against a header, with the roster of its block or of a later one. `None` if the
-    /// header does not commit to all of them.
+    /// Proves `nodes` against a header, with the roster of its block or of a later one. `None` if
+    /// the header does not commit to all of them.
     pub fn prove(roster: &Roster, header: &Header, nodes: &BTreeSet<PublicKey>) -> Option<Self> {
         let root = header.members_root?;
         let admitted = admitted_nodes(roster, header.height);
@@ -52,8 +52,8 @@ impl MembershipProof {
         (is_complete && membership.check_against(&root).is_ok()).then_some(membership)
     }
 
-    /// Checks the proofs. `last` is the file's last block with a transaction; the caller checks that
-    /// it is final.
+    /// Checks the proofs. `last` is the file's last block with a transaction; the caller checks
+    /// that it is final.
     pub(crate) fn check(
         &self,
         last: Option<&Header>,

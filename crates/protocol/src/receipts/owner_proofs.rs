@@ -1,8 +1,8 @@
 //! Finds the owners of the nodes in a receipt or an evidence file.
 //!
-//! A file has one of two forms. The current one proves a [`MembershipProof`]. The older one only encloses
-//! signed admissions, which anybody can make, so it is refused wherever the file shows that the
-//! network has the current one.
+//! A file has one of two forms. The current one proves a [`MembershipProof`]. The older one only
+//! encloses signed admissions, which anybody can make, so it is refused wherever the file shows
+//! that the network has the current one.
 
 use crate::{
     Admission, Error, Finality, Genesis, HandOver, Header, Invitation, MembershipProof,

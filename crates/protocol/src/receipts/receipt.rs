@@ -12,7 +12,7 @@ use crate::{
     TaskTable, UnrecordedPart, Verdicts,
     chain::validators::is_first_epoch,
     disputes::{dispute::verdicts_of, evidence::warnings_of},
-    encoding::{checksummed_file, checksummed_file::FileError},
+    encoding::checksummed_file,
     limits,
     members::owner_keys::ProvenKeys,
     merkle::Inclusion,
@@ -218,11 +218,7 @@ impl Receipt {
     /// # Errors
     /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
     pub fn decode_with(bytes: &[u8], workers: &dyn Parallel) -> Result<Self, ReceiptError> {
-        let packed: Packed = checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES)
-            .map_err(|error| match error {
-                FileError::Format(reason) => ReceiptError::Damaged(reason),
-                FileError::Content(error) => ReceiptError::Part(error.into()),
-            })?;
+        let packed: Packed = checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES)?;
         packed.unpack(workers).map_err(ReceiptError::Damaged)
     }
 

@@ -1,16 +1,16 @@
 //! The reasons for which a receipt is refused.
 
-use crate::{Error, TaskIndex};
+use crate::{Error, TaskIndex, encoding::checksummed_file::FileError};
 use identity::{NetworkId, PublicKey};
 
 /// Why a receipt was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
-    /// The bytes are no receipt file, or the file is cut short or changed.
+    /// The bytes are not a receipt file, or the file is cut short or changed.
     #[error("not a whole receipt file: {0}")]
     Damaged(&'static str),
     /// The genesis inside is not the pinned one.
-    #[error("the receipt is of network {found}, not of the pinned {pinned}")]
+    #[error("the receipt is from network {found}, not from the pinned {pinned}")]
     OtherNetwork {
         /// The network that the reader pins.
         pinned: NetworkId,
@@ -36,7 +36,7 @@ pub enum ReceiptError {
     #[error("task {0}: the outcome is not the one that was agreed on")]
     Outcome(TaskIndex),
     /// An executor or the submitter has no voucher in the file.
-    #[error("nothing in the file says whose {0} is")]
+    #[error("nothing in the file shows who owns {0}")]
     Unvouched(PublicKey),
     /// Fewer owners than the job asks for.
     #[error("task {0}: executors of too few different owners")]
@@ -53,4 +53,13 @@ pub enum ReceiptError {
     /// A part of the receipt is invalid.
     #[error("{0}")]
     Part(#[from] Error),
+}
+
+impl From<FileError> for ReceiptError {
+    fn from(error: FileError) -> Self {
+        match error {
+            FileError::Format(reason) => Self::Damaged(reason),
+            FileError::Content(error) => Self::Part(error.into()),
+        }
+    }
 }

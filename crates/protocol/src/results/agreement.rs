@@ -52,7 +52,7 @@ pub enum AgreementError {
         by: PublicKey,
     },
     /// There are two statements about one replica.
-    #[error("task {task}: …{} speaks twice about attempt {attempt}", .by.short())]
+    #[error("task {task}: …{} has two statements about attempt {attempt}", .by.short())]
     Twice {
         task: TaskIndex,
         attempt: Attempt,
@@ -313,8 +313,8 @@ impl Agreements {
         self.additions.iter().rev().find(|addition| addition.first <= task).copied()
     }
 
-    /// The claims of the executors of an agreed task, sorted by node. Skipped executors are left out,
-    /// because no validator checked that their reveals open their commitments.
+    /// The claims of the executors of an agreed task, sorted by node. Skipped executors are left
+    /// out, because no validator checked that their reveals open their commitments.
     pub fn claims(&self, task: TaskIndex) -> Vec<Claim> {
         let agreed = self.tasks.iter().find(|agreed| agreed.task == task);
         let skipped = agreed.map_or(&[][..], |agreed| &agreed.skipped);
@@ -359,7 +359,8 @@ impl Agreements {
         if surplus { Err(AgreementError::Additions.into()) } else { Ok(ids) }
     }
 
-    /// As [`Self::check`], for an order and batches that were already checked. `id` is that of the order.
+    /// As [`Self::check`], for an order and batches that were already checked. `id` is that of the
+    /// order.
     ///
     /// # Errors
     /// The first check that fails.

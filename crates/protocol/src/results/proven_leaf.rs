@@ -80,7 +80,7 @@ impl<S: Batched, L: Serialize> ProvenLeaf<S, L> {
         self.statement.check(network)?;
         let (count, root) = self.statement.payload.tree();
         if u64::from(count) != self.proof.size || count as usize > limits::BATCH_LEAVES {
-            return Err(Error::invalid("quote", "the batch has another number of leaves"));
+            return Err(Error::invalid("quote", "the batch has a different number of leaves"));
         }
         self.proof.check(&canonical::encode(&self.leaf), &root)?;
         Ok(())

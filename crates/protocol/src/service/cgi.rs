@@ -6,7 +6,7 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most bytes of the headers that a program prints.
+/// The maximum number of bytes of the headers that a program prints.
 const HEAD_BYTES: usize = 64 << 10;
 /// A program would take `HTTP_PROXY` for its own proxy. The others have variables of their own, or
 /// concern only the connection.
@@ -23,7 +23,8 @@ pub struct Response<Value = String> {
     pub body: Bytes,
 }
 
-/// A connection to a published address, as the listening node sees it. Nothing here comes from a header.
+/// A connection to a published address, as the listening node sees it. Nothing here comes from a
+/// header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Caller {
@@ -50,8 +51,9 @@ pub fn header_text(value: &[u8]) -> String {
         .map_or_else(|_| value.iter().copied().map(char::from).collect(), String::from)
 }
 
-/// The variables for a request. `target` is its path with the query, and the names of its headers are
-/// in lower case. They depend on nothing else, so a verified call is the same task wherever it is made.
+/// The variables for a request. `target` is its path with the query, and the names of its headers
+/// are in lower case. They depend on nothing else, so a verified call is the same task wherever it
+/// is made.
 pub fn variables(
     (method, target): (&str, &str),
     headers: &[(String, String)],
@@ -116,7 +118,7 @@ impl Response {
 }
 
 impl Response<Bytes> {
-    /// Reads what a program has printed. Without the headers of CGI, all of it is the body.
+    /// Reads what a program has printed. Without CGI headers, all of it is the body.
     pub fn raw(stdout: Bytes) -> Self {
         Self::with_headers(&stdout).unwrap_or_else(|| {
             let media = if str::from_utf8(&stdout).is_ok() {

@@ -1,4 +1,4 @@
-//! What a node speaks, and what a service expects of its host.
+//! The features that a node supports, and those that a service expects of its host.
 
 use super::{require, spec::is_plain_path};
 use crate::Error;
@@ -12,7 +12,7 @@ const FIRST_PACKAGES: [&str; 2] = ["celaut", "service/1"];
 /// The format of a service with a cost or with expectations.
 const SECOND_PACKAGE: &str = "service/2";
 
-/// What a node says that it speaks. It proves nothing.
+/// The features that a node claims to support; unverified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -37,7 +37,7 @@ pub struct Expectations {
 }
 
 impl Features {
-    /// Those of this version.
+    /// The features of this version.
     pub fn current(protocols: BTreeSet<String>, accepts_boxes: bool) -> Self {
         let runtimes = ["wasm-module", "wasm-component", "wasm-kernels"].into_iter();
         Self {
@@ -48,7 +48,7 @@ impl Features {
         }
     }
 
-    /// What is certain of a host that is too old to say.
+    /// The features to assume for a host that is too old to report them.
     pub fn of_old_host() -> Self {
         Self {
             protocols: BTreeSet::new(),

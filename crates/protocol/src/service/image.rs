@@ -1,12 +1,12 @@
 //! The root file system of a box: a sorted list of directories, files and links.
 
 use super::require;
-use crate::{Error, jobs::scheduling::is_default, printable};
+use crate::{Error, encoding::is_default, printable};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 
 pub const IMAGE_ITEMS: usize = 2_000_000;
-/// So many items with the longest paths and links still fit into a block.
+/// This many items with the longest paths and links still fit into a block.
 pub const PAGE_ITEMS: usize = 256;
 /// A box has the users and groups below this number.
 pub const USER_IDS: u32 = 65_536;
@@ -44,7 +44,7 @@ pub enum ItemContent {
     Directory,
     /// Its content, and the number of its bytes.
     File(Cid, u64),
-    /// Whatever it names, it is followed only within the box.
+    /// A symbolic link. It is followed only within the box.
     Link(String),
 }
 
@@ -53,8 +53,8 @@ pub(super) fn is_plain(path: &str) -> bool {
     path.len() <= PATH_BYTES && !path.contains('\0') && path.split('/').all(is_name)
 }
 
-/// Checks that items can be written in their order, and that none leads out of the image: each comes
-/// once, and after its directory.
+/// Checks that items can be written in their order, and that none leads out of the image: each
+/// comes once, and after its directory.
 ///
 /// # Errors
 /// With the first path that breaks this.

@@ -1,9 +1,10 @@
 //! Messages to the host of instances. Each stream has one request and one reply; after
 //! [`HostReply::Connected`] it carries the bytes of the connection.
 //!
-//! The leader of the owner's cluster asks its hosts again and again. Each report has a stamp, and the
-//! next request repeats it: that renews the lease of the instances from the time of the stamp on. So a
-//! host's lease always ends before the leader thinks that it does, however long messages take.
+//! The leader of the owner's cluster asks its hosts again and again. Each report has a stamp, and
+//! the next request repeats it: that renews the lease of the instances from the time of the stamp
+//! on. So a host's lease always ends before the leader thinks that it does, however long messages
+//! take.
 
 use super::{HostEpoch, InstanceId, InstancePath, SavedState, Settings, Status, cgi::Caller};
 use crate::{Job, Time};
@@ -42,7 +43,7 @@ pub enum HostRequest {
     Hold(Cid),
 }
 
-/// For whom a node opens a connection.
+/// The party on whose behalf a node opens a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
@@ -97,7 +98,7 @@ pub struct Assignment {
     pub secrets: BTreeMap<String, String>,
     /// Its parent and its children.
     pub relatives: BTreeMap<InstancePath, Relative>,
-    /// Asks for its end, and for a last snapshot.
+    /// Asks the host to stop the instance and take a last snapshot.
     pub stop: bool,
 }
 
@@ -146,7 +147,7 @@ impl Report {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HostCapacity {
-    /// Why it runs no service of this owner, and why no box.
+    /// Why the host refuses this owner's services, and why it refuses boxes.
     pub refuses: Option<String>,
     pub refuses_boxes: Option<String>,
     pub arch: String,
@@ -154,6 +155,6 @@ pub struct HostCapacity {
     pub memory_bytes: u64,
     /// The memory that the limits of its boxes leave.
     pub free_bytes: u64,
-    /// Of [`Assignments::standby`].
+    /// The services of [`Assignments::standby`] that the host has unpacked.
     pub unpacked: BTreeSet<Cid>,
 }

@@ -1,8 +1,8 @@
 //! Services: programs that answer calls for as long as their owner's order lasts.
 //!
-//! A [`Service`] is one object with all that it needs. An order of the kind `service` names it and its
-//! [`Settings`]. The owner's cluster keeps a [`ServiceRecord`], and gives each instance to a node, its
-//! host, with the messages of [`message`].
+//! A [`Service`] is one object with all that it needs. An order of the kind `service` names it and
+//! its [`Settings`]. The owner's cluster keeps a [`ServiceRecord`], and gives each instance to a
+//! node, its host, with the messages of [`message`].
 
 pub mod cgi;
 mod cost;

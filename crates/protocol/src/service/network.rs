@@ -1,6 +1,6 @@
 //! What a service may reach beyond its node, its parent and its children.
 
-use crate::{Error, printable};
+use crate::{Error, encoding::as_text, printable};
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
@@ -17,7 +17,7 @@ pub enum NetworkRule {
     Offered(String),
 }
 
-/// The addresses that begin with some bits. One of IPv4 counts as its mapped form in IPv6.
+/// A CIDR range. An IPv4 address counts as its IPv4-mapped IPv6 form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct AddressRange {
@@ -59,7 +59,7 @@ impl FromStr for AddressRange {
         parse().ok_or_else(|| {
             Error::invalid(
                 "network",
-                format!("'{}' is no range such as 10.0.0.0/8", printable(text, 80)),
+                format!("'{}' is not a range such as 10.0.0.0/8", printable(text, 80)),
             )
         })
     }
@@ -110,7 +110,8 @@ impl NetworkRule {
 
 fn invalid(text: &str) -> Error {
     let reason = format!(
-        "'{}' is none of HOST, HOST:PORT, *.DOMAIN, 10.0.0.0/8, or the name of an offered network",
+        "'{}' is not one of HOST, HOST:PORT, *.DOMAIN, 10.0.0.0/8, or the name of an offered \
+         network",
         printable(text, 80)
     );
     Error::invalid("network", reason)
@@ -163,23 +164,6 @@ impl fmt::Display for NetworkRule {
     }
 }
 
-macro_rules! as_text {
-    ($($name:ident),*) => {$(
-        impl TryFrom<String> for $name {
-            type Error = Error;
-
-            fn try_from(text: String) -> Result<Self, Error> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(value: $name) -> Self {
-                value.to_string()
-            }
-        }
-    )*};
-}
 as_text!(NetworkRule, AddressRange);
 
 #[cfg(test)]

@@ -15,21 +15,21 @@ pub const FAILED_UPDATE: &str = "update";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceRecord {
-    /// A later service of the same name has another one.
+    /// A later service of the same name gets a different id.
     pub id: u64,
     /// The number of instances that the owner wants, without children.
     pub wanted: u16,
     pub current: Deployment,
     /// An update. It becomes the current deployment when it is healthy.
     pub next: Option<Deployment>,
-    /// Why the last update was given up.
+    /// Why the last update was abandoned.
     pub failed_update: Option<String>,
     /// The last snapshot of each instance that the cluster has.
     pub states: BTreeMap<InstancePath, SavedState>,
     /// The snapshots that are spread over other nodes.
     pub spread: BTreeMap<InstancePath, SavedState>,
-    /// The last host of each instance that has ended, which may still have its log. That of an update
-    /// which has failed is under [`FAILED_UPDATE`].
+    /// The last host of each instance that has ended, which may still have its log. That of an
+    /// update which has failed is under [`FAILED_UPDATE`].
     pub ended: BTreeMap<InstancePath, HostEpoch>,
     pub listeners: Vec<Listener>,
     /// How often an instance was given to a host.
@@ -65,7 +65,7 @@ pub struct Component {
     pub arch: Option<String>,
     /// Without its children.
     pub limits: Resources,
-    /// The most instances for each parent.
+    /// The maximum number of instances for each parent.
     pub count: u16,
     pub has_state: bool,
     /// The variables with secrets that it gets.
@@ -80,7 +80,7 @@ pub struct Component {
 #[serde(transparent)]
 pub struct InstancePath(pub String);
 
-/// One stay of an instance on one host.
+/// Identifies one placement of an instance on one host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InstanceId {
@@ -94,14 +94,14 @@ pub struct InstanceId {
 pub struct Instance {
     pub host: Option<HostEpoch>,
     pub parent_run: Option<ParentRun>,
-    /// It is to end, and the home waits for its last snapshot.
+    /// It is stopping, and the home waits for its last snapshot.
     pub is_stopping: bool,
     /// The state with which it began on this host.
     pub restored: Option<SavedState>,
     pub status: Status,
 }
 
-/// The host of an instance, and the epoch under which it has got it.
+/// The host of an instance, and the epoch of that assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HostEpoch {
@@ -123,7 +123,7 @@ pub struct ParentRun {
 #[serde(deny_unknown_fields)]
 pub struct Status {
     pub phase: Phase,
-    /// What holds it up, or what went wrong last.
+    /// The cause of a delay, or the last error.
     pub reason: String,
     /// How often its program was started on this host.
     pub starts: u32,
@@ -204,7 +204,7 @@ impl ServiceRecord {
         InstanceId { owner: Job::submitter(&self.current.order), service: self.id, epoch }
     }
 
-    /// Whether any instance runs or is to run.
+    /// Whether any instance is running or wanted.
     pub fn is_active(&self) -> bool {
         self.wanted > 0 || !self.current.instances.is_empty()
     }
@@ -247,7 +247,8 @@ impl InstancePath {
         self.names().collect::<Vec<_>>().join("/")
     }
 
-    /// Its number among the instances of its component below its parent, if that is written in the usual way.
+    /// Its number among the instances of its component below its parent, if that is written in the
+    /// usual way.
     pub fn number(&self) -> Option<u16> {
         let digits = self.0.rsplit('.').next()?;
         digits.parse().ok().filter(|number: &u16| number.to_string() == digits)

@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const SETTINGS_BYTES: usize = 64 << 10;
 
-/// An order of the kind `service` has the CID of these in the place of a table of tasks.
+/// An order of the kind `service` has the CID of these settings instead of a task table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// Limits in the place of the service's own, for one instance with its children. 0 keeps its own.
+    /// Overrides the service's limits for one instance with its children. A field of 0 keeps the
+    /// service's value.
     pub limits: Resources,
     pub env: BTreeMap<String, String>,
     /// Variables, each with the name of a secret of the owner's nodes.
@@ -22,7 +23,8 @@ pub struct Settings {
     pub networks: BTreeSet<NetworkRule>,
     /// The time between two snapshots of its state. Default: a minute.
     pub snapshot_ms: Option<u64>,
-    /// How long an instance may be out of the home's reach before another node takes over. Default: 4000.
+    /// How long an instance may be out of the home's reach before another node takes over.
+    /// Default: 4000.
     pub failover_ms: Option<u64>,
     /// Spreads its state over nodes outside of the owner's cluster, too.
     pub durability: Option<Durability>,

@@ -1,7 +1,7 @@
 //! The object that describes a service. Its CID is the same wherever it is packed.
 
 use super::{Cost, Expectations, NetworkRule, USER_IDS, check_name, require};
-use crate::{Error, jobs::scheduling::is_default, printable};
+use crate::{Error, encoding::is_default, printable};
 use identity::canonical;
 use objects::Cid;
 use serde::{Deserialize, Serialize};
@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const CALL_SLOT: &str = "http";
 /// The ports of a box from this one on belong to its node.
 pub const FIRST_NODE_PORT: u16 = 61_000;
-/// The most instances that one instance can have below it, itself included.
+/// The maximum number of instances that one instance can have below it, itself included.
 pub const TREE_INSTANCES: usize = 64;
 const SPEC_BYTES: usize = 1 << 20;
-/// The most slots, networks and lasting directories, each.
+/// The maximum number of slots, of networks, and of persistent directories.
 const ITEMS: usize = 64;
 
 const STOP_SIGNALS: [&str; 7] =
@@ -26,26 +26,27 @@ pub struct Service {
     pub program: Program,
     #[serde(default, skip_serializing_if = "is_default")]
     pub description: String,
-    /// The variables of its environment, each with its default. Whoever runs it gives the others.
+    /// The variables of its environment, each with its default. A variable without one is given at
+    /// the start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub variables: BTreeMap<String, Option<String>>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub slots: BTreeMap<String, Slot>,
-    /// With less than this for itself it does not start.
+    /// The minimum that it needs for itself in order to start.
     pub least: Resources,
     /// Its limits, together with those of its children, unless the order has others.
     pub most: Resources,
-    /// What it asks for. It gets only what the order allows.
+    /// The networks that it requests. It gets only those that the order allows.
     #[serde(default, skip_serializing_if = "is_default")]
     pub networks: BTreeSet<NetworkRule>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub children: BTreeMap<String, Child>,
-    /// The directories that last.
+    /// The persistent directories.
     #[serde(default, skip_serializing_if = "is_default")]
     pub state: BTreeSet<String>,
     /// How long it may take to become healthy, or to answer a call if it has no slot.
     pub timeout_ms: u64,
-    /// What asks its program to end, if not SIGTERM, such as `SIGINT`.
+    /// The signal that stops its program, such as `SIGINT`. Default: SIGTERM.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop_signal: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -70,7 +71,7 @@ pub struct WasmProgram {
     /// A module or a component. That of a script is its interpreter.
     pub module: Cid,
     pub arguments: Vec<String>,
-    /// What it finds in `/in`, by path.
+    /// The files that the program finds in `/in`, by path.
     pub files: BTreeMap<String, Cid>,
     /// The arguments of `polity service run`. They stay apart, so that an update can keep them.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -93,10 +94,12 @@ pub struct BoxProgram {
     pub arch: String,
     /// The program and its arguments.
     pub entry: Vec<String>,
-    /// How many words at the end of `entry` are defaults that given arguments replace: an image's `Cmd`.
+    /// How many words at the end of `entry` are defaults that given arguments replace: an image's
+    /// `Cmd`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub default_args: u32,
-    /// The arguments of `polity service run`. They stay apart from `entry`, so that an update can keep them.
+    /// The arguments of `polity service run`. They stay apart from `entry`, so that an update can
+    /// keep them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run_args: Vec<String>,
     /// Its working directory.
@@ -114,12 +117,12 @@ pub struct Slot {
     pub port: u16,
     #[serde(default)]
     pub transport: Transport,
-    /// What it speaks, such as `http` or `postgres`.
+    /// Its protocol, such as `http` or `postgres`.
     #[serde(default)]
     pub protocol: String,
     #[serde(default)]
     pub access: Access,
-    /// A description of its interface, such as a document of OpenAPI.
+    /// A description of its interface, such as an OpenAPI document.
     #[serde(default, skip_serializing_if = "is_default")]
     pub interface: Option<Cid>,
     /// A network to which it belongs. Every service that may use that network can connect to it.
@@ -138,7 +141,7 @@ pub struct Slot {
 pub enum Transport {
     #[default]
     Tcp,
-    /// Nodes do not carry it: such a slot serves only its own box.
+    /// Nodes do not forward UDP, so such a slot serves only its own box.
     Udp,
 }
 
@@ -157,9 +160,9 @@ pub enum Access {
 #[serde(deny_unknown_fields)]
 pub struct Child {
     pub service: Cid,
-    /// The most instances of it.
+    /// The maximum number of instances.
     pub count: u16,
-    /// What each of them takes from the limits of the parent.
+    /// The share of the parent's limits that each instance takes.
     pub resources: Resources,
 }
 
@@ -172,11 +175,11 @@ pub struct Resources {
     pub millicores: u64,
     /// Processes and threads.
     pub processes: u64,
-    /// For the scratch layer, and as much again for the directories that last.
+    /// For the scratch layer, and as much again for the persistent directories.
     pub disk_bytes: u64,
 }
 
-/// The package of CEL-AUT from which a service was made.
+/// The CEL-AUT package from which a service was imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Imported {
@@ -184,7 +187,7 @@ pub struct Imported {
     pub package: Cid,
     /// The SHA3-256 of its service, in hexadecimal.
     pub id: String,
-    /// Where the program reads its configuration in the form of CEL-AUT.
+    /// Where the program reads its configuration in the CEL-AUT format.
     pub config_path: String,
 }
 
@@ -238,7 +241,7 @@ impl Service {
     }
 
     /// # Errors
-    /// If the bytes are no valid service.
+    /// If the bytes are not a valid service.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
         let service: Self = canonical::decode(bytes, SPEC_BYTES)?;
         service.check().map(|()| service)
@@ -267,7 +270,7 @@ impl Service {
         if self.slots.is_empty() { vec![CALL_SLOT] } else { own.map(|(name, _)| &**name).collect() }
     }
 
-    /// What all its children may take.
+    /// The total resources of all its children.
     pub fn of_children(&self) -> Resources {
         self.children.values().fold(Resources::default(), |sum, child| {
             sum.zip(child.resources, |sum, one| {
@@ -306,10 +309,10 @@ impl Service {
             "its timeout is 0, or more than a day".into()
         })?;
         require(self.least.named().iter().all(|(_, least)| *least > 0), || {
-            "one of its least resources is 0".into()
+            "one of its minimum resources is 0".into()
         })?;
         require(self.stop_signal.iter().all(|it| STOP_SIGNALS.contains(&&**it)), || {
-            format!("its stop_signal is none of {}", STOP_SIGNALS.join(", "))
+            format!("its stop_signal is not one of {}", STOP_SIGNALS.join(", "))
         })?;
         self.own_share(self.most)?;
         self.cost.iter().try_for_each(Cost::check)?;
@@ -332,7 +335,7 @@ impl Service {
                 .any(|other| other.strip_prefix(path).is_some_and(|rest| rest.starts_with('/')));
             require(is_plain_path(path) && !is_nested, || {
                 format!(
-                    "the state {} is no absolute path, or has another state within it",
+                    "the state {} is not an absolute path, or has another state within it",
                     printable(path, 200)
                 )
             })?;
@@ -352,7 +355,7 @@ impl Service {
 }
 
 impl BoxProgram {
-    /// A program of root that starts in `/`.
+    /// A program that runs as root and starts in `/`.
     pub fn new(image: Cid, arch: String, entry: Vec<String>) -> Self {
         Self {
             image,
@@ -367,7 +370,8 @@ impl BoxProgram {
         }
     }
 
-    /// The command line. Given arguments replace the default ones, and follow the rest of the entry.
+    /// The command line. Given arguments replace the default ones, and follow the rest of the
+    /// entry.
     pub fn command(&self, args: Vec<String>) -> Vec<String> {
         let args = if args.is_empty() { self.run_args.clone() } else { args };
         let replaced = if args.is_empty() { 0 } else { self.default_args as usize };
@@ -385,11 +389,13 @@ impl BoxProgram {
             "its entry has a zero byte".into()
         })?;
         require(self.directory == "/" || is_plain_path(&self.directory), || {
-            "its working directory is no absolute path".into()
+            "its working directory is not an absolute path".into()
         })?;
         let is_word = self.arch.len() <= 32
             && self.arch.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
-        require(is_word && !self.arch.is_empty(), || "its processor has no plain name".into())?;
+        require(is_word && !self.arch.is_empty(), || {
+            "its processor architecture is not a plain name".into()
+        })?;
         require([self.uid, self.gid].iter().chain(&self.groups).all(|id| *id < USER_IDS), || {
             format!("its user or group is not below {USER_IDS}")
         })
@@ -404,7 +410,7 @@ impl Slot {
         let is_path =
             |path: &String| path.starts_with('/') && path.bytes().all(|it| it.is_ascii_graphic());
         require(self.health.iter().all(is_path), || {
-            format!("the health of the slot {name} is no path such as /health")
+            format!("the health of the slot {name} is not a path such as /health")
         })?;
         self.offers.iter().try_for_each(|network| check_name(network))
     }

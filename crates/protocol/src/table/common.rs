@@ -49,7 +49,7 @@ impl Common {
         let mut names = BTreeSet::new();
         for (name, value) in &self.env {
             if !is_variable_name(name) {
-                return wrong(format!("{name:?} is no name of an environment variable"));
+                return wrong(format!("{name:?} is not a valid environment variable name"));
             }
             if value.contains('\0') {
                 return wrong(format!("the environment variable {name} contains a zero byte"));
@@ -248,8 +248,8 @@ mod tests {
         for (pairs, reason) in [
             (&[("x", "2")] as &[_], "both a parameter"),
             (&[("A", "1"), ("A", "2")], "two environment variables"),
-            (&[("", "1")], "no name"),
-            (&[("A=B", "1")], "no name"),
+            (&[("", "1")], "not a valid environment variable name"),
+            (&[("A=B", "1")], "not a valid environment variable name"),
             (&[("A", "\0")], "zero byte"),
         ] {
             let error = with(pairs).check().unwrap_err().to_string();

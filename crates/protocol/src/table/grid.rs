@@ -122,7 +122,7 @@ impl Axis {
     /// Checks names and counts, and that no value occurs twice.
     fn check(&self) -> Result<(), String> {
         if let Some(name) = self.names.iter().find(|name| !is_param_name(name)) {
-            return Err(format!("{name:?} is no name of a parameter: letters, digits and _"));
+            return Err(format!("{name:?} is not a valid parameter name (letters, digits, _)"));
         }
         if self.names.is_empty() || self.steps.is_empty() {
             return Err("an axis has no names or no values".into());
@@ -152,7 +152,11 @@ impl Axis {
             if let Some(twice) =
                 cases.map(Iterator::collect::<Vec<_>>).find(|case| !seen.insert(case.clone()))
             {
-                return Err(format!("{} is twice {}", self.names.join("+"), twice.join("+")));
+                return Err(format!(
+                    "{} has the value {} twice",
+                    self.names.join("+"),
+                    twice.join("+")
+                ));
             }
         }
         Ok(())
@@ -383,12 +387,12 @@ mod tests {
                 vec![axis("x", vec![range(0, 1, 1_001)]), axis("y", vec![range(0, 1, 1_000)])],
                 "1001000 tasks, at most",
             ),
-            (vec![axis("x", vec![range(0, 1, 3), row("2")])], "x is twice 2"),
+            (vec![axis("x", vec![range(0, 1, 3), row("2")])], "x has the value 2 twice"),
             (
                 vec![axis("x", vec![row("a")]), axis("x", vec![row("b")])],
                 "two parameters are named x",
             ),
-            (vec![axis("2x", vec![row("a")])], "no name of a parameter"),
+            (vec![axis("2x", vec![row("a")])], "not a valid parameter name"),
             (vec![axis("x", vec![row("a\0")])], "zero byte"),
             (vec![axis("x", vec![])], "no values"),
             (vec![axis("x", vec![Step::Row(vec![])])], "0 values for 1 names"),

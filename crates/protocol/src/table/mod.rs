@@ -300,7 +300,9 @@ impl TaskSpec {
         }
         for (at, (name, value)) in self.params.iter().enumerate() {
             if !is_param_name(name) {
-                return wrong(format!("{name:?} is no name of a parameter: letters, digits and _"));
+                return wrong(format!(
+                    "{name:?} is not a valid parameter name (letters, digits, _)"
+                ));
             }
             if value.contains('\0') {
                 return wrong(format!("parameter {name} contains a zero byte"));

@@ -60,7 +60,7 @@ fn statements_contradict_each_other_in_either_order() {
 }
 
 #[test]
-fn equal_statements_are_no_contradiction() {
+fn equal_statements_are_not_a_contradiction() {
     let one = replica(104, &outcome(2));
     assert!(!proves(&commits(one, one)));
     assert!(!proves(&reveals(one, one)));
@@ -70,7 +70,7 @@ fn equal_statements_are_no_contradiction() {
 }
 
 #[test]
-fn reveals_that_differ_only_in_the_set_are_no_contradiction() {
+fn reveals_that_differ_only_in_the_set_are_not_a_contradiction() {
     // A home may show two sets to one node. Then the home lies, not the node.
     let one = replica(104, &outcome(2));
     assert!(!proves(&reveals(one, Replica { set: 2, ..one })));
@@ -81,7 +81,7 @@ fn reveals_that_differ_only_in_the_set_are_no_contradiction() {
 }
 
 #[test]
-fn one_commitment_in_two_batches_is_no_contradiction() {
+fn one_commitment_in_two_batches_is_not_a_contradiction() {
     // The same commitment signed alone and among others: two roots, one statement.
     let one = replica(104, &outcome(2));
     let leaves = vec![one.commit().leaf];

@@ -126,7 +126,7 @@ fn evidence_of_another_network_is_refused() {
 }
 
 #[test]
-fn fewer_than_a_quorum_is_no_verdict() {
+fn fewer_than_a_quorum_is_not_a_verdict() {
     assert_eq!(refusal(|d| drop(d.verdicts.pop())), EvidenceError::NoVerdict);
     assert_eq!(refusal(|d| d.verdicts.clear()), EvidenceError::NoVerdict);
     let twice = refusal(|d| d.verdicts[2] = d.verdicts[1].clone());
@@ -168,7 +168,7 @@ fn a_verdict_of_another_task_decides_nothing() {
 }
 
 #[test]
-fn a_verdict_that_refutes_nobody_is_no_evidence() {
+fn a_verdict_that_refutes_nobody_is_not_evidence() {
     // Both claims equal the verdict. The dispute itself is refused, because its claims do not
     // differ.
     let mut agreed = unsigned_dispute();
@@ -282,7 +282,7 @@ fn disputes_are_about_one_task_of_one_order() {
 }
 
 #[test]
-fn a_contradiction_that_proves_nothing_is_no_evidence() {
+fn a_contradiction_that_proves_nothing_is_not_evidence() {
     let one = replica(104, &outcome(2));
     let same = protocol::Contradiction::Commits { first: one.commit(), second: one.commit() };
     let refused =

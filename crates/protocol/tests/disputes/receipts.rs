@@ -125,7 +125,7 @@ fn enough_replicas_agree_beside_a_refuted_one() {
 }
 
 #[test]
-fn too_few_verdicts_are_no_verdict() {
+fn too_few_rulings_are_not_a_verdict() {
     let no_verdict = ReceiptError::NoVerdict(TASK);
     assert_eq!(refusal(|body| drop(body.verdicts.pop())), no_verdict);
     assert_eq!(refusal(|body| body.verdicts.clear()), no_verdict);

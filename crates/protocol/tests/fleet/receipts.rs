@@ -121,7 +121,7 @@ fn validators_that_lie_cannot_add_records_or_other_transactions() {
     );
     assert_refused("something else", with(node_labels()));
     let sweep = Tx::Order(sign(1, sweep).into());
-    assert_refused("of no command", |it| it.blocks = vec![block(3, &[sweep])]);
+    assert_refused("order is not a command", |it| it.blocks = vec![block(3, &[sweep])]);
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn corrupt_block(
             let validators = application.ledger().validators().to_vec();
             header.proposer = validators.into_iter().find(|key| *key != application.key.public());
         }
-        // An endorsement by a key that is no owner.
+        // An endorsement by a key that is not an owner.
         8 => {
             let stranger = SecretKey::from_seed([77; 32]);
             let endorsement = Endorsement { owner: stranger.public() };

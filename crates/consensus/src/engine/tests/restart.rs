@@ -59,7 +59,7 @@ fn minimal_retention() -> Scenario {
     Scenario { config: Config { retain_blocks: 1, ..Config::default() }, ..Scenario::plain(4) }
 }
 
-/// Makes so many blocks without this validator: more than those of [`minimal_retention`] keep.
+/// Makes this many blocks without this validator: more than those of [`minimal_retention`] keep.
 async fn advance_without(world: &World, index: usize, blocks: u64) {
     let height = world.heights().into_iter().max().unwrap() + blocks;
     let others = || world.validators.iter().enumerate().filter(|(other, _)| *other != index);

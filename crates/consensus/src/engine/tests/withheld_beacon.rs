@@ -18,7 +18,7 @@ fn run(seed: u64) -> String {
     run_scenario(seed, scenario, |mut world| async move {
         let honest = others(&[liar]);
         work(&world, &polity, &honest, 0..6).await;
-        // Silence is no evidence. It only costs the others the turns of this validator.
+        // Silence is not evidence. It only costs the others the turns of this validator.
         assert_eq!(world.assert_only_liars_accused(&[]), []);
         let proposers = world.proposers(honest[0]);
         assert!(!proposers.contains(&liar), "seed {seed}");

@@ -289,7 +289,7 @@ impl World {
     pub(super) async fn link_by(&self, wanted: impl Fn(usize, usize) -> Option<Link>) {
         for (i, from) in self.validators.iter().enumerate() {
             for (j, to) in self.validators.iter().enumerate().filter(|(j, _)| *j != i) {
-                // The link may not exist, which is no error.
+                // The link may not exist, which is not an error.
                 let (from, to) = (from.key.clone(), to.key.clone());
                 let _ = self.oracle.remove_link(from.clone(), to.clone()).await;
                 if let Some(link) = wanted(i, j) {

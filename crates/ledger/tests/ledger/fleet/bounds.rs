@@ -10,7 +10,7 @@ use protocol::{
     limits,
 };
 
-/// A grant of owner 1 with so many rights, as a version without the limit signs it.
+/// A grant of owner 1 with this many rights, as a version without the limit signs it.
 fn wide_grant(polity: &Polity, rights: usize) -> GrantChain {
     let mut grant = grant(31);
     grant

@@ -1,5 +1,5 @@
-//! Commands to devices. Owner 1 has the nodes 101, which is the home, and 106 to 109. Holders of grants
-//! have keys from 31 on, and edge devices from 41 on.
+//! Commands to devices. Owner 1 has the nodes 101, which is the home, and 106 to 109. Holders of
+//! grants have keys from 31 on, and edge devices from 41 on.
 
 mod access;
 mod bounds;

@@ -94,7 +94,7 @@ fn the_number_of_entries_is_bounded_while_they_come() {
 }
 
 #[test]
-fn files_values_and_links_are_no_directories() {
+fn files_values_and_links_are_not_directories() {
     let (root, blocks) = file(&Bytes::from_static(b"x"));
     let mut walker = DirectoryWalker::new(root.cid, 9);
     let what = Error::Unsupported { cid: root.cid, what: "a file" };

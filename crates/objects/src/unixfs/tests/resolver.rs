@@ -119,7 +119,7 @@ fn files_and_symbolic_links_are_ends() {
 }
 
 #[test]
-fn segments_that_are_no_names_and_too_many_are_refused() {
+fn invalid_segments_and_too_many_segments_are_refused() {
     let root = Cid::of(Codec::DagPb, b"x");
     for name in ["", ".", "..", "a/b", "a\0"] {
         let path = vec!["a".to_string(), name.to_string()];

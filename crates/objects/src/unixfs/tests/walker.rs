@@ -86,7 +86,7 @@ fn a_chain_of_nodes_deeper_than_any_file_is_malformed() {
 }
 
 #[test]
-fn a_directory_is_no_file() {
+fn a_directory_is_not_a_file() {
     let empty = directory(&[]).expect("a directory");
     let refused = give(&mut FileWalker::new(empty.cid, 100), &empty);
     assert!(matches!(refused, Err(Error::Unsupported { what: "a directory", .. })));
