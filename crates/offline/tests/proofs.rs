@@ -110,7 +110,7 @@ fn network_and_challenge_come_from_the_verifier() {
         assert_eq!(unpinned.exit(), Exit::Unpinned);
         let foreign = NetworkPins::one(NetworkId(OTHER), "a test");
         let refused = check(file, &Expectation::default(), &foreign);
-        assert_refused(&refused, "foreign_network", "not of the pinned");
+        assert_refused(&refused, "foreign_network", "not from the pinned");
         assert_refused(&check(file, &answering(OTHER), &pinned()), "wrong_challenge", "old one");
     }
     let without = changed_name(|it| {
