@@ -175,7 +175,7 @@ fn a_lying_writer_and_a_damaged_file_are_found() {
     assert_refused(&forged(&[foreign]), "the order is not the debtor's");
     assert_refused(&writer(2, 0..31).finish(day(40), &key(101)), "no node of its owner");
     let elsewhere = NetworkPins::one(NetworkId(Digest([1; 32])), "the test");
-    assert!(ValidStatement::verify(&good, &elsewhere).unwrap_err().contains("not of the pinned"));
+    assert!(ValidStatement::verify(&good, &elsewhere).unwrap_err().contains("not from the pinned"));
     assert_refused(&good[..good.len() - 1], "cut short");
     for at in (0..good.len()).step_by(11) {
         good[at] ^= 1;
