@@ -44,16 +44,16 @@ pub(crate) struct Admission {
 }
 
 impl<M: Replicated> LogClient<M> {
-    /// Waits until no other change of members is in progress on this node, but not for as long as
-    /// another member waits for an answer.
+    /// Waits until no other change of members is in progress on this node, but gives up before a
+    /// forwarding member would.
     pub(crate) async fn begin_change(&self) -> Result<SemaphorePermit<'_>, Error> {
         let limit = Duration::from_millis(self.voter_policy.election_ms * 2);
         let permit = timeout(limit, self.member_change.acquire()).await;
         permit.map_err(|_| Error::UnderWay)?.map_err(|_| self.failure.error())
     }
 
-    /// Adds a node, as a worker if it is temporary or enough members hold the log. The caller has begun
-    /// a change.
+    /// Adds a node, as a worker if it is temporary or enough members hold the log. The caller has
+    /// begun a change.
     pub(crate) async fn admit(
         &self,
         node: PublicKey,
@@ -72,7 +72,7 @@ impl<M: Replicated> LogClient<M> {
         }
         let is_new = !is_worker && !holders.contains(&node);
         if is_new && members >= MEMBERS {
-            let reason = format!("the cluster has {members} members, at most {MEMBERS} are taken");
+            let reason = format!("the cluster has {members} members; the maximum is {MEMBERS}");
             return Err(Error::Members(reason));
         }
         let is_temporary = is_new && protocol::temporary_until(&tags.0).is_some();

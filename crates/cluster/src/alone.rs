@@ -1,4 +1,5 @@
-//! The leader of a cluster of one has nobody to watch, so its regular checks wait for a second member.
+//! The leader of a cluster of one has nobody to watch, so its regular checks wait for a second
+//! member.
 
 use crate::{Replicated, engine::Types, log_client::LogClient};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};

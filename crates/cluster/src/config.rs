@@ -19,15 +19,15 @@ pub struct Config {
     /// Entries that stay in the log after a snapshot covers them, for members that lag. Default
     /// 1,000.
     pub keep_entries: u64,
-    /// Most entries that one write makes durable. Default 1,024.
+    /// Maximum number of entries that one write makes durable. Default 1,024.
     pub max_batch: usize,
     /// Bytes of durable recent entries that stay in memory. Entries that are being written come on
     /// top. Default 16 MiB.
     pub recent_bytes: usize,
-    /// Most bytes of one input. Default 16 MiB, at most 64 MiB.
+    /// Maximum size of one input. Default 16 MiB, at most 64 MiB.
     pub input_bytes: usize,
-    /// Most bytes of all inputs that wait to be durable and applied; further callers wait. Default
-    /// 64 MiB.
+    /// Maximum size of all inputs that wait to be durable and applied; further callers wait.
+    /// Default 64 MiB.
     pub queue_bytes: usize,
     /// Batches of effects that wait for their receiver; when the queue is full the state machine
     /// waits. Default 1,024.
@@ -40,7 +40,7 @@ pub struct Config {
     /// has been silent for two and a half to three times this. It should be above three round trips
     /// between the members. Default 250.
     pub election_ms: u64,
-    /// Most members that vote: 1, 3, 5 or 7. Default 5.
+    /// Maximum number of members that vote: 1, 3, 5 or 7. Default 5.
     pub voters: usize,
     /// Members that hold the log without a vote. All further members are workers. Default 2.
     pub spares: usize,

@@ -12,7 +12,8 @@ const CHUNK: u64 = 16;
 /// What a member has of a range of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogDigests {
-    /// A digest for each entry, which also covers its index and term. All members get the same ones.
+    /// A digest for each entry, which also covers its index and term. All members get the same
+    /// ones.
     Found(Vec<Digest>),
     /// A snapshot has replaced the entries before `first`.
     Replaced { first: u64 },
@@ -26,7 +27,8 @@ pub(crate) async fn read(log: &dyn Log, range: Range<u64>) -> Result<LogDigests,
     for start in range.clone().step_by(CHUNK as usize) {
         let entries = match log.read(start..range.end.min(start + CHUNK)).await {
             Ok(entries) => entries,
-            // A snapshot from the leader takes effect before the log is cut, so this can be its end.
+            // A snapshot from the leader takes effect before the log is cut, so this can be its
+            // end.
             Err(LogError::Missing(_)) => {
                 return Ok(LogDigests::Replaced { first: log.range().start.max(start + 1) });
             }

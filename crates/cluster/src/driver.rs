@@ -27,7 +27,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// The engine's timer stops after this long without a possible election.
 const REST_AFTER: Duration = Duration::from_secs(5);
-/// Pause between two checks of the clock, and two reports of the engine, while its timer is stopped.
+/// Pause between two checks of the clock, and two reports of the engine, while its timer is
+/// stopped.
 const REST_PAUSE: Duration = Duration::from_secs(2);
 
 /// The state of the background task.
@@ -127,7 +128,8 @@ impl<M: Replicated> Driver<M> {
                 Ok(()) = detached.changed() => {}
                 Ok(()) = superseded.changed() => {}
                 () = tokio::time::sleep(pause) => {
-                    // This heartbeat goes to nobody, but serves those who wait for the next report.
+                    // This heartbeat goes to nobody, but wakes the tasks that wait for the engine's
+                    // next report.
                     if rests && self.engine.trigger().heartbeat().await.is_err() {
                         break;
                     }
@@ -218,7 +220,7 @@ impl<M: Replicated> Driver<M> {
         let end = self.engine.metrics().borrow_watched().running_state.clone();
         match end {
             Ok(()) | Err(Fatal::Stopped) if *self.stop.borrow() => {}
-            Ok(()) | Err(Fatal::Stopped) => self.failure.report("its engine broke"),
+            Ok(()) | Err(Fatal::Stopped) => self.failure.report("its Raft engine crashed"),
             Err(fatal) => self.failure.report(fatal),
         }
         self.set_role(Role::Stopped);

@@ -53,7 +53,7 @@ pub(crate) enum Command {
         /// The input, in canonical bytes.
         input: Bytes,
     },
-    /// Bars a node that is no member from joining, or allows it again.
+    /// Bars a node that is not a member from joining, or allows it again.
     Removed {
         node: PublicKey,
         /// True if the node is barred.

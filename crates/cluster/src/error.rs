@@ -19,7 +19,9 @@ pub enum Error {
         leader: Option<PublicKey>,
     },
     /// The leader changed during the call: the input may have been applied or not.
-    #[error("leadership was lost; whether the input was taken is not known, ask the new leader")]
+    #[error(
+        "leadership was lost; the request may or may not have been applied; ask the new leader"
+    )]
     Unknown,
     /// Another node wrote this log.
     #[error("this directory holds the cluster log of {owner}, not of {me}; give each node its own")]
@@ -52,13 +54,13 @@ pub enum Error {
     },
     /// A record on disk is damaged.
     #[error(
-        "{what} cannot be read: {reason}; a copy of this directory is no help: take this machine out \
-         (on another one: polity cluster remove) and let it join with an empty directory, or if it \
-         is the only one: polity cluster restore COPY"
+        "{what} cannot be read: {reason}; do not restore a copy of this directory. Remove this \
+         machine (on another one, run: polity cluster remove) and let it join with an empty \
+         directory; if it is the only one, run: polity cluster restore COPY"
     )]
     Unreadable { what: &'static str, reason: String },
-    /// Another member sent bytes that are no message.
-    #[error("what a member says cannot be read: {0}")]
+    /// Another member sent bytes that are not a valid message.
+    #[error("a member sent an invalid message: {0}")]
     Nonsense(String),
     /// The log failed while the cluster started.
     #[error(transparent)]
@@ -73,7 +75,7 @@ pub enum Error {
 fn not_led(leader: Option<&PublicKey>) -> String {
     match leader {
         Some(leader) => format!("this node does not lead its cluster; {leader} does"),
-        None => "nobody is known to lead this cluster: that takes a majority of its voters".into(),
+        None => "this cluster has no known leader: it needs a majority of its voters".into(),
     }
 }
 

@@ -83,7 +83,8 @@ impl<M: Replicated> Follower<M> {
                 let is_granted = self.search.ask_for_log(&self.log_client).await;
                 asked = (is_granted || !is_worker).then(Instant::now);
             }
-            // A leader with workers must keep its record fresh, because they ask it about each other.
+            // A leader with workers must keep its record fresh, because they ask it about each
+            // other.
             let may_rest =
                 self.holds.is_empty() && !self.log_client.state.read().workers.are_enabled();
             let log_client = &self.log_client;

@@ -82,11 +82,11 @@ impl From<Role> for Leading {
     }
 }
 
-/// Reports who leads, and waits for changes.
+/// Reports the leader, and waits for changes.
 pub struct LeadershipWatch(watch::Receiver<Role>);
 
 impl LeadershipWatch {
-    /// Who leads now.
+    /// The current leader.
     pub fn now(&mut self) -> Leading {
         (*self.0.borrow_and_update()).into()
     }

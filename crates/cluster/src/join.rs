@@ -18,8 +18,8 @@ const RETRY_PAUSE_MS: u64 = 500;
 /// node is admitted close its streams and count them as offences; a node that asks too often would
 /// be banned.
 const MAX_RETRY_PAUSE_MS: u64 = 16_000;
-/// Most members that the node asks in one round.
-const ASKED: usize = 16;
+/// Maximum number of members that the node asks in one round.
+const MAX_ASKED: usize = 16;
 
 /// Asks the seeds until the leader adds this node, then saves the identity and the first state of
 /// the cluster. Before that the log holds only the seeds.
@@ -55,7 +55,7 @@ pub(crate) async fn join_cluster(
             }
             Err(JoinRefused { reason, closed }) => {
                 if reason != reported {
-                    tracing::warn!(reason, "waits to be let into the cluster");
+                    tracing::warn!(reason, "waiting to join the cluster");
                     reported = reason;
                 }
                 clock.pause(pause_ms).await;
@@ -109,7 +109,7 @@ async fn ask_members(
     let mut reason = "no member is known".to_string();
     let mut closed = false;
     while let Some(member) = rest.pop_front() {
-        if asked.contains(&member) || asked.len() >= ASKED {
+        if asked.contains(&member) || asked.len() >= MAX_ASKED {
             continue;
         }
         asked.push(member);
@@ -120,7 +120,7 @@ async fn ask_members(
                 return Ok(JoinAnswer { cluster, name, origin, at, worker, holders });
             }
             Ok(Response::NotLeader { leader }) => {
-                reason = "nobody leads the cluster now".into();
+                reason = "the cluster has no leader".into();
                 leader.into_iter().for_each(|leader| rest.push_front(leader));
             }
             Ok(other) => reason = format!("{}: {}", member.short(), other.reason()),

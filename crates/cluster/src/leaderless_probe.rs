@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 /// Pause between two rounds.
 const PAUSE_MS: u64 = 5_000;
-/// Most members that one round asks; the next round asks other ones.
-const ASKED: usize = 8;
+/// Maximum number of members that one round asks; the next round asks other ones.
+const MAX_ASKED: usize = 8;
 
 /// Probes until a member has answered, and after that whenever there is no leader. A member that
 /// restarts still believes in its old leader, so it must probe once in any case. The caller drops
@@ -39,7 +39,7 @@ pub(crate) async fn run<M: Replicated>(log_client: LogClient<M>, clock: Arc<dyn 
                 }
             }
         }
-        offset += ASKED;
+        offset += MAX_ASKED;
     }
 }
 
@@ -50,5 +50,5 @@ fn members_to_ask<M: Replicated>(log_client: &LogClient<M>, offset: usize) -> Ve
     let others: Vec<_> =
         nodes.map(|(member, _)| member.0).filter(|member| *member != log_client.wire.me).collect();
     let count = others.len();
-    others.into_iter().cycle().skip(offset % count.max(1)).take(count.min(ASKED)).collect()
+    others.into_iter().cycle().skip(offset % count.max(1)).take(count.min(MAX_ASKED)).collect()
 }

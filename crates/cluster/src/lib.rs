@@ -9,7 +9,7 @@
 //! - Each time this node begins to lead, also after a start, the state machine first takes
 //!   [`Replicated::lead`]. The effects of earlier entries are not delivered again: the state
 //!   machine must request again what may be unfinished.
-//! - The time of the state machine stands still while the leader's clock is slightly behind, and
+//! - The time of the state machine pauses while the leader's clock is slightly behind, and
 //!   goes back only with a clock that was set back ([`protocol::Time::follow`]). The state machine
 //!   learns of such a clock soon, also when it waits for a distant deadline.
 //! - After a failed write no input is acknowledged; [`Cluster::failed`] has the reason.

@@ -30,7 +30,7 @@ use std::{
 };
 use tokio::sync::Semaphore;
 
-/// Most idle streams to the leader that are kept for later requests.
+/// Maximum number of idle streams to the leader that are kept for later requests.
 const IDLE_STREAMS: usize = 16;
 
 /// Everything that a proposal or a read needs. Cheap to clone.

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use tokio::time::Instant;
 
-/// Most members that are remembered; a cluster has at most as many.
+/// Maximum number of members that are remembered; a cluster has at most as many.
 const MEMBERS: usize = 1_024;
-/// Most processes of one member that are remembered.
-const PROCESSES: usize = 8;
+/// Maximum number of processes of one member that are remembered.
+const MAX_PROCESSES: usize = 8;
 /// A process that was silent for this long has ended, and an earlier one may take its place again.
 const ENDED_AFTER: Duration = Duration::from_secs(5);
 
@@ -41,21 +41,21 @@ pub(crate) enum MemberFault {
     ForgottenEntries { known: u64, reported: u64 },
 }
 
-const REPAIR_HINT: &str = "its disk is older than it is; remove it (polity cluster remove), and let it \
+const REPAIR_HINT: &str = "its disk has lost data; remove it (polity cluster remove), and let it \
                        join again with an empty directory";
 
 impl std::fmt::Display for MemberFault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::DuplicateProcess => f.write_str(
-                "two processes speak with its key: a copy of its directory runs elsewhere; stop one \
+                "two processes use its key: a copy of its directory runs elsewhere; stop one \
                  of them, and give each machine a key of its own",
             ),
             Self::ForgottenVote { known, reported } => {
-                write!(f, "it voted in term {known} and knows of term {reported} only: {REPAIR_HINT}")
+                write!(f, "it voted in term {known} but is back at term {reported}: {REPAIR_HINT}")
             }
             Self::ForgottenEntries { known, reported } => {
-                write!(f, "it had entry {known} and has {reported} only: {REPAIR_HINT}")
+                write!(f, "it had entry {known} but its log ends at {reported}: {REPAIR_HINT}")
             }
         }
     }
@@ -178,7 +178,7 @@ impl MemberHistory {
             // An outdated copy must not displace the original.
             known.current.check(standing, vote)?;
             known.processes.retain(|life| *life != standing.life);
-            if known.processes.len() == PROCESSES {
+            if known.processes.len() == MAX_PROCESSES {
                 known.processes.remove(0);
             }
             known.processes.push(standing.life);

@@ -5,7 +5,7 @@ use protocol::Time;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 
-/// Most members of one cluster (paper DeCube, "Scalability Metrics").
+/// Maximum number of members of one cluster (paper DeCube, "Scalability Metrics").
 pub const MEMBERS: usize = 1_000;
 
 /// The id of a cluster, unique among all clusters of an owner.
@@ -48,8 +48,8 @@ impl fmt::Display for Superseded {
         let Self { by, into, at } = self;
         write!(
             f,
-            "this cluster was recovered without this machine by {by} ({at}) and goes on as {into}; \
-             join that one with an empty directory: polity cluster add"
+            "this cluster was recovered without this machine by {by} ({at}) and continues as \
+             {into}; join that one with an empty directory: polity cluster add"
         )
     }
 }

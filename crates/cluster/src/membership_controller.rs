@@ -140,8 +140,8 @@ impl<M: Replicated> LogClient<M> {
         let Ok(_permit) = self.member_change.try_acquire() else { return Ok(()) };
         let metrics = self.engine.metrics().borrow_watched().clone();
         let last = &metrics.membership_config;
-        // A leader lost its majority halfway through a change, which blocks all further ones. A change
-        // that is still in progress would have the permit.
+        // A leader lost its majority halfway through a change, which blocks all further ones. A
+        // change that is still in progress would have the permit.
         if let [_, wanted] = &last.membership().get_joint_config()[..] {
             let finished = self.engine.change_membership(wanted.clone(), true).await;
             return finished.map(drop).map_err(|error| self.change_error(error));
@@ -251,7 +251,7 @@ impl<M: Replicated> LogClient<M> {
             Err(error) => return Err(error),
         };
         if node == self.wire.me {
-            self.hand_over_for_good().await?;
+            self.hand_over_before_removal().await?;
             let mut role = self.role.clone();
             let led = role.wait_for(
                 |role| matches!(role, Role::Follows(Some(leader)) if *leader != self.wire.me),
@@ -274,7 +274,7 @@ impl<M: Replicated> LogClient<M> {
                 return Ok(());
             }
             if self.state.read().is_removed(&node) {
-                return Err(Error::Members(format!("{node} is no member of this cluster")));
+                return Err(Error::Members(format!("{node} is not a member of this cluster")));
             }
             // The node could try to join at any time.
             return self.set_removed(leader, node, true).await;
@@ -292,7 +292,7 @@ impl<M: Replicated> LogClient<M> {
     }
 
     /// Makes another member the leader. The only voter gives that member a vote first.
-    async fn hand_over_for_good(&self) -> Result<(), Error> {
+    async fn hand_over_before_removal(&self) -> Result<(), Error> {
         let _permit = self.member_change.try_acquire().map_err(|_| Error::UnderWay)?;
         let metrics = self.engine.metrics().borrow_watched().clone();
         let (history, silence_ms) = (&self.wire.member_history, self.voter_policy.silence_ms);

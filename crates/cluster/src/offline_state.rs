@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Entries that are read at a time.
 const CHUNK: u64 = 64;
-/// Most earlier clusters that a recovered cluster remembers; the latest are kept.
-const PREVIOUS_CLUSTERS: usize = 64;
+/// Maximum number of earlier clusters that a recovered cluster remembers; the latest are kept.
+const MAX_PREVIOUS_CLUSTERS: usize = 64;
 
 /// A copy of the state on which a cluster agreed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl ClusterSnapshot {
         origin: Bytes,
     ) -> Result<Self, Error> {
         let (Some(cluster), Some(applied)) = (cluster_identity.cluster, content.applied) else {
-            return Err(Error::Members("this node was not let into a cluster yet".into()));
+            return Err(Error::Members("this node has not joined a cluster yet".into()));
         };
         let state = record::encode_snapshot(content);
         if state.len() > MAX_SNAPSHOT_BYTES {
@@ -73,7 +73,7 @@ pub struct OfflineState<M> {
     /// The members, and whether they vote.
     pub members: BTreeMap<PublicKey, bool>,
     /// The state machine after the last entry.
-    pub mind: M,
+    pub machine: M,
     content: SnapshotContent,
     origin: Bytes,
     /// The last term in which the node voted.
@@ -166,7 +166,7 @@ impl<M: Replicated> OfflineState<M> {
             index,
             now,
             members,
-            mind: machine,
+            machine,
             content,
             origin,
             last_vote_term: 0,
@@ -198,8 +198,11 @@ impl<M: Replicated> OfflineState<M> {
         let members = Membership::new(vec![BTreeSet::from([Member(me)])], only_me)
             .map_err(|error| Error::Members(error.to_string()))?;
         let members = StoredMembership::new(Some(applied), members);
-        let mut content =
-            SnapshotContent { members, machine: record::encode_state(&self.mind), ..self.content };
+        let mut content = SnapshotContent {
+            members,
+            machine: record::encode_state(&self.machine),
+            ..self.content
+        };
         content.removed.set(me, false);
         content.workers = Workers::default();
         let vote = Vote {
@@ -212,7 +215,7 @@ impl<M: Replicated> OfflineState<M> {
         let cluster = ClusterId::found(&me, now, number);
         let mut previous = self.previous;
         previous.push(PreviousCluster { cluster: self.cluster, until: now });
-        let surplus = previous.len().saturating_sub(PREVIOUS_CLUSTERS);
+        let surplus = previous.len().saturating_sub(MAX_PREVIOUS_CLUSTERS);
         previous.drain(..surplus);
         let cluster_identity = ClusterIdentity {
             me,

@@ -118,7 +118,7 @@ fn membership_of(what: &'static str, members: Members) -> Result<Membership, Err
     let mut nodes: BTreeMap<Member, Tags> =
         named.map(|key| (Member(*key), Tags::default())).collect();
     for (key, tags) in members.tags {
-        // Labels of a node that is no member have no meaning.
+        // Labels of a node that is not a member have no meaning.
         if let Some(known) = nodes.get_mut(&Member(key)) {
             *known = tags;
         }
@@ -148,7 +148,7 @@ enum EntryContent {
     Input { at: Time, leads: bool, input: Bytes },
     /// The members from this entry on.
     Members(Members),
-    /// Bars a node that is no member from joining, or allows it again.
+    /// Bars a node that is not a member from joining, or allows it again.
     Removed { node: PublicKey, removed: bool },
     /// Makes a spare or a new member a worker.
     Worker { node: PublicKey, tags: Tags },
@@ -181,7 +181,7 @@ pub(crate) fn decode_entry(index: u64, bytes: &[u8]) -> Result<Entry, Error> {
     let what = "an entry of the cluster's log";
     let record: EntryRecord = decode_versioned(what, bytes, MAX_ENTRY_BYTES)?;
     if record.at.index != index {
-        let reason = format!("entry {} stands where {index} should", record.at.index);
+        let reason = format!("entry {} is stored at index {index}", record.at.index);
         return Err(Error::Unreadable { what, reason });
     }
     let payload = match record.content {

@@ -4,8 +4,8 @@ use crate::engine::{Member, Membership};
 use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 
-/// Most nodes that are remembered; the earliest removal is forgotten first.
-const REMEMBERED: usize = 1_024;
+/// Maximum number of nodes that are remembered; the earliest removal is forgotten first.
+const MAX_REMOVED: usize = 1_024;
 
 /// The set follows from the log alone, so that all members have the same one.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ impl Removed {
         self.0.retain(|other| *other != node);
         if removed {
             self.0.push(node);
-            let surplus = self.0.len().saturating_sub(REMEMBERED);
+            let surplus = self.0.len().saturating_sub(MAX_REMOVED);
             self.0.drain(..surplus);
         }
     }
@@ -76,10 +76,10 @@ mod tests {
     #[test]
     fn the_earliest_removals_are_forgotten_first() {
         let mut removed = Removed::default();
-        for n in 0..=REMEMBERED as u64 {
+        for n in 0..=MAX_REMOVED as u64 {
             removed.set(key(n), true);
         }
-        assert_eq!(removed.0.len(), REMEMBERED);
+        assert_eq!(removed.0.len(), MAX_REMOVED);
         assert!(!removed.has(&key(0)) && removed.has(&key(1)));
     }
 }

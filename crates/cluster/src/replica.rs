@@ -218,7 +218,8 @@ impl<M: Replicated> Replica<M> {
                     catch_unwind(AssertUnwindSafe(|| machine.step(now, input, &mut effects)));
                 step.map_err(|panic| {
                     let (index, reason) = (entry.log_id.index, panic_message(&*panic));
-                    self.failure.fail(format!("its state broke at entry {index}: {reason}"))
+                    self.failure
+                        .fail(format!("its state machine panicked at entry {index}: {reason}"))
                 })?;
             }
             Payload::Normal(_) | Payload::Blank => {}
@@ -233,8 +234,9 @@ impl<M: Replicated> Replica<M> {
         });
         if self.leads != Some(leader) {
             let is_new = self.previous_run.last.is_none_or(|last| entry.log_id.index > last);
-            // The last entries of the previous run apply only once a leader confirms them, and tasks
-            // may have read the state by then. Earlier ones must not fill a queue that nobody reads yet.
+            // The last entries of the previous run apply only once a leader confirms them, and
+            // tasks may have read the state by then. Earlier ones must not fill a queue that nobody
+            // reads yet.
             let has_room = self.effects.capacity() > self.effects.max_capacity() / 2;
             effects
                 .retain(|it| if is_new { M::is_event(it) } else { has_room && M::is_wake_up(it) });
@@ -249,7 +251,7 @@ impl<M: Replicated> Replica<M> {
             biased;
             _ = self.stop.wait_for(|stop| *stop) => Ok(()),
             sent = self.effects.send(applied) => {
-                sent.map_err(|_| self.failure.fail("nobody carries its effects out any more"))
+                sent.map_err(|_| self.failure.fail("the task that handles its effects has ended"))
             }
         }
     }

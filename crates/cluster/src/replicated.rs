@@ -26,7 +26,8 @@ pub trait Replicated:
     /// the leader.
     fn is_event(effect: &Self::Effect) -> bool;
 
-    /// Whether an event only tells tasks to read the state again, so that repeating it does no harm.
+    /// Whether an event only tells tasks to read the state again, so that repeating it does no
+    /// harm.
     fn is_wake_up(_effect: &Self::Effect) -> bool {
         false
     }

@@ -14,7 +14,8 @@ pub(crate) type Engine<M> = Raft<Types, Replica<M>>;
 pub(crate) enum Role {
     /// Another member leads, or no member does.
     Follows(Option<PublicKey>),
-    /// This node leads, and the state machine has taken [`Replicated::lead`](crate::Replicated::lead).
+    /// This node leads, and the state machine has taken
+    /// [`Replicated::lead`](crate::Replicated::lead).
     Leads(LeaderId),
     Stopped,
 }

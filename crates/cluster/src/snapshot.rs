@@ -35,7 +35,7 @@ impl Snapshots {
     pub(crate) async fn keep(&self, meta: &Meta, value: Bytes) -> Result<(), io::Error> {
         if value.len() > MAX_SNAPSHOT_BYTES {
             let (size, limit) = (value.len(), MAX_SNAPSHOT_BYTES);
-            let reason = format!("its state has {size} bytes, a snapshot has at most {limit}");
+            let reason = format!("its state has {size} bytes; the snapshot limit is {limit}");
             return Err(self.failure.fail(reason));
         }
         self.writes.snapshot(meta.last_log_id, value).await
@@ -82,7 +82,8 @@ pub(crate) struct SnapshotSchedule {
 impl SnapshotSchedule {
     /// One more snapshot is skipped for each full step of this size.
     const STEP_BYTES: usize = 16 << 20;
-    /// Most snapshots that are skipped in a row: the next start reads the log that grows meanwhile.
+    /// Maximum number of snapshots that are skipped in a row: the next start reads the log that
+    /// grows meanwhile.
     const MAX_SKIPPED: usize = 9;
 
     /// Whether to store the state now.

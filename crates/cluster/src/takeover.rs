@@ -1,9 +1,9 @@
 //! Continues a cluster whose quorum needs voters that have left the network, such as the only voter
 //! of two machines.
 //!
-//! Raft cannot elect a leader then. The ledger stands in for the missing votes: once every other node
-//! of the owner confirms that it ignores those voters, no log can grow. The member with the newest
-//! log has every entry that any of them applied, and makes itself the only voter.
+//! Raft cannot elect a leader then. The ledger stands in for the missing votes: once every other
+//! node of the owner confirms that it ignores those voters, no log can grow. The member with the
+//! newest log has every entry that any of them applied, and makes itself the only voter.
 //!
 //! A worker competes only when a holder of the log asks it and turns out to have no more entries.
 
@@ -103,8 +103,8 @@ impl<M: Replicated> LogClient<M> {
         Ok(())
     }
 
-    /// The logs of all remaining members. This node may have missed that some joined, so it asks every
-    /// node of the owner.
+    /// The logs of all remaining members. This node may have missed that some joined, so it asks
+    /// every node of the owner.
     async fn standings(
         &self,
         membership: &Membership,
@@ -177,8 +177,8 @@ impl<M: Replicated> LogClient<M> {
         Response::Refused { reason: reason.into() }
     }
 
-    /// The engine takes a change of voters only from a leader. So this node appends the change in the
-    /// name of `former`, a voter that has left, in a term that no member has seen.
+    /// The engine takes a change of voters only from a leader. So this node appends the change in
+    /// the name of `former`, a voter that has left, in a term that no member has seen.
     async fn become_only_voter(
         &self,
         membership: &Membership,

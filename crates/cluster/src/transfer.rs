@@ -50,7 +50,8 @@ impl<M: Replicated> LogClient<M> {
         }
     }
 
-    /// Makes `to` the leader. A spare gets a vote first; as leader it then chooses the voters again.
+    /// Makes `to` the leader. A spare gets a vote first; as leader it then chooses the voters
+    /// again.
     pub(crate) async fn promote_to_leader(&self, to: PublicKey) -> Result<(), Error> {
         let _permit = self.begin_change().await?;
         let metrics = self.engine.metrics().borrow_watched().clone();
@@ -84,9 +85,9 @@ impl<M: Replicated> LogClient<M> {
         self.leads()?;
         successor.ok_or_else(|| {
             Error::Members(match to {
-                Some(to) if voters.is_empty() => format!("{to} is no voter of this cluster"),
+                Some(to) if voters.is_empty() => format!("{to} is not a voter in this cluster"),
                 Some(to) => format!("{to} does not answer, or lags behind"),
-                None => "no other voter is there to lead".into(),
+                None => "no other voter can take over".into(),
             })
         })
     }

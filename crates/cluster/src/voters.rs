@@ -44,8 +44,8 @@ pub(crate) struct VoterCandidate {
     pub(crate) labels: BTreeMap<String, String>,
 }
 
-/// The number of voters for so many eligible members: the largest of 1, 3, 5 and 7 that is neither
-/// above `members` nor above `max_voters`.
+/// The number of voters for this many eligible members: the largest of 1, 3, 5 and 7 that is
+/// neither above `members` nor above `max_voters`.
 pub(crate) fn voter_count(members: usize, max_voters: usize) -> usize {
     let fitting = members.min(max_voters).max(1);
     fitting - (1 - fitting % 2)

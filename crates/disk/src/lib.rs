@@ -167,7 +167,7 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// `None` in place of the error that a file is missing.
+/// Turns a "not found" error into `None`.
 ///
 /// # Errors
 /// Every other error.

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-/// Size in bytes of a read from which on the system gets a hint about the range.
+/// Reads of at least this many bytes ask the operating system to read ahead.
 const READAHEAD_BYTES: usize = 192 << 10;
 /// Maximum number of buffers in one system call.
 const MAX_BUFFERS: usize = 256;

@@ -109,7 +109,7 @@ pub async fn restore(
     node.check_owner(copy.head.by).await?;
     let held = held_from_backup(copy)?;
     ensure!(
-        held.mind.network() == node.genesis.network(),
+        held.machine.network() == node.genesis.network(),
         "the copy is of another network than this directory"
     );
     if !agree(&node.describe(&held)) {
@@ -152,15 +152,15 @@ impl StoppedNode {
             term: held.term,
             index: held.index,
             at: held.now,
-            jobs: held.mind.jobs().count(),
+            jobs: held.machine.jobs().count(),
         }
     }
 
     /// Refuses a machine whose own cluster has jobs or keys, because they would be lost.
     async fn check_unused(&self, log: &Journal) -> anyhow::Result<()> {
         let Some(held) = OfflineState::<Work>::read(log, self.me).await? else { return Ok(()) };
-        let jobs = held.mind.jobs().count() + held.mind.finished().count();
-        let keys = held.mind.kv().view().state.keys;
+        let jobs = held.machine.jobs().count() + held.machine.finished().count();
+        let keys = held.machine.kv().view().state.keys;
         ensure!(
             held.is_worker(&self.me) || (held.members.len() <= 1 && jobs == 0 && keys == 0),
             "this machine has a cluster's log of its own (cluster {}, {} members, {jobs} jobs, \
@@ -213,7 +213,7 @@ impl StoppedNode {
     }
 
     async fn write(&self, mut held: OfflineState<Work>, draft: &Path) -> anyhow::Result<ClusterId> {
-        held.mind.continue_after_loss(self.now);
+        held.machine.continue_after_loss(self.now);
         let mut random = [0; 8];
         getrandom::fill(&mut random).context("no randomness")?;
         let log = Journal::open(draft)?;
@@ -356,7 +356,7 @@ mod tests {
         let operation = Operation::Write(vec![set("run/low"), set("run/high")]);
         let steps = vec![Step::Apply { routes: 0, operation }];
         let input = work::Input::Kv(KvInput { by: node.me, previous: 0, id: 1, steps });
-        held_state.mind.step(node.now, input, &mut Vec::new());
+        held_state.machine.step(node.now, input, &mut Vec::new());
         node.replace_log(held_state, Some(log)).await.unwrap();
         let (_, log) = held(&node).await;
         let refusal = node.check_unused(&log).await.unwrap_err().to_string();

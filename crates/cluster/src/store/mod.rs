@@ -43,8 +43,8 @@ pub(crate) const DETACHED: &str = "detached";
 /// Entries that are read at a time when a log is opened.
 const CHUNK: u64 = 64;
 
-/// Most entries by which the stored committed position may lag. Each update costs a sync. It may
-/// lag because a new leader commits the whole log again before it answers anything.
+/// Maximum number of entries by which the stored committed position may lag. Each update costs a
+/// sync. It may lag because a new leader commits the whole log again before it answers anything.
 const COMMITTED_LAG: u64 = 1_024;
 
 type SharedTail = Arc<Mutex<Tail>>;

@@ -100,5 +100,5 @@ async fn a_cluster_without_a_receiver_of_effects_stops() {
     node.effects.close();
     // The input is applied and acknowledged before the delivery of its effects fails.
     node.submit_input(Input::Add(1)).await;
-    assert!(reason(&node).await.contains("nobody carries its effects out"));
+    assert!(reason(&node).await.contains("handles its effects has ended"));
 }

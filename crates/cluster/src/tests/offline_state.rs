@@ -39,7 +39,7 @@ async fn another_node_starts_a_new_cluster_from_a_snapshot() {
         drop(node);
 
         let offline = OfflineState::<TestMachine>::of(snapshot).unwrap();
-        assert_eq!((offline.mind.added.len(), offline.index), (50, before.applied));
+        assert_eq!((offline.machine.added.len(), offline.index), (50, before.applied));
         let log = recovered_log(offline, 2).await;
         let clock = Arc::new(ManualClock::at(0));
         let parts = founding_parts(&config, TestMachine::default(), log.clone(), clock);
@@ -70,7 +70,7 @@ async fn the_offline_state_includes_the_snapshot_and_the_entries_after_it() {
     node.cluster.shutdown().await.unwrap();
     let offline = OfflineState::<TestMachine>::read(&*log, key(1)).await.unwrap().unwrap();
     assert_eq!(
-        (offline.mind, offline.index, offline.members),
+        (offline.machine, offline.index, offline.members),
         (state, last, [(key(1), true)].into())
     );
     let foreign = OfflineState::<TestMachine>::read(&*log, key(2)).await.map(|_| ());
@@ -102,7 +102,7 @@ async fn members_of_the_lost_cluster_learn_of_the_recovery_and_form_no_majority(
     drop(members);
 
     let offline = OfflineState::<TestMachine>::read(&*logs[2], key(3)).await.unwrap().unwrap();
-    assert_eq!((&offline.mind.added, offline.members.len()), (&known, 3));
+    assert_eq!((&offline.machine.added, offline.members.len()), (&known, 3));
     let previous = offline.cluster;
     let third = test_cluster.start(3, found(), recovered_log(offline, 3).await).await;
     third.add(300).await;

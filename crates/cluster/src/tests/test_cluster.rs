@@ -193,7 +193,7 @@ impl Member {
         self.cluster.status().members.iter().filter(|member| member.votes).count()
     }
 
-    /// Whether this member knows that so many members vote, and no change is pending.
+    /// Whether this member knows that this many members vote, and no change is pending.
     fn knows(&self, voters: usize) -> bool {
         self.cluster.status().at_rest && self.voters() == voters
     }
@@ -202,7 +202,7 @@ impl Member {
         matches!(self.cluster.watch_leadership().now(), Leading::Yes(_))
     }
 
-    /// The local state, whoever leads.
+    /// The local state, whichever member leads.
     pub(super) fn added(&self) -> Vec<u64> {
         self.cluster.read_local(|machine| machine.added.clone()).0
     }
@@ -394,7 +394,7 @@ async fn a_leader_can_transfer_leadership_and_be_removed() {
     until(&members, || members.iter().any(Member::leads) && !members[2].leads()).await;
     let wrong =
         members[0].cluster.transfer_leadership(Some(key(77))).await.unwrap_err().to_string();
-    assert!(wrong.contains("no voter"), "{wrong}");
+    assert!(wrong.contains("not a voter"), "{wrong}");
     let leads = leader(&members).key;
     let other = members.iter().find(|member| member.key != leads).unwrap();
     other.cluster.remove(leads).await.unwrap();
@@ -491,7 +491,10 @@ async fn a_member_with_an_old_disk_gets_no_entries_and_the_cluster_continues() {
     }
     assert!(!back.added().contains(&149));
     let problems = members[0].cluster.status().problems;
-    assert!(matches!(&problems[..], [only] if only.contains("its disk is older")), "{problems:?}");
+    assert!(
+        matches!(&problems[..], [only] if only.contains("its disk has lost data")),
+        "{problems:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -512,7 +515,7 @@ async fn a_voter_that_the_leader_has_never_heard_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_of_another_owner_is_no_seed() {
+async fn a_node_of_another_owner_is_not_used_as_a_seed() {
     let cluster = TestCluster::new();
     let founder = cluster.found().await;
     let begin = Begin::Join { seeds: vec![key(99), founder.key, key(98)] };

@@ -25,7 +25,7 @@ async fn a_transfer_to_a_member_that_just_failed_changes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_to_a_leader_that_just_failed_is_no_success() {
+async fn a_transfer_to_a_leader_that_just_failed_does_not_succeed() {
     let test_cluster = TestCluster::new();
     let members = test_cluster.of(3).await;
     members[1].cluster.transfer_leadership(Some(key(1))).await.unwrap();

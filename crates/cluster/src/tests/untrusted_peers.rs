@@ -246,7 +246,7 @@ async fn a_node_that_never_was_a_member_can_be_removed_in_advance() {
     let (test_cluster, first) = one_member().await;
     first.cluster.remove(key(2)).await.unwrap();
     let again = first.cluster.remove(key(2)).await.unwrap_err().to_string();
-    assert!(again.contains("no member"), "{again}");
+    assert!(again.contains("not a member"), "{again}");
     let join = Request::Join { labels: std::collections::BTreeMap::new() };
     let reason = refusal(&test_cluster.mesh, 2, None, &join).await;
     assert!(reason.contains("was removed"), "{reason}");
@@ -284,7 +284,7 @@ async fn a_peer_that_claims_another_key_or_an_impossible_term_is_refused() {
     assert!(members[0].cluster.status().term < 1 << 32);
 }
 
-/// A node that is no member, and was not removed, cannot replace a live leader.
+/// A node that is not a member, and was not removed, cannot replace a live leader.
 #[tokio::test(start_paused = true)]
 async fn only_members_can_replace_a_live_leader() {
     let test_cluster = TestCluster::new();

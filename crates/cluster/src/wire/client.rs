@@ -34,7 +34,7 @@ use std::{
 };
 use tokio::{sync::mpsc, time::Instant};
 
-/// Most append requests on one stream that wait for their responses.
+/// Maximum number of append requests on one stream that wait for their responses.
 const MAX_PENDING: usize = 64;
 /// Pause before a member is contacted again that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

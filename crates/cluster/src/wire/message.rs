@@ -24,10 +24,10 @@ pub(crate) const CLUSTER: Protocol = Protocol("/polity/cluster/1");
 pub(crate) const HELLO_BYTES: usize = 4 << 10;
 /// Largest response: the state in which a cluster began.
 pub(crate) const RESPONSE_BYTES: usize = REQUEST_BYTES;
-/// Most bytes of entries in one request, unless a single entry has more. The limit is low so that a
-/// member behind a slow link answers often while it catches up.
+/// Maximum size of entries in one request, unless a single entry has more. The limit is low so that
+/// a member behind a slow link answers often while it catches up.
 pub(crate) const ENTRIES_BYTES: usize = 256 << 10;
-/// Largest request of a node that is no member: it can only ask to join.
+/// Largest request of a node that is not a member: it can only ask to join.
 pub(crate) const SMALL_REQUEST_BYTES: usize = 64 << 10;
 /// Largest request: a snapshot.
 pub(crate) const REQUEST_BYTES: usize = record::MAX_SNAPSHOT_BYTES + (64 << 10);
@@ -221,7 +221,7 @@ impl Append {
         let first = after.map_or(Some(0), |after| after.checked_add(1));
         let end = first.and_then(|first| first.checked_add(self.entries.len() as u64));
         let (Some(first), Some(end)) = (first, end) else {
-            let reason = "entries behind the last one that there can be";
+            let reason = "entries beyond the maximum index";
             return Err(Error::Nonsense(reason.into()));
         };
         let entries: Result<Vec<Entry>, Error> = (first..end)

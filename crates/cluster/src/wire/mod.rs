@@ -63,7 +63,7 @@ pub(crate) struct Wire {
 }
 
 /// Bytes per second that the slowest link between members carries.
-const SLOWEST: usize = 256 << 10;
+const MIN_LINK_BYTES_PER_SECOND: usize = 256 << 10;
 
 impl Wire {
     pub(crate) fn new(
@@ -99,8 +99,8 @@ impl Wire {
         Self { roster, ..self }
     }
 
-    /// Whether a node has left the network. This node then exchanges nothing with it, also on streams
-    /// that are open.
+    /// Whether a node has left the network. This node then exchanges nothing with it, also on
+    /// streams that are open.
     pub(crate) fn has_left(&self, node: &PublicKey) -> bool {
         (self.roster.has_left)(node)
     }
@@ -121,7 +121,8 @@ impl Wire {
     /// The timeout for the response to a request of this size. A dead node is noticed sooner,
     /// because its connection ends.
     pub(crate) fn response_timeout(&self, request_bytes: usize) -> Duration {
-        let carried = Duration::from_millis((request_bytes / (SLOWEST / 1_000)) as u64);
+        let carried =
+            Duration::from_millis((request_bytes / (MIN_LINK_BYTES_PER_SECOND / 1_000)) as u64);
         self.election_timeout * 4 + carried
     }
 
@@ -142,8 +143,8 @@ impl Wire {
             // This node was running when the other member recovered, so the cluster was never lost.
             tracing::error!(
                 member = %superseded.by, cluster = %superseded.into,
-                "a member was made a cluster of its own, as if this one was lost; remove it here, and \
-                 let it join again with an empty directory"
+                "a member was recovered as a new cluster although this one still runs; remove it \
+                 here, and let it join again with an empty directory"
             );
             return;
         }

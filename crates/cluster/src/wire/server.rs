@@ -35,8 +35,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::timeout};
 
-/// Most streams of one member that are served at once.
-const STREAMS: usize = 64;
+/// Maximum number of streams of one member that are served at once.
+const MAX_STREAMS: usize = 64;
 
 /// Whether a node may be a member: it must belong to the same owner.
 /// `None` means that the ledger of this node cannot tell yet.
@@ -76,7 +76,7 @@ impl<M: Replicated> Server<M> {
         let mut incoming = self.wire().streams.accept(CLUSTER)?;
         // Only nodes of the owner get a permit, so their total needs no limit.
         let permits =
-            StreamPermits::without_roster(self.wire().streams.clone(), usize::MAX, STREAMS);
+            StreamPermits::without_roster(self.wire().streams.clone(), usize::MAX, MAX_STREAMS);
         let mut answering = JoinSet::new();
         loop {
             tokio::select! {
@@ -226,7 +226,7 @@ impl<M: Replicated> Server<M> {
             Request::Enlist { labels } => self.join(peer, labels, true).await,
             // A node that has not joined can do nothing else.
             _ if hello.cluster.is_none() || self.wire().cluster().is_none() => {
-                Response::Refused { reason: "it was not let into this cluster".into() }
+                Response::Refused { reason: "it has not joined this cluster".into() }
             }
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer { .. }
                 if self.wire().superseded().is_some() =>
@@ -255,7 +255,7 @@ impl<M: Replicated> Server<M> {
             },
             _ if self.is_removed(&peer) => removed(peer),
             _ if !self.is_member(&peer) && !self.is_worker(&peer) => Response::Refused {
-                reason: format!("{peer} is no member of this cluster: polity cluster add"),
+                reason: format!("{peer} is not a member of this cluster; run: polity cluster add"),
             },
             Request::Propose { input } => self.propose(peer, input).await,
             Request::HandOver { to } => managed(self.log_client.transfer_own_leadership(to).await),
@@ -271,18 +271,18 @@ impl<M: Replicated> Server<M> {
         }
     }
 
-    async fn vote(&self, peer: PublicKey, ballot: Ballot, for_good: bool) -> Response {
+    async fn vote(&self, peer: PublicKey, ballot: Ballot, is_binding: bool) -> Response {
         if let Err(refused) = self.may_stand(peer, ballot.vote()).await {
             return refused;
         }
         if !self.wire().may_elect(ballot.last()) {
-            let reason = "it was let in by an entry that the candidate lacks".into();
+            let reason = "the candidate lacks the entry that added this node".into();
             return Response::Refused { reason };
         }
         // Only a member may start an election against a live leader.
         let ballot = if self.is_member(&peer) { ballot } else { ballot.without_transfer() };
         let engine = &self.log_client.engine;
-        let voted = match for_good {
+        let voted = match is_binding {
             true => engine.vote(ballot.into()).await,
             false => engine.pre_vote(ballot.into()).await,
         };

@@ -19,10 +19,10 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Most terms that a leader or candidate may be ahead: each term takes an election.
-const AHEAD: u64 = 1 << 32;
-/// Most members that are asked about a peer.
-const ASKED: usize = 16;
+/// Maximum number of terms that a leader or candidate may be ahead: each term takes an election.
+const MAX_TERMS_AHEAD: u64 = 1 << 32;
+/// Maximum number of members that are asked about a peer.
+const MAX_ASKED: usize = 16;
 
 type Answers = BTreeMap<PublicKey, (Instant, bool)>;
 
@@ -73,7 +73,7 @@ impl<M: Replicated> Server<M> {
         if self.is_removed(&peer) {
             return Err(removed(peer));
         }
-        let reason = "this node was just let in, and nobody it knows says that you lead".into();
+        let reason = "this node has just joined, and no known member confirms this leader".into();
         Err(Response::Refused { reason })
     }
 
@@ -87,7 +87,7 @@ impl<M: Replicated> Server<M> {
             return Err(removed(peer));
         }
         if self.knows_nobody() && !self.wire().initial_contacts().contains(&peer) {
-            let reason = "this node was just let in, and does not know you".into();
+            let reason = "this node has just joined, and does not know the candidate".into();
             return Err(Response::Refused { reason });
         }
         self.screen(peer).await
@@ -103,7 +103,7 @@ impl<M: Replicated> Server<M> {
             return refused(format!("{peer} speaks as {}", leader.node_id));
         }
         let (known, _) = self.wire().log_status.standing();
-        if leader.term > known.saturating_add(AHEAD) {
+        if leader.term > known.saturating_add(MAX_TERMS_AHEAD) {
             return refused(format!("term {} is too far from {known}", leader.term));
         }
         Ok(())
@@ -147,7 +147,7 @@ impl<M: Replicated> Server<M> {
         let mut asked: Vec<PublicKey> = Vec::new();
         for other in self.wire().initial_contacts().into_iter().chain(members) {
             let fits = other != peer && other != self.wire().me && !self.is_removed(&other);
-            if fits && !asked.contains(&other) && asked.len() < ASKED {
+            if fits && !asked.contains(&other) && asked.len() < MAX_ASKED {
                 asked.push(other);
             }
         }
@@ -176,7 +176,7 @@ impl<M: Replicated> Server<M> {
 /// The refusal for a removed node.
 pub(super) fn removed(node: PublicKey) -> Response {
     let reason = format!(
-        "this machine was removed from the cluster; whoever may, says: polity cluster add {node}"
+        "this machine was removed from the cluster; to add it again, run: polity cluster add {node}"
     );
     Response::Refused { reason }
 }

@@ -101,7 +101,7 @@ fn a_new_machine_continues_from_a_backup_when_all_others_are_lost() {
     let mut waiting = Node::up_with(&location.prefix, &data, &args, Some(&line));
     until("the new machine to wait for a cluster", || {
         assert!(!waiting.is_over(), "{}", waiting.log());
-        waiting.log().contains("waits to be let into the cluster").then_some(())
+        waiting.log().contains("waiting to join the cluster").then_some(())
     });
     waiting.kill();
     let at = text(&data);

@@ -20,7 +20,7 @@ use std::{
 use storage::Journal;
 use tokio::time::Sleep;
 
-/// Most bytes that arrive at once.
+/// Maximum number of bytes that arrive at once.
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// The delay of one small operation: usually short, sometimes much longer.

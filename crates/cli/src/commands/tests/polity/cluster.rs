@@ -128,7 +128,7 @@ impl FakePolity {
         let mut done = Ok(());
         match change {
             ClusterChange::HandOver { to: Some(to) } if !all.contains(&to) => {
-                done = Err(ApiError::new(Code::Refused, "no voter of this cluster"));
+                done = Err(ApiError::new(Code::Refused, "not a voter in this cluster"));
             }
             ClusterChange::HandOver { to } => managed.leader = to.or(Some(all[1])),
             ClusterChange::Remove { node } => managed.removed.push(node),
