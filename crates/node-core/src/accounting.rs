@@ -1,4 +1,4 @@
-//! What the worker, the home and the capabilities tell this owner's accounts, and ask of them.
+//! The interface through which the worker, the home and the capabilities use this owner's accounts.
 
 use api::{ApiError, Reply};
 use identity::{PublicKey, Signed};

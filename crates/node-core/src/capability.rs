@@ -1,4 +1,4 @@
-//! What a node asks of each of its capabilities.
+//! The trait that every capability of a node implements.
 
 use crate::{Routes, TaskSet};
 use api::{NodeApi, Reply};
@@ -16,8 +16,8 @@ pub trait Capability: Send + Sync {
     /// Starts the tasks that need the whole API.
     fn spawn(self: Arc<Self>, api: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()>;
 
-    /// The objects that garbage collection must keep, with everything below them. An error stops the
-    /// collection. A root that the store lacks is reported as missing, so leave out roots that
+    /// The objects that garbage collection must keep, with everything below them. An error stops
+    /// the collection. A root that the store lacks is reported as missing, so leave out roots that
     /// only other nodes may have: see [`crate::fetch::ObjectFetcher::only_stored`].
     fn gc_roots(&self) -> Reply<'_, Vec<Cid>>;
 

@@ -1,5 +1,5 @@
-//! The certificate with which the API answers beyond loopback. It follows the files that the operator
-//! gave, or else the owner's authority renews it.
+//! The API's TLS certificate for addresses other than loopback. It is reloaded from the operator's
+//! files, or else renewed by the owner's certificate authority.
 
 use anyhow::{Context, anyhow};
 use client::{
@@ -22,7 +22,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// How often a handshake looks whether the files, the owner's key or the addresses have changed.
+/// How often a handshake checks whether the files, the owner's key or the addresses have changed.
 const REFRESH_MS: u64 = 10_000;
 
 /// The IP addresses of this machine.
@@ -44,10 +44,10 @@ struct Current {
     made_from: Option<(identity::PublicKey, Vec<String>)>,
 }
 
-/// The settings of a server of TLS 1.3.
+/// The settings of a TLS 1.3 server.
 ///
 /// # Errors
-/// If there can be no certificate now.
+/// If no certificate can be loaded or issued.
 pub fn server_config(
     config: TlsConfig,
     data: DataDir,
@@ -119,7 +119,7 @@ fn read_files(
 ) -> anyhow::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
     let all = CertificateDer::pem_file_iter(chain).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let all = all.with_context(|| chain.display().to_string())?;
-    anyhow::ensure!(!all.is_empty(), "{} has no certificate in PEM", chain.display());
+    anyhow::ensure!(!all.is_empty(), "{} contains no PEM certificate", chain.display());
     Ok((all, PrivateKeyDer::from_pem_file(key).with_context(|| key.display().to_string())?))
 }
 

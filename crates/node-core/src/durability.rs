@@ -29,6 +29,7 @@ const MAX_PARALLEL_PINS: usize = 64;
 const PAGE_PINS: usize = 1_000;
 
 /// Keeps the blocks of protected objects, as pins of the store.
+#[derive(Clone)]
 pub struct Pins {
     pub store: Store,
     pub clock: Arc<dyn Clock>,
@@ -75,23 +76,19 @@ impl Pins {
             }
         }
     }
-
-    fn duplicate(&self) -> Self {
-        Self { store: self.store.clone(), clock: self.clock.clone() }
-    }
 }
 
 impl PinStore for Pins {
     fn keep(&self, label: String, blocks: Vec<Cid>) -> Answer<'static, Result<(), BlobError>> {
-        self.duplicate().replace(label, blocks).boxed()
+        self.clone().replace(label, blocks).boxed()
     }
 
     fn release(&self, label: String) -> Answer<'static, Result<(), BlobError>> {
-        self.duplicate().replace(label, Vec::new()).boxed()
+        self.clone().replace(label, Vec::new()).boxed()
     }
 
     fn kept(&self, prefix: String) -> Answer<'static, Result<Vec<(String, Vec<Cid>)>, BlobError>> {
-        let pins = self.duplicate();
+        let pins = self.clone();
         async move {
             let mut by_label: BTreeMap<String, Vec<(Option<String>, Cid)>> = BTreeMap::new();
             for pin in pins.with_prefix(&escaped(&prefix)).await? {

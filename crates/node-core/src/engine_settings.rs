@@ -3,7 +3,8 @@
 use execution::{Config, Engine, GuestInterface};
 use identity::Digest;
 
-/// Lets the engine load the compiled programs that are installed with the running one, or for its user.
+/// Lets the engine load the compiled programs that are installed with the running one, or for its
+/// user.
 pub fn with_packaged_programs(config: Config) -> Config {
     let executable = std::env::current_exe()
         .inspect_err(|error| tracing::debug!(%error, "this program has no known path"));

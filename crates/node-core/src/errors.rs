@@ -26,7 +26,7 @@ pub fn missing(cid: Cid, what: &str) -> ApiError {
 /// The cluster did not answer.
 pub fn unavailable(error: cluster::Error) -> ApiError {
     let next = match error.is_transient() {
-        true => "see who is away with: polity cluster status",
+        true => "see which machines are offline: polity cluster status",
         false => "look at the node's log",
     };
     ApiError::new(Code::Unavailable, error.to_string()).next(next)

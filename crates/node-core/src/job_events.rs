@@ -6,7 +6,7 @@ use identity::canonical;
 use protocol::{JobEvent, JobId};
 use std::{
     collections::{HashMap, HashSet, VecDeque},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
 };
 use tokio::sync::watch;
 
@@ -57,9 +57,13 @@ impl Log {
     fn push(&self, event: JobEvent) {
         let finished = matches!(event, JobEvent::Finished { .. });
         let state = if finished { LogState::Finished } else { LogState::Open };
-        let mut events = self.events.lock().expect("no thread panics while it holds the events");
+        let mut events = self.events();
         events.push(event);
         self.length.send_replace((events.len(), state));
+    }
+
+    fn events(&self) -> MutexGuard<'_, Vec<JobEvent>> {
+        self.events.lock().expect("no thread panics while it holds the events")
     }
 
     fn is_open(&self) -> bool {
@@ -72,9 +76,13 @@ impl Log {
 }
 
 impl JobEventBus {
+    fn logs(&self) -> MutexGuard<'_, Logs> {
+        self.logs.lock().expect("no thread panics while it holds the logs")
+    }
+
     pub(crate) fn publish(&self, job: JobId, event: JobEvent) {
         let ended = matches!(event, JobEvent::Finished { .. });
-        let mut logs = self.logs.lock().expect("no thread panics while it holds the logs");
+        let mut logs = self.logs();
         logs.by_job.entry(job).or_insert_with(Log::new).push(event);
         if ended {
             logs.ended.push_back(job);
@@ -87,11 +95,9 @@ impl JobEventBus {
 
     /// Adds the events of a job from before the start of this process.
     pub(crate) fn restore(&self, job: JobId, events: Vec<JobEvent>) {
-        let known = self.logs.lock().expect("no thread panics while it holds the logs");
-        if known.by_job.contains_key(&job) {
+        if self.logs().by_job.contains_key(&job) {
             return;
         }
-        drop(known);
         events.into_iter().for_each(|event| self.publish(job, event));
     }
 
@@ -100,7 +106,7 @@ impl JobEventBus {
     /// meanwhile. Their streams end with [`Missed`], and clients find the rest in the receipt.
     pub(crate) fn catch_up(&self, live: Vec<(JobId, Vec<JobEvent>)>) {
         let ids: HashSet<_> = live.iter().map(|(job, _)| *job).collect();
-        let mut logs = self.logs.lock().expect("no thread panics while it holds the logs");
+        let mut logs = self.logs();
         logs.by_job.retain(|job, log| {
             let missed = log.is_open() && !ids.contains(job);
             if missed {
@@ -116,9 +122,9 @@ impl JobEventBus {
 
     fn add_missing(&self, job: JobId, events: Vec<JobEvent>) {
         let known = {
-            let mut logs = self.logs.lock().expect("no thread panics while it holds the logs");
+            let mut logs = self.logs();
             let log = logs.by_job.entry(job).or_insert_with(Log::new);
-            let known = log.events.lock().expect("no thread panics while it holds the events");
+            let known = log.events();
             known.iter().map(canonical::encode).collect::<HashSet<_>>()
         };
         for event in events {
@@ -142,13 +148,13 @@ impl JobEventBus {
 
     /// The events of a job that is running, even if the first one has not arrived here yet.
     pub fn follow(&self, job: &JobId) -> JobEventStream {
-        let mut logs = self.logs.lock().expect("no thread panics while it holds the logs");
+        let mut logs = self.logs();
         stream_of(logs.by_job.entry(*job).or_insert_with(Log::new).clone())
     }
 
     /// The events of a job; `None` if this node knows none.
     pub fn subscribe(&self, job: &JobId) -> Option<JobEventStream> {
-        let logs = self.logs.lock().expect("no thread panics while it holds the logs");
+        let logs = self.logs();
         logs.by_job.get(job).cloned().map(stream_of)
     }
 }
@@ -159,10 +165,7 @@ fn stream_of(log: Arc<Log>) -> JobEventStream {
     let next = move |from: Option<(Arc<Log>, watch::Receiver<_>, usize)>| async move {
         let (log, mut length, mut at) = from?;
         loop {
-            let event = {
-                let events = log.events.lock().expect("no thread panics while it holds the events");
-                events.get(at).cloned()
-            };
+            let event = log.events().get(at).cloned();
             if let Some(event) = event {
                 at += 1;
                 return Some((Ok(event), Some((log, length, at))));

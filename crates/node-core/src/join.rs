@@ -1,4 +1,4 @@
-//! Joins a polity with an invitation, and makes invitations for others.
+//! Joins a polity with an invitation, and creates invitations for others.
 
 use crate::chain::{self, Chain, Submit};
 use anyhow::Context;
@@ -14,12 +14,12 @@ use std::{sync::Arc, time::Duration};
 
 /// Pause before an admission is submitted again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// Lifetime of an invitation that a machine makes for itself, unless the genesis allows less.
+/// Lifetime of an invitation that a machine creates for itself, unless the genesis allows less.
 const OWN_INVITATION_MS: u64 = 3_600_000;
-/// The most peers that an invitation names.
+/// Maximum number of peers that an invitation names.
 const MAX_PEERS: usize = 4;
 
-/// Makes an invitation with a fresh one-time key.
+/// Creates an invitation with a fresh one-time key.
 pub fn invite(
     chain: &Chain,
     sponsor: &SecretKey,
@@ -59,7 +59,7 @@ pub async fn wait_for_owner(
     Ok(())
 }
 
-/// Makes an invitation for a machine that has the owner's key, for immediate use.
+/// Creates an invitation for a machine that has the owner's key, for immediate use.
 ///
 /// # Errors
 /// If the system gives no randomness.
@@ -86,7 +86,7 @@ pub fn admission(
         InvitationKind::Machine => (Invitation::sponsor(&line.invitation), one_time),
         InvitationKind::Owner => {
             let owner = owner.ok_or_else(|| {
-                anyhow::anyhow!("a new owner needs an owner key; type 'polity key show' first")
+                anyhow::anyhow!("a new owner needs an owner key; first run: polity key show")
             })?;
             (owner.public(), owner)
         }
@@ -119,7 +119,7 @@ pub enum JoinError {
     ReplacedKey,
     #[error(transparent)]
     Invalid(#[from] protocol::Error),
-    #[error("the invitation expired at {0} and nobody took it before; ask for another one")]
+    #[error("the invitation expired at {0} before it was used; ask for another one")]
     Expired(Time),
     #[error("stopped before the polity admitted this node")]
     FrozenClock,
@@ -245,7 +245,7 @@ async fn submit_admission(
     // will show that.
     let refused = SubmitError::Refused(String::new()).to_string();
     if reason.starts_with(&refused) {
-        let fetches = "it fetches the ledger, which has the answer".to_string();
+        let fetches = "fetching the ledger, which has the answer".to_string();
         return is_behind(chain, streams).await.then_some(fetches);
     }
     Some(reason)
@@ -401,7 +401,7 @@ mod tests {
         let validator = mesh.node(key(101).public());
         let asking = async {
             let why = submit_admission(&ours, me.as_ref(), &spent, &tx).await.unwrap();
-            assert!(why.contains("fetches the ledger"), "{why}");
+            assert!(why.contains("fetching the ledger"), "{why}");
             let why = submit_admission(&ours, me.as_ref(), &full, &tx).await;
             assert_eq!(why.as_deref(), Some("no room"));
             take(&ours, &tx).await;

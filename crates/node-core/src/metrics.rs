@@ -137,12 +137,12 @@ impl Metrics {
         self.render_queue(&mut text, totals, copies);
         text.histogram(
             "polity_decision_seconds",
-            "What the scheduler took for what gave replicas out",
+            "Time that the scheduler took for an input that assigned replicas",
             &self.decision,
         );
         text.histogram(
             "polity_commit_seconds",
-            "From proposing to the queue's log to its effect there",
+            "Time from proposing an entry of the cluster's log until it is applied",
             &self.commit,
         );
         text.gauge("polity_ledger_height", "Height of the last final block", tip.height.0);
@@ -160,12 +160,12 @@ impl Metrics {
         );
         text.gauge(
             "polity_ledger_waiting_seconds",
-            "For how long no block came although others have more; 0 if none is missing",
+            "Time without a new block while peers are ahead; 0 if none is missing",
             seconds(sync.waiting_ms.saturating_mul(1_000)),
         );
         text.histogram(
             "polity_finality_seconds",
-            "From proposing a block to its finality here",
+            "Time from proposing a block until it is final on this node",
             &self.finality,
         );
         text.gauge("polity_peers", "Nodes of the polity that are connected", peers);
@@ -173,7 +173,7 @@ impl Metrics {
             text.gauge("polity_store_bytes", "Bytes of blobs in the store", store.bytes);
             text.gauge(
                 "polity_store_pack_bytes",
-                "Bytes of the files that hold them",
+                "Bytes of the store's pack files",
                 store.pack_bytes,
             );
             text.gauge(
@@ -190,11 +190,11 @@ impl Metrics {
         text.header("polity_jobs", "Jobs whose receipts are not stored yet", "gauge");
         text.line("polity_jobs", &[("state", "paused")], totals.paused);
         text.line("polity_jobs", &[("state", "active")], totals.jobs - totals.paused);
-        text.header("polity_tasks_queued", "Tasks that nobody was asked for", "gauge");
+        text.header("polity_tasks_queued", "Tasks that are not assigned yet", "gauge");
         for (priority, count) in Priority::ALL.iter().zip(totals.queued) {
             text.line("polity_tasks_queued", &[("priority", &priority.to_string())], count);
         }
-        text.gauge("polity_tasks_running", "Tasks that are worked on", totals.running);
+        text.gauge("polity_tasks_running", "Tasks that are running", totals.running);
         text.gauge(
             "polity_tasks_agreed",
             "Tasks that were agreed on, and wait for the ledger",
@@ -212,7 +212,7 @@ impl Metrics {
         text.header(disputed, "Tasks whose outcomes differed since this node started", "counter");
         text.line(disputed, &[], get(&self.disputed));
         let copied = "polity_tasks_copied_total";
-        text.header(copied, "Second copies of what took long", "counter");
+        text.header(copied, "Extra replicas started for slow tasks", "counter");
         text.line(copied, &[], copies);
     }
 }

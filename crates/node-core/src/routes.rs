@@ -15,7 +15,7 @@ use std::{collections::HashMap, future::ready, sync::Arc};
 /// updates it for them; for other handlers only a proposal or a linearizable read does that.
 const CLUSTER_PATHS: [&str; 5] = [CLUSTER_PATH, FLOWS_PATH, JOBS_PATH, NODES_PATH, SERVICES_PATH];
 
-/// What a handler gets besides its request.
+/// The context of a request.
 #[derive(Clone)]
 pub struct Call<'a> {
     /// The caller has the right that `api::request::list` requires for this request.

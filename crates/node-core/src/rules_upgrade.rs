@@ -1,8 +1,9 @@
 //! Introduces new rules of the ledger once every node can follow them.
 //!
-//! A validator asks every node of the roster before it votes, and remembers those that cannot follow
-//! the new rules. While it heard one of them in the last day, it does not vote. Votes travel with what
-//! peers tell about themselves, and a validator that has those of a quorum puts them on the ledger.
+//! A validator asks every node of the roster before it votes, and remembers those that cannot
+//! follow the new rules. While it heard one of them in the last day, it does not vote. Peers send
+//! their votes with their status, and a validator that has a quorum of votes puts them on the
+//! ledger.
 
 use crate::{
     chain::{Chain, Submit},
@@ -24,8 +25,8 @@ use std::{
 const SILENCE_MS: u64 = 86_400_000;
 /// How long this process listens to its peers before it votes.
 const SETTLE_MS: u64 = 60_000;
-/// Pause between two looks at the votes.
-const LOOK_MS: u64 = 5_000;
+/// Pause between two checks of the votes.
+const POLL_MS: u64 = 5_000;
 /// A validator votes only if it has asked every node within this time.
 const ASKED_MS: u64 = 600_000;
 /// Pause before a node that holds the vote up is asked again.
@@ -61,13 +62,13 @@ struct State {
     votes: BTreeMap<PublicKey, Signed<RulesVote>>,
     /// Validators that follow rules which this version does not know.
     ahead: BTreeSet<PublicKey>,
-    /// Whether any peer has claimed such rules since the last look.
+    /// Whether any peer has claimed such rules since the last check.
     has_heard_of_newer: bool,
     /// When each node last answered, or failed to.
     asked: BTreeMap<PublicKey, Time>,
 }
 
-/// What a peer tells about rules.
+/// A peer's report about the ledger's rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RulesAnswer {
     /// The newest that it can follow.
@@ -117,7 +118,7 @@ impl RulesUpgrade {
         self.0.state.lock().expect("no thread panics while it holds the lock on the votes")
     }
 
-    /// Records what a peer told about the rules that it can follow and those in force.
+    /// Records a peer's report on the rules that it can follow and those in force.
     pub fn record_answer(&self, peer: PublicKey, answer: RulesAnswer) {
         let RulesAnswer { rules, in_force, vote } = answer;
         let at = self.0.clock.now();
@@ -206,12 +207,12 @@ impl RulesUpgrade {
             if outdated.is_empty() {
                 nodes.extend(self.unasked_members());
                 // Their answers bring their votes.
-                nodes.extend(self.unasked(validators.clone(), LOOK_MS));
+                nodes.extend(self.unasked(validators.clone(), POLL_MS));
             }
             nodes.extend(self.unasked(outdated, ASK_AGAIN_MS));
         }
         if has_heard_of_newer {
-            nodes.extend(self.unasked(validators, LOOK_MS));
+            nodes.extend(self.unasked(validators, POLL_MS));
         }
         nodes.into_iter().collect()
     }
@@ -276,8 +277,7 @@ impl RulesUpgrade {
         }
     }
 
-    /// Whether so many of the present validators follow rules that this version does not know that
-    /// not all of them can be lying.
+    /// Whether more validators than can be faulty follow rules that this version does not know.
     fn is_outdated(&self) -> bool {
         let ledger = self.0.chain.ledger();
         let validators = ledger.validators();
@@ -291,7 +291,7 @@ impl RulesUpgrade {
     /// If the ledger follows rules that this version does not know.
     pub async fn run(self, submit: Submit, peer_info: PeerInfoCache) -> anyhow::Result<()> {
         loop {
-            self.0.clock.pause(LOOK_MS).await;
+            self.0.clock.pause(POLL_MS).await;
             let nodes = self.nodes_to_ask();
             if !nodes.is_empty() {
                 peer_info.refresh(nodes.clone()).await;

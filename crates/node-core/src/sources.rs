@@ -5,8 +5,8 @@ use crate::chain::Chain;
 use identity::{Digest, PublicKey};
 use std::collections::BTreeSet;
 
-/// At most `limit` nodes: those in `first`, which a request dials if necessary, then connected nodes
-/// of this node's owner, then other connected nodes in random order.
+/// At most `limit` nodes: those in `first`, which a request dials if necessary, then connected
+/// nodes of this node's owner, then other connected nodes in random order.
 pub fn sources(
     chain: &Chain,
     me: PublicKey,

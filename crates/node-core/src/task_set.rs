@@ -32,7 +32,7 @@ impl TaskSet {
         match ended {
             Ok((_, Ok(()))) => anyhow!("{name}: stopped by itself"),
             Ok((_, Err(error))) => error.context(name),
-            Err(join_error) => anyhow::Error::from(join_error).context(format!("{name}: broke")),
+            Err(join_error) => anyhow::Error::from(join_error).context(format!("{name}: crashed")),
         }
     }
 
@@ -59,6 +59,6 @@ mod tests {
         assert_eq!(end(async { Ok(()) }).await, "the one that ends: stopped by itself");
         assert_eq!(end(async { Err(anyhow!("no disk")) }).await, "the one that ends: no disk");
         let panicked = end(async { panic!("a test panics here") }).await;
-        assert!(panicked.starts_with("the one that ends: broke: "), "{panicked}");
+        assert!(panicked.starts_with("the one that ends: crashed: "), "{panicked}");
     }
 }

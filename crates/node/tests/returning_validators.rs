@@ -140,7 +140,7 @@ fn a_single_machine_explains_what_to_do_when_its_ledger_is_lost() {
     let aside = data.join("chain.aside");
     fs::rename(data.join("chain"), &aside).unwrap();
     let output = Node::up(&data, &[], None).expect_failure(0);
-    assert!(output.contains("bring 'chain' back"), "{output}");
+    assert!(output.contains("restore 'chain'"), "{output}");
     fs::remove_dir_all(data.join("chain")).unwrap();
     fs::rename(aside, data.join("chain")).unwrap();
     let mut node = Node::up(&data, &[], None);

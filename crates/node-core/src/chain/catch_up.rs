@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// Blocks in one write to disk: each write waits for the disk.
 pub(super) const WRITE_BLOCKS: usize = 256;
-/// Consecutive replies of one peer that came too late to be of use, at most.
+/// Maximum number of consecutive replies of one peer that came too late to be of use.
 const MAX_LATE_REPLIES: usize = 4;
 /// Shortest time between two attempts to get past blocks that peers have deleted.
 const GAP_INTERVAL: Duration = Duration::from_secs(10);
@@ -51,7 +51,8 @@ pub async fn catch_up(
     Ok(fetched == Fetched::All)
 }
 
-/// Lets a node without blocks begin at the latest checkpoint of a peer, if it needs no earlier blocks.
+/// Lets a node without blocks begin at the latest checkpoint of a peer, if it needs no earlier
+/// blocks.
 async fn take_first_checkpoint(
     chain: &Chain,
     streams: &dyn Streams,
@@ -70,8 +71,8 @@ async fn take_first_checkpoint(
     Ok(())
 }
 
-/// Gets past blocks that a peer has deleted: with the blocks of another peer, or else with the oldest
-/// checkpoint of any peer. True if the ledger has grown.
+/// Gets past blocks that a peer has deleted: with the blocks of another peer, or else with the
+/// oldest checkpoint of any peer. True if the ledger has grown.
 async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainError> {
     let Ok(mut last_attempt) = chain.0.last_gap_attempt.try_lock() else { return Ok(false) };
     if last_attempt.is_some_and(|at| at.elapsed() < GAP_INTERVAL) {
@@ -95,8 +96,9 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
     {
         return Ok(true);
     }
-    // A checkpoint costs this node all its blocks, so an honest validator must lack the next one too.
-    // The validators of the oldest checkpoint may all be gone. A sole validator has no other to ask.
+    // A checkpoint costs this node all its blocks, so an honest validator must lack the next one
+    // too. The validators of the oldest checkpoint may all be gone. A sole validator has no other
+    // to ask.
     let is_confirmed = |Offer { validators, .. }: &Offer| {
         let liars =
             if tip == Height(0) { 0 } else { Certificate::tolerated_faults(validators.len()) };
@@ -129,8 +131,8 @@ async fn close_gap(chain: &Chain, streams: &dyn Streams) -> Result<bool, ChainEr
     Ok(false)
 }
 
-/// Asks one peer after the other until the ledger grows, and tells whether it has. Adds the peers that
-/// have deleted the next block to `lacking`.
+/// Asks one peer after the other until the ledger grows, and tells whether it has. Adds the peers
+/// that have deleted the next block to `lacking`.
 async fn fetch_from_any(
     chain: &Chain,
     streams: &dyn Streams,

@@ -8,7 +8,8 @@ use protocol::{HashedBlock, Tx};
 use std::sync::{Arc, atomic::Ordering};
 
 impl Chain {
-    /// The leader of a cluster acts as the home of all its owner's jobs, so it checks their agreements.
+    /// The leader of a cluster acts as the home of all its owner's jobs, so it checks their
+    /// agreements.
     pub(crate) fn set_leads_cluster(&self, leads: bool) {
         self.0.leads_cluster.store(leads, Ordering::Relaxed);
     }

@@ -7,9 +7,10 @@ use std::{
     sync::Arc,
 };
 
-/// Total size of the cached transactions, at most.
+/// Maximum total size of the cached transactions.
 const MAX_BYTES: usize = 64 << 20;
-/// A transaction stays for this many blocks. One that is not final by then has usually left the pool.
+/// A transaction stays for this many blocks. One that is not final by then has usually left the
+/// pool.
 const MAX_BLOCKS: u64 = 2 * protocol::TxPool::PARKED_BLOCKS;
 
 /// The last checked transactions; the oldest one is dropped first.

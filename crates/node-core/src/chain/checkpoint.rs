@@ -1,8 +1,9 @@
 //! Stores checkpoints of the ledger, and deletes the blocks that they make unnecessary.
 //!
-//! A node keeps three checkpoints: the oldest, at which its blocks begin, the latest, and one in the
-//! middle. When the middle one is old enough, it becomes the oldest, the blocks before it go, and the
-//! latest becomes the middle one. So the node has the blocks of one to two retention periods.
+//! A node keeps three checkpoints: the oldest, at which its blocks begin, the latest, and one in
+//! the middle. When the middle one is old enough, it becomes the oldest, the blocks before it go,
+//! and the latest becomes the middle one. So the node has the blocks of one to two retention
+//! periods.
 
 use super::{Chain, ChainError, HISTORY, History, SNAPSHOT, START};
 use bytes::Bytes;
@@ -29,8 +30,8 @@ pub(super) struct StoredCheckpoint {
 }
 
 impl Chain {
-    /// Stores the checkpoint after a block of the journal, and deletes old blocks. The caller is the
-    /// only writer, and has stored a snapshot of this state or of a later one.
+    /// Stores the checkpoint after a block of the journal, and deletes old blocks. The caller is
+    /// the only writer, and has stored a snapshot of this state or of a later one.
     pub(super) async fn store_checkpoint(&self, after: &Ledger) -> Result<(), ChainError> {
         let header = after.tip().clone();
         let Some(Checkpoint { root, content }) = after.checkpoint() else { return Ok(()) };

@@ -20,7 +20,7 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 /// heights.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Checks from one request to nodes that are no validators to the next.
+/// The number of checks between two requests to nodes that are not validators.
 const FAR_CHECKS: usize = 10;
 
 /// Makes the engine continue from a block that the ledger has, with its certificate.
@@ -121,7 +121,7 @@ impl EngineMonitor {
         if genesis.params.distinct == Distinct::Nodes && genesis.validators.len() == 1 {
             bail!(
                 "block {block} is missing from the directory 'chain', and this node is the only one \
-                 that had it: bring 'chain' back as it was; if it is lost, move the whole data \
+                 that had it: restore 'chain'; if it is lost, move the whole data \
                  directory away and begin a new one"
             );
         }

@@ -101,7 +101,8 @@ pub async fn follow(
                 // Old blocks may trickle in, and the clock may be slow, so both measures count.
                 let age = Duration::from_millis(now().since_ms(ledger.tip().time));
                 if age.max(last_block.1.elapsed()) / 2 > heartbeat && chain.is_turn_to_dial(round) {
-                    // All neighbours may withhold blocks, or wait for their owners after a recovery.
+                    // All neighbours may withhold blocks, or wait for their owners after a
+                    // recovery.
                     dials = dials.wrapping_add(1);
                     sync.ask_next_validator(dials, Request::Blocks);
                     sync.dial_next_validator(dials);

@@ -29,8 +29,8 @@ impl MemberProofs {
 }
 
 impl Chain {
-    /// The proofs for these nodes and owners; `None` until this node has a certified block that lists
-    /// them. `last` is the file's last block with a transaction.
+    /// The proofs for these nodes and owners; `None` until this node has a certified block that
+    /// lists them. `last` is the file's last block with a transaction.
     ///
     /// The form follows the present rules, and no header in the file may be newer than these. So
     /// choose the file's blocks and its epoch first.

@@ -103,14 +103,14 @@ pub enum ChainError {
 }
 
 impl ChainError {
-    /// Logs a failure that a request of a peer has met, and ends that request with it.
+    /// Logs a failure while serving a peer, and converts it into the error that ends the request.
     fn for_peer(self) -> std::io::Error {
         tracing::error!(error = %self, "the stored ledger cannot be read");
         std::io::Error::other(self)
     }
 }
 
-/// The chain. A cheap handle; clones share everything.
+/// The chain. Cheap to clone.
 #[derive(Clone)]
 pub struct Chain(Arc<Inner>);
 
@@ -127,7 +127,8 @@ struct Inner {
     leads_cluster: AtomicBool,
     /// See [`Config::retention_ms`].
     retention_ms: Option<u64>,
-    /// When this node last tried to get past blocks that peers have deleted. Held during an attempt.
+    /// When this node last tried to get past blocks that peers have deleted. Held during an
+    /// attempt.
     last_gap_attempt: tokio::sync::Mutex<Option<Instant>>,
     /// Held while a new node receives its first state.
     fetching_checkpoint: tokio::sync::Mutex<()>,
@@ -160,7 +161,7 @@ impl Chain {
     /// Opens the journal and computes the state after its last block.
     ///
     /// # Errors
-    /// If the journal cannot be read, or is not of this genesis.
+    /// If the journal cannot be read, or belongs to another genesis.
     pub async fn open(
         genesis: Genesis,
         log: Arc<dyn Log>,
@@ -170,7 +171,7 @@ impl Chain {
         let ledger = snapshot.unwrap_or_else(|| Ledger::genesis(&genesis));
         let (network, height) = (genesis.network(), ledger.tip().height);
         if ledger.network() != network {
-            let reason = format!("it is of network {}", ledger.network());
+            let reason = format!("it belongs to network {}", ledger.network());
             return Err(ChainError::Damaged { height, reason });
         }
         if log.range().end <= height.0 {
@@ -303,8 +304,8 @@ impl Chain {
     }
 
     /// Applies final blocks that follow each other, with one write to disk for all of them. The
-    /// caller must wait for the end: journal and state would differ. `fetched_by` is this node, if it
-    /// has the blocks from a peer and has checked their certificates.
+    /// caller must wait for the end: journal and state would differ. `fetched_by` is this node, if
+    /// it has the blocks from a peer and has checked their certificates.
     ///
     /// # Errors
     /// As [`Self::extend`]. If one of them does not apply, none is taken.

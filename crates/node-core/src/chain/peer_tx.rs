@@ -51,7 +51,8 @@ impl PeerTx {
         }
         if self.screening.must_apply_now {
             let checked = chain.check(&self.tx).map_err(|error| {
-                // This is invalid in every state of the ledger. A member may only have passed it on.
+                // This is invalid in every state of the ledger. A member may only have passed it
+                // on.
                 if account.is_stranger {
                     streams.penalise(account.peer, Offence::BadSignature);
                 }

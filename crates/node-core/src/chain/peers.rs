@@ -21,7 +21,7 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(25), Duration::
 /// Followers that turn to the validators in one round while the ledger has stalled.
 const FOLLOWERS_PER_ROUND: usize = 8;
 
-/// Those of `nodes` that are online, for a caller that needs any one of them. The connected ones come
+/// The online nodes among `nodes`, for a caller that needs any one of them. The connected ones come
 /// first, and others are dialled only if the caller reads on.
 pub fn any_online(streams: &dyn Streams, mut nodes: Vec<PublicKey>) -> BoxStream<'_, PublicKey> {
     let me = streams.me();
@@ -39,14 +39,15 @@ pub fn any_online(streams: &dyn Streams, mut nodes: Vec<PublicKey>) -> BoxStream
     stream::iter(connected).chain(dials.filter_map(ready)).boxed()
 }
 
-/// Where a node begins when it goes through peers in turn, so that nodes do not all ask the same one.
+/// Where a node begins when it goes through peers in turn, so that nodes do not all ask the same
+/// one.
 pub(super) fn first_turn(me: PublicKey) -> usize {
     u16::from_be_bytes([me.0[0], me.0[1]]).into()
 }
 
 impl Chain {
-    /// The neighbours that are in the roster, whenever they change, until the network closes. A node
-    /// that is not in the roster has none.
+    /// The neighbours that are in the roster, whenever they change, until the network closes. A
+    /// node that is not in the roster has none.
     pub fn member_neighbours(&self, streams: Arc<dyn Streams>) -> Events<BTreeSet<PublicKey>> {
         let start = (self.clone(), streams.events(), streams, BTreeSet::new());
         let changes = stream::unfold(start, |(chain, mut events, streams, last)| async move {

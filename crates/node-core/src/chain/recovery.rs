@@ -78,8 +78,8 @@ impl Chain {
         reported.filter(is_open).or_else(|| self.awaited_recovery())
     }
 
-    /// Whether the ledger may take a block: any block but that of a recovery without agreement. If it
-    /// may not, the next survey asks peers for that recovery.
+    /// Whether the ledger may take a block: any block but that of a recovery without agreement. If
+    /// it may not, the next survey asks peers for that recovery.
     pub(super) fn may_follow(&self, header: &Header) -> bool {
         let is_declined = header.recovery_id().is_some_and(|id| !self.has_agreed_to(id));
         if is_declined {

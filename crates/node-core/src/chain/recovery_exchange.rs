@@ -1,5 +1,5 @@
-//! Exchanges recoveries of the ledger with peers, and completes the one that the owner has agreed to
-//! once enough validators have signed it.
+//! Exchanges recoveries of the ledger with peers, and completes the one that the owner has agreed
+//! to once enough validators have signed it.
 
 use super::{Chain, ChainError, catch_up, peers::first_turn, run_to_end};
 use api::RecoveryInfo;
@@ -44,13 +44,14 @@ impl OpenRecovery {
     }
 }
 
-/// A cheap handle; clones share everything.
+/// Cheap to clone.
 #[derive(Clone)]
 pub struct RecoveryExchange {
     chain: Chain,
     streams: Arc<dyn Streams>,
     key: SecretKey,
-    /// Held from asking peers to using their answers, so that the agreement does not change between.
+    /// Held from asking peers to using their answers, so that the agreement does not change
+    /// between.
     survey_lock: Arc<Mutex<()>>,
 }
 
@@ -59,7 +60,7 @@ impl RecoveryExchange {
         Self { chain, streams, key, survey_lock: Arc::default() }
     }
 
-    /// Answers peers, and asks them while the ledger stands.
+    /// Answers peers, and asks them while the ledger has stalled.
     ///
     /// # Errors
     /// If the journal fails.
@@ -163,7 +164,8 @@ impl RecoveryExchange {
     async fn validators_and_neighbours(&self) -> Vec<PublicKey> {
         let mut peers = self.chain.reach_validators(self.streams.as_ref()).await;
         peers.remove(&self.key.public());
-        // Strangers may be members by blocks that follow the recovery. A newcomer has no neighbours.
+        // Strangers may be members by blocks that follow the recovery. A newcomer has no
+        // neighbours.
         let (mut others, mut connected) = (self.streams.neighbours(), self.streams.peers());
         connected.retain(|peer| others.is_empty() || !self.chain.admits(peer));
         others.extend(connected);
@@ -238,8 +240,8 @@ impl RecoveryExchange {
         open
     }
 
-    /// The first recovery in the hand-overs of a peer that the owner of this node has not agreed to,
-    /// or else the first that the ledger lacks.
+    /// The first recovery in the hand-overs of a peer that the owner of this node has not agreed
+    /// to, or else the first that the ledger lacks.
     fn recovery_in_hand_overs(
         &self,
         peer: PublicKey,

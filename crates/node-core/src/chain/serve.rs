@@ -227,7 +227,7 @@ pub(crate) enum AskError {
     Broken(PublicKey),
     #[error("…{} did not answer in time", .0.short())]
     Timeout(PublicKey),
-    #[error("…{} answered something that is no answer", .0.short())]
+    #[error("…{} sent an invalid reply", .0.short())]
     Malformed(PublicKey),
 }
 
@@ -240,7 +240,9 @@ pub fn submit_to_validators(chain: &Chain, streams: &Arc<dyn Streams>) -> Submit
         let (ledger, streams) = (chain.ledger(), streams.clone());
         let permits = permits.clone();
         Box::pin(async move {
-            let Ok(_permit) = permits.acquire().await else { return Err("it stops".into()) };
+            let Ok(_permit) = permits.acquire().await else {
+                return Err("the node is stopping".into());
+            };
             let mut reason = "no validator can be reached".to_string();
             let request = ChainRequest::Submit(Box::new(tx));
             let mut validators = any_online(streams.as_ref(), ledger.validators().to_vec());
@@ -279,7 +281,8 @@ pub(crate) async fn ask(
     let bytes = tokio::time::timeout(REQUEST_TIMEOUT, exchange)
         .await
         .map_err(|_| AskError::Timeout(peer))??;
-    // Blocks are hashed and stored as this node encodes them, so the form of the reply is irrelevant.
+    // Blocks are hashed and stored as this node encodes them, so the form of the reply is
+    // irrelevant.
     canonical::parse(&bytes, limits::MESSAGE_BYTES).map_err(|_| {
         streams.penalise(peer, Offence::Malformed);
         AskError::Malformed(peer)

@@ -1,6 +1,6 @@
 //! Limits the work that peers cause with requests about the chain. A peer pays before the work is
-//! done, and gets the cost of a useful transaction back. A peer that has spent its budget waits. That
-//! is not an offence: a stranger may be a member of whom this node has not heard yet.
+//! done, and gets the cost of a useful transaction back. A peer that has spent its budget waits.
+//! That is not an offence: a stranger may be a member of whom this node has not heard yet.
 //!
 //! Costs are in the ledger's units of about 10 µs.
 

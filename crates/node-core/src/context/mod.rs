@@ -71,8 +71,8 @@ impl NodeContext {
         peers
     }
 
-    /// The owner and its current key, if this machine has the key. Reads it on every call, because a
-    /// command can replace it while the node runs.
+    /// The owner and its current key, if this machine has the key. Reads it on every call, because
+    /// a command can replace it while the node runs.
     pub fn owner_key(&self) -> Result<(PublicKey, SecretKey), ApiError> {
         let key = self.data.owner_key().map_err(|error| {
             ApiError::new(Code::NotAdmitted, error.to_string()).next("see why with: polity doctor")

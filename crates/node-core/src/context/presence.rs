@@ -8,7 +8,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// [`NodeContext::survey_parties`] stops at this many. An order that needs more surveys all nodes.
 const ENOUGH_PARTIES: usize = 5;
-/// It also dials so many further parties without waiting, so a client that polls comes to see all.
+/// It also dials this many further parties without waiting, so a client that polls eventually sees
+/// them all.
 const FURTHER_PARTIES: usize = 4;
 /// Nearly every command waits for that survey, so it is short.
 const PARTIES_PATIENCE: Duration = Duration::from_secs(1);

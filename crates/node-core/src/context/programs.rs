@@ -40,8 +40,8 @@ impl NodeContext {
         if self.checked_programs.has(&program) {
             return Ok(());
         }
-        // An installed interpreter was inspected when it was compiled. If the store lacks a part of it,
-        // the steps below say so.
+        // An installed interpreter was inspected when it was compiled. If the store lacks a part of
+        // it, the steps below say so.
         if is_installed(program).await? && self.home.check_file(program).await.is_ok() {
             self.checked_programs.add(program);
             return Ok(());

@@ -1,5 +1,5 @@
-//! Revocations that hold on this node before the ledger has them. The node keeps them on its disk, and
-//! submits them until they are final.
+//! Revocations that hold on this node before the ledger has them. The node keeps them on its disk,
+//! and submits them until they are final.
 
 use super::NodeContext;
 use crate::errors::internal;
@@ -15,7 +15,7 @@ use protocol::{
 use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::watch;
 
-/// Holders of grants can fill half of these places.
+/// Holders of grants can use half of this limit.
 const MAX_PENDING: usize = 2_048;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Revocations that one round submits.
@@ -41,8 +41,8 @@ pub fn grant_has_ended(ledger: &Ledger, chain: &GrantChain) -> bool {
 }
 
 impl NodeContext {
-    /// Checks that a chain holds now on this node, and returns the owner from whom it comes. The caller
-    /// checks its signatures.
+    /// Checks that a chain holds now on this node, and returns the owner from whom it comes. The
+    /// caller checks its signatures.
     pub fn check_grants(&self, chain: &GrantChain) -> Result<PublicKey, Refusal> {
         chain.check_size()?;
         // The ledger is read second, because a revocation leaves the pending ones once it is there.

@@ -17,7 +17,8 @@ use storage::{
 const MAX_CONCURRENT_FETCHES: usize = 16;
 /// Blocks that are fetched ahead together with the requested one.
 const MAX_AHEAD: usize = 16;
-/// The maximum number of blocks below one root: the CID of each is in memory while the graph is fetched.
+/// The maximum number of blocks below one root: the CID of each is in memory while the graph is
+/// fetched.
 pub(super) const MAX_BLOCKS: usize = 100_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]

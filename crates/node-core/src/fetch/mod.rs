@@ -46,7 +46,8 @@ pub struct ObjectFetcher {
 }
 
 impl ObjectFetcher {
-    /// Returns the CIDs of `cids` that the store has, including damaged ones, which may yet be repaired.
+    /// Returns the CIDs of `cids` that the store has, including damaged ones, which may yet be
+    /// repaired.
     pub async fn only_stored(
         &self,
         cids: impl IntoIterator<Item = Cid>,

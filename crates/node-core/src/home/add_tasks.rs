@@ -10,11 +10,11 @@ use protocol::{Addition, Height, JobId, TaskIndex, TaskTable, port::Blobs};
 use work::Work;
 
 /// How often the home tries to add tasks at the end while other clients add theirs there.
-const TRIES: usize = 64;
+const MAX_TRIES: usize = 64;
 /// How long the home waits for members to say what they can read.
 const MEMBERS_WAIT_MS: u64 = 10_000;
-/// Pause between two looks at their answers.
-const MEMBERS_LOOK_MS: u64 = 50;
+/// Pause between two checks of their answers.
+const MEMBERS_POLL_MS: u64 = 50;
 
 /// What the caller knows about the files of the tasks that it adds.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Files {
     Present,
 }
 
-/// What a standing order has now, whether or not it takes more tasks.
+/// The state of a standing order, whether or not it takes more tasks.
 struct OrderState {
     drawn: Option<Height>,
     /// The number of its tasks.
@@ -35,8 +35,8 @@ struct OrderState {
 }
 
 impl Home {
-    /// Adds tasks to a standing order at index `first`, or else at its end. `build` makes their table
-    /// for an index, because the names of tasks can depend on it.
+    /// Adds tasks to a standing order at index `first`, or else at its end. `build` creates their
+    /// table for an index, because the names of tasks can depend on it.
     ///
     /// # Errors
     /// If the order takes no more tasks, has others at `first`, or an object is missing.
@@ -47,7 +47,7 @@ impl Home {
         files: Files,
         build: impl Fn(TaskIndex) -> Result<(TaskTable, Block), ApiError>,
     ) -> Result<AddedTasks, ApiError> {
-        for _ in 0..TRIES {
+        for _ in 0..MAX_TRIES {
             let order = self.order_state(job, first).await?;
             let place = first.unwrap_or(TaskIndex(order.tasks));
             let (table, block) = build(place)?;
@@ -128,9 +128,11 @@ impl Home {
         Err(ApiError::new(Code::Refused, message).next("close it and open another one"))
     }
 
-    /// As [`Self::check_members`], but gives a machine that has just joined or started time to answer.
+    /// As [`Self::check_members`], but gives a machine that has just joined or started time to
+    /// answer.
     pub async fn wait_for_members(&self) -> Result<(), ApiError> {
-        // The members have read a flow already, and one that is away must not hold up its next order.
+        // The members have read a flow already, and one that is away must not hold up its next
+        // order.
         if self.check_members().is_err()
             && self.cluster.read(|work| work.flows().next().is_some()).await.is_ok_and(|has| has)
         {
@@ -141,11 +143,11 @@ impl Home {
             let members = self.cluster.status().members.iter().map(|member| member.node).collect();
             protocol::port::reachable(self.streams.as_ref(), members).await;
         }
-        for _ in 0..MEMBERS_WAIT_MS / MEMBERS_LOOK_MS {
+        for _ in 0..MEMBERS_WAIT_MS / MEMBERS_POLL_MS {
             if self.check_members().is_ok() {
                 return Ok(());
             }
-            self.clock.pause(MEMBERS_LOOK_MS).await;
+            self.clock.pause(MEMBERS_POLL_MS).await;
         }
         self.check_members()
     }

@@ -28,10 +28,8 @@ use work::{
 
 /// Bytes of blocks that are written together.
 const BATCH_BYTES: usize = 8 << 20;
-/// The largest input file, in bytes.
-const FILE_BYTES: u64 = 1 << 30;
 
-/// An order that passed all checks. Only [`OrderChecker`] makes one.
+/// An order that passed all checks. Only [`OrderChecker`] creates one.
 pub struct AdmittedOrder {
     order: Signed<Job>,
 }
@@ -41,9 +39,6 @@ impl AdmittedOrder {
         &self.order
     }
 }
-
-/// The reason why an order is refused.
-pub(crate) type Refused = ApiError;
 
 pub(crate) struct OrderChecker<'a> {
     pub(crate) me: PublicKey,
@@ -56,7 +51,7 @@ pub(crate) struct OrderChecker<'a> {
 impl OrderChecker<'_> {
     /// Checks everything about an order except its objects: signature, network, home, owner, times
     /// and size.
-    pub(crate) fn check(&self, order: Signed<Job>) -> Result<AdmittedOrder, Refused> {
+    pub(crate) fn check(&self, order: Signed<Job>) -> Result<AdmittedOrder, ApiError> {
         let ledger = self.chain.ledger();
         let job = &order.payload;
         Job::check(&order, self.chain.network()).map_err(|error| match error {
@@ -72,7 +67,7 @@ impl OrderChecker<'_> {
         if job.home != self.me {
             return Err(ApiError::new(
                 Code::Refused,
-                format!("the job names another node to take it, {}", job.home),
+                format!("the job is addressed to another node, {}", job.home),
             )
             .next("submit it to that node"));
         }
@@ -84,7 +79,7 @@ impl OrderChecker<'_> {
         if roster.node(&self.me).is_none() {
             let message = "this node is not admitted yet".to_string();
             return Err(ApiError::new(Code::NotAdmitted, message)
-                .next("see which are with: polity node list"));
+                .next("list the admitted nodes with: polity node list"));
         }
         self.check_kind(job)?;
         self.check_times(job)?;
@@ -106,7 +101,7 @@ impl OrderChecker<'_> {
     }
 
     /// Checks that the job may be on this node, and that enough parties may run it.
-    fn check_private(&self, order: &Signed<Job>) -> Result<(), Refused> {
+    fn check_private(&self, order: &Signed<Job>) -> Result<(), ApiError> {
         let (roster, job) = (self.chain.ledger().roster().clone(), &order.payload);
         let is_own = roster.node(&self.me).is_some_and(|me| me.owner == Job::submitter(order));
         if !is_own || !Job::is_open_to(order, &roster, &self.me) {
@@ -125,7 +120,7 @@ impl OrderChecker<'_> {
             .map_err(|failure| refused(failure.message).next(failure.next.unwrap_or_default()))
     }
 
-    fn check_kind(&self, job: &Job) -> Result<(), Refused> {
+    fn check_kind(&self, job: &Job) -> Result<(), ApiError> {
         let ledger = self.chain.ledger();
         if !job.kind.is_allowed(ledger.params()) {
             let message = format!("this network accepts no jobs of the kind {:?}", job.kind);
@@ -135,7 +130,7 @@ impl OrderChecker<'_> {
     }
 
     /// Checks rights and devices as the validators will.
-    fn check_command(&self, order: Signed<Job>) -> Result<AdmittedOrder, Refused> {
+    fn check_command(&self, order: Signed<Job>) -> Result<AdmittedOrder, ApiError> {
         let refused = |reason: String| {
             ApiError::new(Code::Refused, reason).next("see your rights with: polity grant list")
         };
@@ -156,7 +151,7 @@ impl OrderChecker<'_> {
         }
     }
 
-    fn check_rules(&self, needed: u32) -> Result<(), Refused> {
+    fn check_rules(&self, needed: u32) -> Result<(), ApiError> {
         let ledger = self.chain.ledger();
         if needed > ledger.rules_of_next_block() {
             let message = match ledger.next_rules() {
@@ -192,7 +187,7 @@ impl OrderChecker<'_> {
         format!("update these nodes first: {}{more}", shown.join(", "))
     }
 
-    fn check_times(&self, job: &Job) -> Result<(), Refused> {
+    fn check_times(&self, job: &Job) -> Result<(), ApiError> {
         let (ledger, clock) = (self.chain.ledger(), self.clock.now());
         let now = ledger.next_time(clock);
         let lifetime_ms = ledger.params().job_lifetime_ms;
@@ -219,7 +214,7 @@ impl OrderChecker<'_> {
 
 impl Home {
     /// Checks an order, stores its blocks, and puts the job into the log.
-    pub async fn admit(&self, submission: Submission) -> Result<JobId, Refused> {
+    pub async fn admit(&self, submission: Submission) -> Result<JobId, ApiError> {
         self.admit_for(submission, None).await
     }
 
@@ -228,7 +223,7 @@ impl Home {
         &self,
         submission: Submission,
         guest: Option<Guest>,
-    ) -> Result<JobId, Refused> {
+    ) -> Result<JobId, ApiError> {
         let kind = submission.order.payload.kind;
         if kind.names_devices() {
             let message = format!("commands to devices go to {}", api::path::COMMANDS_PATH);
@@ -255,7 +250,7 @@ impl Home {
         let after = submission.after;
         if after.len() > limits::AFTER {
             let message = format!(
-                "the job waits for {} others; it can wait for {}",
+                "the job waits for {} others; the maximum is {}",
                 after.len(),
                 limits::AFTER
             );
@@ -272,10 +267,10 @@ impl Home {
                 .next(format!("polity job get {id}")));
         }
         if let Some(unknown) = unknown {
-            let message =
-                format!("the job is to wait for {unknown}, which this node does not know");
-            return Err(ApiError::new(Code::NotFound, message)
-                .next("see which there are with: polity job list"));
+            let message = format!("the job waits for {unknown}, which this node does not know");
+            return Err(
+                ApiError::new(Code::NotFound, message).next("list the jobs with: polity job list")
+            );
         }
         capacity.map_err(queue_refusal)?;
         let private = self.private.open(admitted.order()).await.map_err(blob_error)?;
@@ -297,12 +292,13 @@ impl Home {
         Ok(id)
     }
 
-    /// Checks the order of a command, and that this node has its files and those of its undo program.
+    /// Checks the order of a command, and that this node has its files and those of its undo
+    /// program.
     pub async fn admit_command(
         &self,
         order: Signed<Job>,
         without_files: bool,
-    ) -> Result<AdmittedOrder, Refused> {
+    ) -> Result<AdmittedOrder, ApiError> {
         let Some(command) = order.payload.command.clone() else {
             return Err(ApiError::new(Code::Refused, "the order names no devices"));
         };
@@ -319,11 +315,14 @@ impl Home {
     }
 
     /// Checks that the ledger follows these rules. A polity of one machine adopts them first.
-    pub async fn require_rules(&self, rules: u32) -> Result<(), Refused> {
+    pub async fn require_rules(&self, rules: u32) -> Result<(), ApiError> {
         if rules > self.chain.ledger().rules_of_next_block() {
             self.upgrade.adopt_alone(&self.submit).await.map_err(|reason| {
-                ApiError::new(Code::Unavailable, format!("the new rules wait: {reason}"))
-                    .next("try again")
+                ApiError::new(
+                    Code::Unavailable,
+                    format!("the new rules are not in force yet: {reason}"),
+                )
+                .next("try again")
             })?;
         }
         self.with_checker(|checker| checker.check_rules(rules))
@@ -348,7 +347,7 @@ impl Home {
     }
 
     /// Copies files of this machine to a majority of the cluster.
-    pub async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), Refused> {
+    pub async fn copy_to_majority(&self, roots: &[Cid]) -> Result<(), ApiError> {
         copy_to_majority(roots, None, &self.cluster, self.streams.as_ref())
             .await
             .map_err(too_few_copies)
@@ -360,7 +359,7 @@ impl Home {
         &self,
         job: &Job,
         private: Option<&PrivateStore>,
-    ) -> Result<(Vec<Cid>, Vec<Cid>), Refused> {
+    ) -> Result<(Vec<Cid>, Vec<Cid>), ApiError> {
         let bytes = self.blobs_of(private).get(job.table).await.map_err(blob_error)?;
         let bytes = bytes.ok_or_else(|| missing(&job.table))?;
         let table = TaskTable::decode(&bytes)
@@ -396,21 +395,21 @@ impl Home {
     }
 
     /// Checks that every block of a file is here.
-    pub(crate) async fn check_file(&self, root: Cid) -> Result<(), Refused> {
-        if futures::FutureExt::boxed(self.is_cold_file(root, FILE_BYTES)).await? {
+    pub(crate) async fn check_file(&self, root: Cid) -> Result<(), ApiError> {
+        if futures::FutureExt::boxed(self.is_cold_file(root, super::MAX_FILE_BYTES)).await? {
             return Ok(());
         }
         self.check_file_in(&self.store, root).await
     }
 
-    async fn check_file_in(&self, store: &dyn Blobs, root: Cid) -> Result<(), Refused> {
+    async fn check_file_in(&self, store: &dyn Blobs, root: Cid) -> Result<(), ApiError> {
         if let Some(blocks) = self.large_files.blocks(&root) {
             let present = store.has(blocks.to_vec()).await.map_err(blob_error)?;
             let absent = blocks.iter().zip(present).find(|(_, present)| !present);
             return absent.map_or(Ok(()), |(cid, _)| Err(missing(cid)));
         }
         let mut blocks = Vec::new();
-        let mut walker = FileWalker::new(root, FILE_BYTES);
+        let mut walker = FileWalker::new(root, super::MAX_FILE_BYTES);
         while let Some(cid) = walker.wanted() {
             let bytes = store.get(cid).await.map_err(blob_error)?;
             let bytes = bytes.ok_or_else(|| missing(&cid))?;
@@ -428,7 +427,7 @@ impl Home {
         &self,
         admitted: AdmittedOrder,
         after: Vec<JobId>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ApiError> {
         if !after.is_empty() {
             let order = admitted.order;
             return self
@@ -471,7 +470,7 @@ impl Home {
 pub async fn store_blobs(
     store: &dyn Blobs,
     mut blobs: protocol::port::Events<Result<(Cid, Bytes), ApiError>>,
-) -> Result<(), Refused> {
+) -> Result<(), ApiError> {
     let (mut batch, mut size_bytes) = (Vec::new(), 0);
     while let Some(next) = blobs.next().await {
         let (cid, bytes) = next?;
@@ -491,8 +490,8 @@ pub async fn store_blobs(
 /// The ledger measures expiry in block time. With several owners block time never goes back.
 fn block_time_ahead(block: Time, clock: Time) -> ApiError {
     let message = format!(
-        "the polity's last block is of {block}, and this machine's clock says {clock}: until then \
-         every order that ends earlier counts as expired"
+        "the polity's last block is dated {block}, and this machine's clock says {clock}: until \
+         then every order that ends earlier counts as expired"
     );
     ApiError::new(Code::Expired, message).next(
         "if this clock is behind, set it; if it is right, those of the validators were ahead: submit \
@@ -511,12 +510,13 @@ pub(super) fn queue_refusal(error: work::Error) -> ApiError {
         work::Error::Deadline { .. } => Code::Expired,
         _ => Code::Busy,
     };
-    ApiError::new(code, error.to_string()).next("see what it works on with: polity job list")
+    ApiError::new(code, error.to_string()).next("list the running jobs with: polity job list")
 }
 
 fn too_few_copies(reason: String) -> ApiError {
-    let message = format!("what the job needs could not be copied to a majority: {reason}");
-    ApiError::new(Code::Unavailable, message).next("see who is away with: polity cluster status")
+    let message = format!("the job's files could not be copied to a majority: {reason}");
+    ApiError::new(Code::Unavailable, message)
+        .next("see which machines are offline: polity cluster status")
 }
 
 #[cfg(test)]
@@ -586,7 +586,7 @@ mod tests {
         refusal(chain, order).map_err(|error| error.code)
     }
 
-    fn refusal(chain: &Chain, order: Signed<Job>) -> Result<(), Refused> {
+    fn refusal(chain: &Chain, order: Signed<Job>) -> Result<(), ApiError> {
         let clock = FrozenClock(Time(3_000));
         let outdated = |_| vec![key(102).public()];
         let me = key(101).public();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use work::{Input, JobRecord, TaskStatus, Work};
 
 /// The largest difference that is expected between the clocks of a home and of a block's proposer.
-const CLOCKS_MS: u64 = 60_000;
+const MAX_CLOCK_SKEW_MS: u64 = 60_000;
 /// Every version that follows these rules of the ledger can read [`Input::StrictClasses`].
 const STRICT_CLASS_RULES: u32 = 8;
 
@@ -115,7 +115,7 @@ impl Home {
         let drawn = drawn.unwrap_or(head);
         let Some(admitted) = admitted else { return Ok(drawn) };
         // A job without a draw in this state may have been drawn in a newer state that was lost.
-        let admitted = Time(admitted.0.saturating_sub(CLOCKS_MS));
+        let admitted = Time(admitted.0.saturating_sub(MAX_CLOCK_SKEW_MS));
         let (mut low, mut high) = (Height(self.chain.first_block().0 - 1), head);
         while low < high {
             let middle = Height(low.0 + (high.0 - low.0).div_ceil(2));

@@ -1,5 +1,5 @@
-//! Lets a client's request wait for outputs that the home is fetching. The request itself does not know
-//! their executors, and would search the network.
+//! Lets a client's request wait for outputs that the home is fetching. The request itself does not
+//! know their executors, and would search the network.
 
 use super::Home;
 use concurrency::lock;

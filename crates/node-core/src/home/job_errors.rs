@@ -8,7 +8,7 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-/// The most jobs whose errors are kept. Errors of further jobs are dropped.
+/// Maximum number of jobs whose errors are kept. Errors of further jobs are dropped.
 const MAX_JOBS: usize = 1_024;
 
 /// The last error of every step, and the task that it is about, if it is about a single one.
@@ -24,7 +24,8 @@ impl JobErrors {
     }
 
     /// Records that a step failed. Drops the errors of jobs that have ended, which nobody asks for:
-    /// steps may fail after the end, and another member of the cluster may have written the receipt.
+    /// steps may fail after the end, and another member of the cluster may have written the
+    /// receipt.
     fn record(
         &self,
         (job, task): (JobId, Option<TaskIndex>),

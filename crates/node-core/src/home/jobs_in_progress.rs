@@ -1,4 +1,4 @@
-//! Marks jobs that something is being done for, so that it is not begun twice at the same time.
+//! Tracks the jobs for which an operation is running, so that it never runs twice at the same time.
 
 use protocol::JobId;
 use std::{

@@ -13,7 +13,7 @@ const MAX_FILES: usize = 64;
 /// Files with fewer blocks are read again.
 const MIN_BLOCKS: usize = 16;
 
-/// The blocks of valid files by their root, the file that was added last first.
+/// The blocks of valid files by their root, newest first.
 #[derive(Default)]
 pub(crate) struct LargeFiles(Mutex<VecDeque<(Cid, Arc<[Cid]>)>>);
 

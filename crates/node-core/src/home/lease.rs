@@ -12,7 +12,8 @@ use std::{
 const MAX_SILENCE: Duration = Duration::from_secs(15);
 /// How long a worker may answer probes without running or finishing a replica.
 const LEASE: Duration = Duration::from_secs(30);
-/// The most time that one probe counts for. More has passed only if this node itself was stalled.
+/// The maximum time that one probe counts for. More has passed only if this node itself was
+/// stalled.
 const MAX_STEP: Duration = Duration::from_secs(6);
 /// Time between two heartbeats of a node in the replicated log: less than the shortest lease there.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
@@ -143,8 +144,8 @@ mod tests {
         ProbeReply::Progress(vec![progress])
     }
 
-    /// Probes every second for an hour. `at` gives the task that is owed and the reply. Returns when
-    /// the lease expired, and when messages were sent again.
+    /// Probes every second for an hour. `at` gives the task that is owed and the reply. Returns
+    /// when the lease expired, and when messages were sent again.
     fn probe(at: impl Fn(u32) -> (u32, ProbeReply)) -> (Option<u32>, Vec<u32>) {
         let start = Instant::now();
         let (mut lease, mut resent) = (Lease::new(start), Vec::new());

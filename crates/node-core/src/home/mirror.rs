@@ -24,7 +24,7 @@ use work::Work;
 
 /// Asks a member whether it has, or can fetch, some objects.
 const MIRROR: Protocol = Protocol("/polity/mirror/1");
-/// The most roots in one request.
+/// Maximum number of roots in one request.
 const MAX_ROOTS: usize = 4_096;
 /// The maximum number of single blocks in one request, so that a slow link carries them in time.
 const MAX_BLOCKS: usize = 64;
@@ -32,13 +32,11 @@ const MAX_BLOCKS: usize = 64;
 const REQUEST_BYTES: usize = 512 << 10;
 /// The largest reply.
 const REPLY_BYTES: usize = 4 << 10;
-/// The most requests of one member that are served at once. Members do not share this limit: the
-/// requests of a dead leader last for seconds, and must not delay those of the next one.
+/// Maximum number of requests of one member that are served at once. Members do not share this
+/// limit: the requests of a dead leader last for seconds, and must not delay those of the next one.
 const REQUESTS_AT_ONCE: usize = 16;
 /// How long a member may take for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// The largest object, in bytes.
-const FILE_BYTES: u64 = 1 << 30;
 
 /// The objects to copy, which the requesting member has.
 #[derive(Serialize, Deserialize)]
@@ -96,7 +94,7 @@ impl super::Home {
             ask_majority(&self.cluster, streams, &request).await.map_err(|reason| {
                 let message = format!("too few machines could store the content: {reason}");
                 api::ApiError::new(api::Code::Unavailable, message)
-                    .next("see who is away with: polity cluster status")
+                    .next("see which machines are offline: polity cluster status")
             })?;
         }
         Ok(())
@@ -276,7 +274,7 @@ pub(super) async fn copy_from(
     // Most objects are one block, and one request fetches many of them.
     fetcher.fetch_all(roots, from).await?;
     for root in roots.iter().filter(|root| root.codec() == Codec::DagPb) {
-        fetcher.fetch_file(*root, from, FILE_BYTES).await?;
+        fetcher.fetch_file(*root, from, super::MAX_FILE_BYTES).await?;
     }
     Ok(())
 }

@@ -10,10 +10,8 @@ use objects::{Cid, Codec};
 use protocol::{JobId, TaskTable};
 use std::{collections::BTreeSet, time::Duration};
 
-/// The most peers that are asked for an object.
+/// Maximum number of peers that are asked for an object.
 const MAX_PEERS: usize = 16;
-/// The largest object, in bytes.
-const FILE_BYTES: u64 = 1 << 30;
 /// The first and the longest pause before another try.
 const PAUSE_MS: (u64, u64) = (1_000, 60_000);
 
@@ -21,7 +19,7 @@ const PAUSE_MS: (u64, u64) = (1_000, 60_000);
 const JOBS_AT_ONCE: usize = 8;
 /// How long one try may take.
 const JOB_TIMEOUT: Duration = Duration::from_secs(600);
-/// The most tasks of a job whose executors are asked first.
+/// Maximum number of tasks of a job whose executors are asked first.
 const MAX_TASKS: usize = 64;
 
 /// The objects that a job names, and nodes that were assigned tasks of the job.
@@ -111,10 +109,12 @@ impl Home {
         for root in roots.iter().zip(present).filter(|(_, present)| !present).map(|(root, _)| *root)
         {
             let fetched = match root.codec() {
-                Codec::DagPb => {
-                    self.fetcher_of(private).fetch_file(root, &from, FILE_BYTES).await.map(drop)
-                }
-                // One block, which need not be a file: a task table is none.
+                Codec::DagPb => self
+                    .fetcher_of(private)
+                    .fetch_file(root, &from, super::MAX_FILE_BYTES)
+                    .await
+                    .map(drop),
+                // A single block, which may be a task table instead of a file.
                 _ => self.fetcher_of(private).fetch_all(&[root], &from).await,
             };
             fetched.map_err(|error| format!("{root}: {error}"))?;

@@ -115,6 +115,8 @@ pub struct Home {
     pub collection_lock: Arc<tokio::sync::RwLock<()>>,
 }
 
+/// The maximum size of a program, an input or an output.
+const MAX_FILE_BYTES: u64 = 1 << 30;
 /// How long a client waits while the cluster has no leader.
 const LEADER_TIMEOUT_MS: u64 = 10_000;
 /// Pause before another try of an operation that needs a leader.

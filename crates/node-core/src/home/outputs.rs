@@ -13,9 +13,7 @@ use tokio::sync::Semaphore;
 
 /// Fetches that run at once.
 pub(super) const OUTPUT_FETCHES: usize = 16;
-/// The largest output file.
-const FILE_BYTES: u64 = 1 << 30;
-/// The most outcomes whose outputs are fetched together.
+/// Maximum number of outcomes whose outputs are fetched together.
 const OUTCOMES_PER_FETCH: usize = 256;
 
 /// The outcome of a task of a job. Its own id may be that of an addition to the job.
@@ -50,8 +48,8 @@ pub(super) fn group_by_source(
 
 impl Home {
     /// Fetches outputs from the nodes that agreed on them. A failure loses nothing: when a client
-    /// asks for the outputs later, the home looks for them again. `outcomes` are those of one job, or of
-    /// ordinary ones.
+    /// asks for the outputs later, the home looks for them again. `outcomes` are those of one job,
+    /// or of ordinary ones.
     pub(super) async fn fetch_outputs(
         self,
         outcomes: Vec<JobOutcome>,
@@ -79,7 +77,7 @@ impl Home {
             let mut failed = None;
             let is_complete = |root: &Cid| fetched_together.is_ok() && root.codec() == Codec::Raw;
             for root in outcome.objects().filter(|root| !is_complete(root)) {
-                if let Err(error) = fetcher.fetch_file(root, &from, FILE_BYTES).await {
+                if let Err(error) = fetcher.fetch_file(root, &from, super::MAX_FILE_BYTES).await {
                     tracing::warn!(%job, %task, %root, %error, "an output could not be fetched yet");
                     failed = Some(format!("an output of task {task}: {error}"));
                 }

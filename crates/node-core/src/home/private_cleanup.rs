@@ -1,5 +1,5 @@
-//! Deletes the stores of private jobs: on workers when the job ends, and in the submitter's cluster when
-//! its queue forgets the job.
+//! Deletes the stores of private jobs: on workers when the job ends, and in the submitter's cluster
+//! when its queue forgets the job.
 //!
 //! Each node finds that out by itself, so a crash or a lost message only delays the deletion.
 
@@ -60,8 +60,8 @@ impl Home {
         }
     }
 
-    /// Deletes a job's store unless this node still needs it. The order of a new store may not be in the
-    /// log yet.
+    /// Deletes a job's store unless this node still needs it. The order of a new store may not be
+    /// in the log yet.
     pub(super) async fn review_private(
         &self,
         job: JobId,
@@ -136,7 +136,8 @@ impl Home {
             .collect()
     }
 
-    /// Deletes a finished private job from the cluster. Returns the members that have not confirmed it.
+    /// Deletes a finished private job from the cluster. Returns the members that have not confirmed
+    /// it.
     ///
     /// # Errors
     /// If the job is not private or not finished, or the cluster has no leader.

@@ -1,4 +1,5 @@
-//! Reads the files of private jobs at their home, and collects their results before workers delete them.
+//! Reads the files of private jobs at their home, and collects their results before workers delete
+//! them.
 
 use super::{
     Home,
@@ -21,7 +22,8 @@ impl Home {
     /// The store of a job of this cluster; `None` if the job is not private.
     ///
     /// # Errors
-    /// If the cluster does not know the job, so that no caller takes a forgotten job for an ordinary one.
+    /// If the cluster does not know the job, so that no caller takes a forgotten job for an
+    /// ordinary one.
     pub async fn private_store(&self, job: JobId) -> Result<Option<Arc<PrivateStore>>, ApiError> {
         let find = |work: &Work| work.knows(&job).then(|| work.private_order(&job).cloned());
         let found = match self.cluster.read_local(find).0 {
@@ -31,10 +33,8 @@ impl Home {
         match found {
             Some(Some(order)) => self.private.open(&order).await.map_err(blob_error),
             Some(None) => Ok(None),
-            None => {
-                Err(ApiError::new(Code::NotFound, format!("this node takes care of no job {job}"))
-                    .next("see which there are with: polity job list"))
-            }
+            None => Err(ApiError::new(Code::NotFound, format!("this node has no job {job}"))
+                .next("list the jobs with: polity job list")),
         }
     }
 
@@ -60,7 +60,7 @@ impl Home {
         match (read().await?, fetched) {
             (here, Err(error)) if here.is_empty() => {
                 Err(ApiError::new(Code::ObjectUnavailable, error.to_string())
-                    .next("see who is away with: polity cluster status"))
+                    .next("see which machines are offline: polity cluster status"))
             }
             (here, _) => Ok(here),
         }

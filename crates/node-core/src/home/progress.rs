@@ -133,8 +133,8 @@ impl Home {
         }
     }
 
-    /// Renews the leases of a node. Unlike a heartbeat, this does not limit how long it may take for
-    /// the tasks that it has now.
+    /// Renews the leases of a node. Unlike a heartbeat, this does not limit how long it may take
+    /// for the tasks that it has now.
     async fn submit_sign_of_life(&self, node: PublicKey, job: JobId) -> Result<(), HomeError> {
         let input = Input::NoResult { node, job, replicas: Vec::new() };
         Ok(self.submit_input_as_leader(input).await?)

@@ -17,7 +17,7 @@ pub fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
         return Ok(Block::of(Codec::DagCbor, bytes));
     }
     let message = format!(
-        "the table of {} tasks has {} bytes, at most {} are possible",
+        "the table of {} tasks has {} bytes; the maximum is {}",
         table.len(),
         bytes.len(),
         limits::TABLE_BYTES
@@ -26,7 +26,8 @@ pub fn table_block(table: &TaskTable) -> Result<Block, ApiError> {
 }
 
 impl Home {
-    /// Tells `work` the large inputs of a job that is about to be submitted, and counts them as read.
+    /// Tells `work` the large inputs of a job that is about to be submitted, and counts them as
+    /// read.
     pub(super) async fn report_inputs(&self, job: &Job) -> Result<(), ApiError> {
         if job.kind.is_private() || self.streams.peers().iter().all(|peer| self.is_local(peer)) {
             return Ok(());

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use work::{Input, Work};
 
-/// The most messages that are handled at once.
-const MESSAGES: usize = 256;
+/// Maximum number of messages that are handled at once.
+const MAX_CONCURRENT_MESSAGES: usize = 256;
 
 /// A message with valid signatures and roots, and the replicas that it is about.
 struct CheckedMessage {
@@ -29,7 +29,7 @@ impl Home {
         let mut handling = FuturesUnordered::new();
         loop {
             tokio::select! {
-                message = messages.recv(), if handling.len() < MESSAGES => {
+                message = messages.recv(), if handling.len() < MAX_CONCURRENT_MESSAGES => {
                     let Some(message) = message else { return Ok(()) };
                     handling.push(self.clone().handle_message(message));
                 }

@@ -1,14 +1,14 @@
-//! Merges the messages that wait for one peer, so that their number depends on the open replicas and
-//! not on how long the peer takes.
+//! Merges the messages that wait for one peer, so that their number depends on the open replicas
+//! and not on how long the peer takes.
 
 use super::{MessageKind, NodeMessage};
 use protocol::{JobId, TaskIndex, ToWorker};
 use std::collections::{BTreeSet, VecDeque};
 use tokio::sync::oneshot;
 
-/// Tasks in one merged message, at most.
+/// Maximum number of tasks in one merged message.
 const MAX_TASKS: usize = 4096;
-/// Batches of commitments in one merged message, at most.
+/// Maximum number of batches of commitments in one merged message.
 const MAX_BATCHES: usize = 64;
 
 /// A message to send, with the callers that wait for its delivery.

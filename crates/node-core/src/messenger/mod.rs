@@ -30,9 +30,9 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Messages that wait to be handled by one role of this node, at most.
+/// Maximum number of messages that wait to be handled by one role of this node.
 const MAX_INBOX: usize = 256;
-/// Messages to one peer that are sent and not acknowledged yet, at most.
+/// Maximum number of messages to one peer that are sent and not acknowledged yet.
 const MAX_UNACKNOWLEDGED: usize = 32;
 /// How long a stream may make no progress before it is replaced.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -69,7 +69,7 @@ pub struct InboundMessage<M> {
     pub(crate) done: oneshot::Sender<()>,
 }
 
-/// Sends messages in the name of one node. A cheap handle.
+/// Sends messages in the name of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Messenger {
     me: PublicKey,

@@ -1,4 +1,5 @@
-//! Carries messages from an outbox to a peer: over a stream, or in memory to a node of this process.
+//! Carries messages from an outbox to a peer: over a stream, or in memory to a node of this
+//! process.
 
 use super::{
     LocalInboxes, MAX_UNACKNOWLEDGED, MessageKind, MessageLoss, STALL_TIMEOUT, Timeouts,
@@ -113,7 +114,8 @@ impl Sender {
     async fn use_stream(&self, window: &mut Window) -> io::Result<()> {
         let (mut stream, version) = self.open().await.map_err(io::Error::other)?;
         let (mut buffer, mut unread) = ([0; 16 * Ack::BYTES], Vec::new());
-        // Since when the peer owes an answer, and since when this node waits before it asks for one.
+        // Since when the peer owes an answer, and since when this node waits before it asks for
+        // one.
         let (mut silent_since, mut waiting_since) = (Instant::now(), Instant::now());
         loop {
             let now = Instant::now();

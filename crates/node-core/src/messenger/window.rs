@@ -87,8 +87,8 @@ impl Window {
         frames
     }
 
-    /// The frame that asks for an acknowledgement. The stream keeps the order, so the answer tells a
-    /// lost message from a slow peer, and no message is sent twice in vain.
+    /// The frame that asks for an acknowledgement. The stream keeps the order, so the answer tells
+    /// a lost message from a slow peer, and no message is sent twice in vain.
     pub(super) fn ack_request(&mut self) -> Vec<u8> {
         self.requests = self.requests.saturating_add(1);
         let mut frame = Vec::new();

@@ -24,12 +24,14 @@ pub struct PrivateStore {
     pub(crate) job: JobId,
     pub(crate) order: Signed<Job>,
     pub(crate) blocks: BlockFile,
-    /// Fetches into `blocks`. It tells no CID to a node outside the job, whichever nodes its caller names.
+    /// Fetches into `blocks`. It tells no CID to a node outside the job, whichever nodes its caller
+    /// names.
     pub(crate) fetcher: Fetcher,
     /// The public files, once a worker has read the task table.
     pub(crate) public: OnceLock<BTreeSet<Cid>>,
     pub(crate) stage: Mutex<Stage>,
-    /// Outputs written here. Other replicas cannot fetch them, so they cannot confirm a guessed result.
+    /// Outputs written here. Other replicas cannot fetch them, so they cannot confirm a guessed
+    /// result.
     outputs: Mutex<HashSet<Cid>>,
     parts: Arc<Parts>,
 }
@@ -132,7 +134,8 @@ impl PrivateStore {
     }
 }
 
-/// The submitter's nodes get everything. The named owners get the inputs from them while the job runs.
+/// The submitter's nodes get everything. The named owners get the inputs from them while the job
+/// runs.
 impl Serve for PrivateStore {
     fn may_serve(&self, peer: PublicKey, cid: &Cid) -> bool {
         self.is_of_submitter(&peer)

@@ -28,7 +28,7 @@ use std::{
 };
 use storage::{BlockFile, exchange};
 
-/// How long files wait for the order that they came for.
+/// How long uploaded files wait for their order.
 pub(crate) const UNORDERED_LIFETIME: Duration = Duration::from_secs(600);
 /// The maximum number of jobs of another party whose files a node holds.
 const MAX_JOBS_OF_PARTY: usize = 1_024;

@@ -20,8 +20,8 @@ pub(crate) enum Request {
     Blocks(JobId),
     /// A worker asks a node of the submitter for the [`JobState`].
     State(JobId),
-    /// A node of the submitter says that the state has changed. The receiver looks it up, deletes what it
-    /// does not need, and replies with the state that it found.
+    /// A node of the submitter says that the state has changed. The receiver looks it up, deletes
+    /// what it does not need, and replies with the state that it found.
     Review(JobId),
 }
 

@@ -1,6 +1,7 @@
 //! The steps of a replica that concern its submitter's account.
 //!
-//! The lock on the replicas covers each change of a reservation, so no outcome can be revealed without one.
+//! The lock on the replicas covers each change of a reservation, so no outcome can be revealed
+//! without one.
 
 use super::{Execution, Replica, Worker, statement_sender};
 use crate::accounting::Bookkeeper;
@@ -57,8 +58,9 @@ impl Worker {
         false
     }
 
-    /// Frees the credit of outcomes that nobody asked for in time. A home sends no `Close` to a worker
-    /// that it cannot reach. Call this only between messages, so that no reveal is in progress.
+    /// Frees the credit of outcomes that nobody asked for in time. A home sends no `Close` to a
+    /// worker that it cannot reach. Call this only between messages, so that no reveal is in
+    /// progress.
     pub(super) fn close_expired(&self, swept: &mut Time) {
         let now = self.parts.clock.now();
         if now.0.abs_diff(swept.0) < SWEEP_MS {

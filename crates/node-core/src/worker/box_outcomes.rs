@@ -1,7 +1,7 @@
 //! Keeps the first outcome of each replica that ran in a box, until its job has expired.
 //!
-//! A box may give another outcome each time, and two commitments for one replica look like a lie. So
-//! the worker stores the outcome before it commits, and repeats it whenever a home asks again.
+//! A box may give another outcome each time, and two commitments for one replica look like a lie.
+//! So the worker stores the outcome before it commits, and repeats it whenever a home asks again.
 
 use super::Replica;
 use concurrency::lock;
@@ -40,7 +40,7 @@ impl BoxOutcomes {
         spawn_blocking(get).await?
     }
 
-    /// Stores an outcome durably, unless the replica has one. Returns the one that stands.
+    /// Stores an outcome durably, unless the replica has one. Returns the stored outcome.
     pub(super) async fn keep(&self, replica: &Replica, outcome: Outcome) -> io::Result<Outcome> {
         let ((dir, name), access) = (self.location(replica), self.access.clone());
         let keep = move || {

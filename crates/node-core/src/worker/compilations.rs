@@ -51,7 +51,7 @@ struct Waiter<'a> {
 }
 
 impl Compilations {
-    /// Has a runtime prepare a program, and lists the program meanwhile.
+    /// Asks a runtime to prepare a program, and lists the program meanwhile.
     pub async fn prepare(
         &self,
         runtime: &dyn Runtime,
@@ -72,7 +72,7 @@ impl Compilations {
         self.lock().iter().map(|(program, entry)| (*program, entry.permille)).collect()
     }
 
-    /// Those of `nodes` that say that they compile a program, with their progress in thousandths.
+    /// The nodes among `nodes` that report compiling a program, with their progress in thousandths.
     pub async fn remote(
         &self,
         streams: &dyn Streams,

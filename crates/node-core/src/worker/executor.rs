@@ -32,13 +32,13 @@ use tracing::Instrument;
 
 /// The largest program, input or stdin, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 30;
-/// Memory for the inputs that tasks do not share, in KiB. Tasks wait until there is room for theirs; a task that needs more
-/// than all of it is refused.
+/// Memory for the inputs that tasks do not share, in KiB. Tasks wait until there is room for
+/// theirs; a task that needs more than all of it is refused.
 const INPUT_MEMORY_KIB: u32 = 2 << 20;
 /// How long fetching the objects of a task may take. A gigabyte arrives within this time over a
 /// slow line; a slower peer would only block a place that other tasks wait for.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
-/// In a job of so many tasks, their rate matters more than the delay of each.
+/// In a job with this many tasks, their rate matters more than the delay of each.
 const SWEEP_TASKS: u32 = 500;
 /// A few milliseconds.
 const SHORT_TASK_FUEL: u64 = 10_000_000;
@@ -128,7 +128,8 @@ impl Executor {
         Self { private: Some(stores), program_secret, ..self }
     }
 
-    /// Lets shared inputs that find no room in memory go to a disk, as long as `reserve_bytes` stay free.
+    /// Lets shared inputs that find no room in memory go to a disk, as long as `reserve_bytes` stay
+    /// free.
     pub fn with_spill_dir(mut self, path: PathBuf, reserve_bytes: u64) -> Self {
         self.shared_inputs.spill_dir = Some(SpillDir { path, reserve_bytes });
         self
@@ -495,7 +496,8 @@ impl Executor {
         Ok(())
     }
 
-    /// Fetches a whole file into the store and returns its size. [`Self::read_file`] checks it later.
+    /// Fetches a whole file into the store and returns its size. [`Self::read_file`] checks it
+    /// later.
     async fn fetch_file(
         &self,
         root: Cid,
@@ -530,8 +532,8 @@ impl Executor {
 /// Named inputs, and stdin.
 type TaskInput = (Vec<(String, Bytes)>, Option<Bytes>);
 
-/// The inputs that do not count towards a task's own memory. Every node that has a job's engine must
-/// accept the same tasks, or validators could not rule on them.
+/// The inputs that do not count towards a task's own memory. Every node that has a job's engine
+/// must accept the same tasks, or validators could not rule on them.
 fn shared_files(job: &Job, table: &TaskTable, spec: &TaskSpec) -> Result<FileSet, NoResult> {
     let files = large_files(&table.common().inputs);
     if files.is_empty() || job.kind.names_devices() || job.engine != kernel_fingerprint() {

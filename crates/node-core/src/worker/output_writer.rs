@@ -16,10 +16,10 @@ use tokio::{
 
 /// Tasks whose outputs wait to be written.
 const MAX_WAITING: usize = 256;
-/// Tasks whose outputs are written together, at most.
+/// Maximum number of tasks whose outputs are written together.
 const MAX_BATCH: usize = 64;
-/// With this many tasks in progress, a write waits for their outputs. Tasks that are written together
-/// also share signatures, messages and entries in the log of their home.
+/// With this many tasks in progress, a write waits for their outputs. Tasks that are written
+/// together also share signatures, messages and entries in the log of their home.
 const MANY_TASKS: usize = 4;
 /// The longest such wait.
 const MAX_WAIT: Duration = Duration::from_millis(10);
@@ -121,7 +121,8 @@ async fn gather_sweep(requests: &mut mpsc::Receiver<WriteRequest>, batch: &mut V
     }
 }
 
-/// Takes the tasks of private jobs out of `batch`, and writes their outputs to the stores of these jobs.
+/// Takes the tasks of private jobs out of `batch`, and writes their outputs to the stores of these
+/// jobs.
 async fn write_private(unrevealed: &UnrevealedOutputs, batch: &mut Vec<WriteRequest>) {
     while let Some(store) = batch.iter().find_map(|request| request.private.clone()) {
         let is_of_job =

@@ -28,7 +28,7 @@ impl Preparations {
     }
 
     /// Waits while another task prepares the same program. Others wait until the caller drops the
-    /// answer.
+    /// guard.
     pub(super) async fn turn(&self, program: Cid) -> OwnedMutexGuard<()> {
         self.lock_of(program).lock_owned().await
     }

@@ -13,7 +13,7 @@ use std::{
 pub struct PreparingJobs(Arc<Mutex<HashMap<JobId, usize>>>);
 
 impl PreparingJobs {
-    /// Counts a task that waits for its program, until the caller drops the answer.
+    /// Counts a task that waits for its program, until the caller drops the guard.
     pub(super) fn begin(&self, job: JobId) -> WaitingTask {
         *self.lock().entry(job).or_default() += 1;
         WaitingTask { jobs: self.clone(), job }

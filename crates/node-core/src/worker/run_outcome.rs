@@ -1,4 +1,4 @@
-//! Turns what a program wrote into an outcome.
+//! Turns a program's output into an outcome.
 
 use identity::Digest;
 use objects::Block;

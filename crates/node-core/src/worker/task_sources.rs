@@ -45,8 +45,8 @@ impl<'a> Sources<'a> {
         self.store_of(root).map_or(self.foreign.unwrap_or(ordinary), |store| &store.fetcher)
     }
 
-    /// The name under which the runtime keeps a program. That of a private one depends on a secret of
-    /// this node, so that no other submitter can run it by naming its CID.
+    /// The name under which the runtime keeps a program. That of a private one depends on a secret
+    /// of this node, so that no other submitter can run it by naming its CID.
     pub(super) fn runtime_name(self, program: Cid, secret: &Digest) -> Cid {
         let Some(store) = self.store_of(&program) else { return program };
         let submitter = Job::submitter(&store.order);

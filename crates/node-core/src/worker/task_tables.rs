@@ -10,7 +10,7 @@ use std::{
 /// Jobs whose tables stay in memory. A table has at most `limits::TABLE_BYTES`.
 const MAX_RECENT_JOBS: usize = 8;
 
-/// The tables in memory, the one that was added last first.
+/// The tables in memory, newest first.
 #[derive(Default)]
 pub(super) struct TaskTables(Mutex<VecDeque<(JobId, Arc<TaskTable>)>>);
 

@@ -212,8 +212,8 @@ impl Runtime for SlowPreparation {
     }
 }
 
-/// A home renews the lease of a replica whose program takes minutes to compile, and sends its messages
-/// again only to workers that do not know the replica.
+/// A home renews the lease of a replica whose program takes minutes to compile, and sends its
+/// messages again only to workers that do not know the replica.
 #[tokio::test]
 async fn a_worker_says_that_it_prepares_the_program_of_a_replica() {
     let threads = execution::Config { threads: 1, ..execution::Config::default() };

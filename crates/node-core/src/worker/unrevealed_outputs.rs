@@ -2,7 +2,10 @@
 
 use identity::{Digest, PublicKey};
 use objects::Cid;
-use std::{collections::HashMap, sync::Mutex};
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard},
+};
 
 /// Blocks of unrevealed outputs, with the number of replicas that hold each one back. Blocks that
 /// were public before are not among them.
@@ -16,8 +19,7 @@ impl UnrevealedOutputs {
     /// each block whether it was in the store before. A known block that is not held back is
     /// public.
     pub(crate) fn hold_new(&self, blocks: &[Cid], known: &[bool]) -> Vec<Cid> {
-        let mut held =
-            self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
+        let mut held = self.lock();
         let mut hidden = Vec::new();
         for (block, known) in blocks.iter().zip(known) {
             if !known || held.contains_key(&block.digest()) {
@@ -30,8 +32,7 @@ impl UnrevealedOutputs {
 
     /// Holds blocks back for one more replica.
     pub fn hold(&self, blocks: &[Cid]) {
-        let mut held =
-            self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
+        let mut held = self.lock();
         for block in blocks {
             *held.entry(block.digest()).or_default() += 1;
         }
@@ -40,8 +41,7 @@ impl UnrevealedOutputs {
     /// Releases the hold of one replica on each of these blocks. Another replica in this process
     /// may still hold the same block back.
     pub fn withdraw(&self, blocks: &[Cid]) {
-        let mut held =
-            self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
+        let mut held = self.lock();
         for block in blocks {
             let Some(count) = held.get_mut(&block.digest()) else { continue };
             *count -= 1;
@@ -53,19 +53,21 @@ impl UnrevealedOutputs {
 
     /// Makes blocks public: they have been revealed.
     pub fn release(&self, blocks: &[Cid]) {
-        let mut held =
-            self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
+        let mut held = self.lock();
         for block in blocks {
             held.remove(&block.digest());
         }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Digest, u32>> {
+        self.blocks.lock().expect("no thread panics while it holds the lock on the blocks")
     }
 }
 
 /// Blocks are compared by digest, because the same bytes have a CID under every codec.
 impl storage::exchange::Serve for UnrevealedOutputs {
     fn may_serve(&self, _: PublicKey, block: &Cid) -> bool {
-        let held =
-            self.blocks.lock().expect("no thread panics while it holds the lock on the blocks");
+        let held = self.lock();
         !held.contains_key(&block.digest())
     }
 }

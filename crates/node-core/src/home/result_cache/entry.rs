@@ -7,9 +7,9 @@ use protocol::{Height, JobId, Placement, Receipt, Report, TaskIndex, TaskKey, Ti
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most tasks in one entry.
+/// Maximum number of tasks in one entry.
 const MAX_ROWS: usize = 512;
-/// The most files in one entry, unless a single task has more.
+/// Maximum number of files in one entry, unless a single task has more.
 const MAX_FILES: usize = 4_096;
 /// The largest entry, in bytes. An entry with the most files, rows and executors has three quarters
 /// of that.

@@ -35,15 +35,15 @@ impl Index {
         }
     }
 
-    /// The best locations for a key, at most `most`: the highest rank first, and the latest first
+    /// The best locations for a key, at most `max`: the highest rank first, and the latest first
     /// among equals.
-    pub(super) fn best_locations(&self, key: TaskKey, most: usize) -> Vec<RowLocation> {
+    pub(super) fn best_locations(&self, key: TaskKey, max: usize) -> Vec<RowLocation> {
         let first = RowLocation { entry: 0, row: 0 };
         let last = RowLocation { entry: u64::MAX, row: u32::MAX };
         let ranks = self.ranks.range((key, first)..=(key, last));
         let mut ranks: Vec<_> = ranks.map(|((_, location), rank)| (*rank, *location)).collect();
         ranks.sort_unstable_by(|a, b| b.cmp(a));
-        ranks.into_iter().take(most).map(|(_, location)| location).collect()
+        ranks.into_iter().take(max).map(|(_, location)| location).collect()
     }
 
     /// The receipt of a job.
@@ -51,15 +51,15 @@ impl Index {
         self.receipts.get(job).map(|(_, receipt)| *receipt)
     }
 
-    /// Forgets the oldest entries if there are more rows than `most`. It forgets a few more than
+    /// Forgets the oldest entries if there are more rows than `max`. It forgets a few more than
     /// necessary, so that this does not happen for every new entry. Gives the first entry that is
     /// left, if any was forgotten.
-    pub(super) fn trim(&mut self, most: usize) -> Option<u64> {
+    pub(super) fn trim(&mut self, max: usize) -> Option<u64> {
         let mut rows: usize = self.rows.values().sum();
-        if rows <= most {
+        if rows <= max {
             return None;
         }
-        while rows > most - most / 16 {
+        while rows > max - max / 16 {
             let Some((_, gone)) = self.rows.pop_first() else { break };
             rows -= gone;
         }

@@ -1,5 +1,5 @@
 //! Looks up cached results. A result counts only if its receipt and files are in the store, and no
-//! dispute or verdict speaks against it.
+//! dispute or verdict contests it.
 
 use super::{CacheEntry, ENTRIES_PER_READ, ResultCache, RowLocation, entry::Row};
 use crate::{
@@ -18,11 +18,11 @@ use std::{
     ops::Range,
 };
 
-/// The most cached results of one key that are checked.
+/// Maximum number of cached results of one key that are checked.
 const MAX_LOCATIONS: usize = 4;
-/// The most CIDs in one query to the store.
+/// Maximum number of CIDs in one query to the store.
 const CIDS_PER_QUERY: usize = 4_096;
-/// The most inner nodes of one file that are read: far more than any output needs.
+/// Maximum number of inner nodes of one file that are read: far more than any output needs.
 const MAX_INNER_NODES: usize = 4_096;
 
 /// The rows of an entry to check, and the keys that they should have.
@@ -39,7 +39,7 @@ pub(super) enum LookupError {
 
 impl Home {
     /// Finds earlier results of tasks, in the order of their keys. Leaves out results that a
-    /// verdict refuted or a dispute is open about, and those that only excluded nodes stand for.
+    /// verdict refuted or a dispute is open about, and those that only excluded nodes computed.
     pub async fn find_results(&self, keys: &[TaskKey]) -> Result<Vec<Option<KnownTask>>, ApiError> {
         // A job whose receipt is being written has no results yet.
         let live = |work: &work::Work| work.jobs().map(|(job, _)| *job).collect();
@@ -69,7 +69,7 @@ impl Home {
         };
         self.known.find(keys, &self.store, is_valid).await.map_err(|failed| match failed {
             LookupError::Log(error) => {
-                let message = format!("what is known cannot be looked up: {error}");
+                let message = format!("the result cache cannot be read: {error}");
                 ApiError::new(Code::Internal, message).next("look at the node's log")
             }
             LookupError::Blobs(error) => blob_error(error),
@@ -185,13 +185,8 @@ async fn has_all_blocks(blobs: &dyn Blobs, root: Cid) -> Result<bool, BlobError>
 async fn present(blobs: &dyn Blobs, cids: Vec<Cid>) -> Result<BTreeSet<Cid>, BlobError> {
     let mut present = BTreeSet::new();
     for some in cids.chunks(CIDS_PER_QUERY) {
-        let present_files = blobs.has(some.to_vec()).await?;
-        present.extend(
-            some.iter()
-                .zip(present_files)
-                .filter(|(_, present_files)| *present_files)
-                .map(|(cid, _)| *cid),
-        );
+        let stored = blobs.has(some.to_vec()).await?;
+        present.extend(some.iter().zip(stored).filter_map(|(cid, stored)| stored.then_some(*cid)));
     }
     Ok(present)
 }

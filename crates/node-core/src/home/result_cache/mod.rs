@@ -34,7 +34,7 @@ use tokio::sync::{OnceCell, Semaphore};
 
 /// The size of one segment of the journal, in bytes.
 const SEGMENT_BYTES: u64 = 4 << 20;
-/// The most entries that are read at once.
+/// Maximum number of entries that are read at once.
 const ENTRIES_PER_READ: u64 = 16;
 
 /// The settings of the result cache.
@@ -80,7 +80,7 @@ impl ResultCache {
         // The journal frees disk space only by whole segments.
         let settings = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
         let log = Journal::open_with(dir, settings).with_context(|| {
-            format!("results that are known; {} only saves time and can be deleted", dir.display())
+            format!("the result cache; {} only saves time and can be deleted", dir.display())
         })?;
         Ok(Self::new(Arc::new(log), config.clone()))
     }
@@ -170,14 +170,14 @@ impl ResultCache {
         Ok(objects)
     }
 
-    /// The best rows for each key, at most `most` for each.
+    /// The best rows for each key, at most `max` for each.
     async fn best_locations(
         &self,
         keys: &[TaskKey],
-        most: usize,
+        max: usize,
     ) -> Result<Vec<Vec<RowLocation>>, LogError> {
         let index = lock(self.index().await?);
-        Ok(keys.iter().map(|key| index.best_locations(*key, most)).collect())
+        Ok(keys.iter().map(|key| index.best_locations(*key, max)).collect())
     }
 
     /// The entries of a range, without those that were removed meanwhile or cannot be read.

@@ -13,7 +13,8 @@ use protocol::{
 use std::sync::{Arc, mpsc};
 
 impl World {
-    /// The next block is the last one under the earlier rules. Node 104 belongs to the home's owner.
+    /// The next block is the last one under the earlier rules. Node 104 belongs to the home's
+    /// owner.
     async fn before_adoption() -> Self {
         let world = world(cluster::Config::default().input_bytes).await;
         let vote = RulesVote { rules: PROOF_RULES, issued: world.home.clock.now() };
