@@ -41,8 +41,8 @@ impl Work {
         }
     }
 
-    /// Whether so many nodes lost a task, or had no result, that the home asks no further node. A
-    /// task with enough running replicas may still end well.
+    /// Whether a task was lost or had no result on so many nodes that the home asks no further
+    /// node. A task with enough running replicas may still end well.
     fn is_poison(&self, job: &JobId, task: TaskIndex) -> bool {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };

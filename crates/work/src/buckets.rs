@@ -1,8 +1,8 @@
 //! The part of buckets that the cluster's log orders: the root of each index, and the changes that
 //! it does not contain yet.
 //!
-//! A member checks the conditions of a write against one version, and proposes a [`Commit`] that names
-//! the keys which it read. The commit applies only if none of them has changed since.
+//! A member checks the conditions of a write against one version, and proposes a [`Commit`] that
+//! names the keys which it read. The commit applies only if none of them has changed since.
 
 use identity::PublicKey;
 use objects::Cid;

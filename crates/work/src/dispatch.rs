@@ -18,7 +18,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, BinaryHeap},
 };
 
-/// Tasks of one job that wait for reassignment and are checked for one node, at most.
+/// Maximum number of tasks of one job that wait for reassignment and are checked for one node.
 const REASSIGNED_SEEN: usize = 32;
 
 /// A task that a node can get.

@@ -34,17 +34,10 @@ impl Work {
             step.event(job, JobEvent::Disputed { task });
         }
         let Some(outcome) = ruled else { return self.dispute(job, task, step) };
-        let Some(record) = self.jobs.get_mut(&job) else { return };
+        let Some(record) = self.jobs.get(&job) else { return };
         let refuted = record.refuted_candidates(task, outcome);
         if first {
             step.event(job, ruled_event(record, task, outcome, &refuted));
-        }
-        // The ledger refutes a later claim too, as soon as it has it.
-        if !refuted.is_empty()
-            && let Some(dispute) = record.dispute(task)
-        {
-            record.rulings.entry(task).and_modify(|ruling| ruling.late = true);
-            step.effect(Effect::Dispute(Box::new(dispute)));
         }
         self.refute(job, task, &refuted, step);
     }
@@ -78,17 +71,9 @@ impl Work {
         outcome: OutcomeDigest,
         step: &mut StepContext<'_>,
     ) {
-        let Some(record) = self.jobs.get_mut(&job) else { return };
+        let Some(record) = self.jobs.get(&job) else { return };
         let refuted = record.refuted_candidates(task, outcome);
         step.event(job, ruled_event(record, task, outcome, &refuted));
-        // Nodes may have revealed since the dispute was last sent. The ledger does not know these
-        // claims.
-        if !refuted.is_empty()
-            && let Some(dispute) = record.dispute(task)
-        {
-            record.rulings.entry(task).and_modify(|ruling| ruling.late = true);
-            step.effect(Effect::Dispute(Box::new(dispute)));
-        }
         self.refute(job, task, &refuted, step);
         self.advance(job, task, step);
     }
@@ -102,6 +87,15 @@ impl Work {
         refuted: &[CandidateIndex],
         step: &mut StepContext<'_>,
     ) {
+        // Nodes may have revealed since the dispute was last sent, and the ledger refutes only the
+        // claims that it has.
+        if !refuted.is_empty()
+            && let Some(record) = self.jobs.get_mut(&job)
+            && let Some(dispute) = record.dispute(task)
+        {
+            record.rulings.entry(task).and_modify(|ruling| ruling.late = true);
+            step.effect(Effect::Dispute(Box::new(dispute)));
+        }
         for candidate in refuted {
             if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task))
             {

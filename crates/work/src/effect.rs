@@ -36,9 +36,9 @@ pub enum Effect {
     /// Build and store the receipt: every task is final or ended without agreement. Repeated until
     /// [`crate::Input::ReceiptStored`].
     Finished { job: JobId },
-    /// Wake those who wait for a change of a flow.
+    /// Wake the tasks that wait for a change of a flow.
     FlowChanged,
-    /// Wake those who wait for a change of a service.
+    /// Wake the tasks that wait for a change of a service.
     ServiceChanged,
     /// The home has no capacity left for an order that its node had admitted.
     Refused { job: JobId, error: Error },

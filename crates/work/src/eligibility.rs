@@ -144,8 +144,8 @@ impl Work {
         let Some(owner) = roster.node(node).map(|record| record.owner) else {
             return Some(Ineligible::NotDrawn);
         };
-        // Earlier versions take the whole party for the submitter, and a log must give every version
-        // the same state.
+        // Earlier versions take the whole party for the submitter, and a log must give every
+        // version the same state.
         let counts_as_submitter =
             !self.strict_classes && roster.party(&owner) == roster.party(submitter);
         let submitter = if counts_as_submitter { &owner } else { submitter };

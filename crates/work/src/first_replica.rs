@@ -14,9 +14,9 @@ use protocol::{JobId, TaskIndex};
 use std::collections::BTreeSet;
 
 /// A replica is slow after this multiple of its expected run time.
-const LONG: u64 = 4;
+const SLOW_FACTOR: u64 = 4;
 /// No replica is slow before this time, in milliseconds.
-const SHORT_MS: u64 = 2_000;
+const MIN_SLOW_MS: u64 = 2_000;
 
 impl TaskAttempts {
     /// Updates the first replica after a candidate was skipped: its copy takes over, or the task
@@ -96,7 +96,7 @@ impl Work {
         let Some(record) = self.jobs.get(&job) else { return };
         let alone = record.order.payload.verification.k == 1;
         let Some(expected_ms) = self.expected_ms(record, node).filter(|_| alone) else { return };
-        let due = step.now.after_ms(expected_ms.saturating_mul(LONG).max(SHORT_MS));
+        let due = step.now.after_ms(expected_ms.saturating_mul(SLOW_FACTOR).max(MIN_SLOW_MS));
         self.check_straggler_at(job, task, due);
     }
 
@@ -127,7 +127,7 @@ impl Work {
             return;
         }
         let Some(candidate) = self.best_for_copy(&job, task) else {
-            return self.check_straggler_at(job, task, step.now.after_ms(SHORT_MS));
+            return self.check_straggler_at(job, task, step.now.after_ms(MIN_SLOW_MS));
         };
         if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) {
             attempts.copy = Some(candidate);

@@ -109,7 +109,8 @@ impl Guest {
 }
 
 impl Guests {
-    /// How long an order may take to follow its [`GuestInput::Job`]. Proposals time out much sooner.
+    /// How long an order may take to follow its [`GuestInput::Job`]. Proposals time out much
+    /// sooner.
     const ORDER_WAIT_MS: u64 = 3_600_000;
 
     pub(crate) fn is_unused(&self) -> bool {

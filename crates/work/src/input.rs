@@ -144,8 +144,8 @@ pub enum Input {
     Cancel {
         job: JobId,
     },
-    /// The home adds tasks to a standing order. Ignored unless they follow those that the order has,
-    /// and the order is open.
+    /// The home adds tasks to a standing order. Ignored unless they follow those that the order
+    /// has, and the order is open.
     AddTasks {
         job: JobId,
         addition: Addition,
@@ -199,7 +199,7 @@ pub enum Input {
         /// `None` ends the reservation.
         reservation: Option<Reservation>,
     },
-    /// A flow starts, changes, or gets further.
+    /// A flow starts, changes, or makes progress.
     Flow(FlowInput),
     /// The record of a service changes.
     Service(ServiceInput),
@@ -209,7 +209,8 @@ pub enum Input {
     Bucket(crate::buckets::BucketInput),
     /// Earlier versions cannot read this, so guests wait for new rules.
     Guest(crate::guests::GuestInput),
-    /// Keys, locks or commits change. Earlier versions cannot read this, so keys wait for new rules.
+    /// Keys, locks or commits change. Earlier versions cannot read this, so keys wait for new
+    /// rules.
     Kv(crate::kv::KvInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
@@ -225,8 +226,8 @@ pub enum Input {
     /// From here on, the class of a job also excludes the other owners of the submitter's party.
     /// Earlier versions cannot read this input, so the leader submits it only once all are updated.
     StrictClasses,
-    /// Replaces the owner's judgements of nodes; all others have the default. Earlier versions cannot
-    /// read this input, so the leader waits for [`protocol::trust::TRUST_RULES`].
+    /// Replaces the owner's judgements of nodes; all others have the default. Earlier versions
+    /// cannot read this input, so the leader waits for [`protocol::trust::TRUST_RULES`].
     Judgements(Vec<(PublicKey, Judgement)>),
     /// Replaces the nodes that have proven their boot values for a job that asks for it. Such a job
     /// starts nothing before this input.

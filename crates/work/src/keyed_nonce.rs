@@ -1,5 +1,5 @@
-//! Nonces of orders with an idempotency key. Such a nonce names the key and the request, so the queue
-//! is enough to find the job of a repeated request, on every machine of the cluster.
+//! Nonces of orders with an idempotency key. Such a nonce names the key and the request, so the
+//! queue is enough to find the job of a repeated request, on every machine of the cluster.
 
 use identity::Digest;
 use std::ops::Range;

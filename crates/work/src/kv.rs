@@ -1,7 +1,7 @@
 //! The keys and locks that the cluster's log orders, and the commits that wait for the ledger.
 //!
-//! A member proposes many steps in one input, and finds their outcomes in its session. Leases follow
-//! the time of the log.
+//! A member proposes many steps in one input, and finds their outcomes in its session. Leases
+//! follow the time of the log.
 
 use identity::{Digest, PublicKey};
 use protocol::{
@@ -22,7 +22,8 @@ use std::{
 
 /// Maximum number of commits that wait for the ledger at a time.
 pub const MAX_PREPARED: usize = 256;
-/// Applied commits that are kept, for the member that began them and to acknowledge their decisions.
+/// Applied commits that are kept, for the member that began them and to acknowledge their
+/// decisions.
 const MAX_FINISHED: usize = LedgerWrite::MAX_DECISIONS;
 /// Sessions that are kept. Only machines that have left the cluster can exceed this number.
 const MAX_SESSIONS: usize = 4_096;
@@ -39,8 +40,8 @@ pub struct KvInput {
     pub steps: Vec<Step>,
 }
 
-/// `routes` is the version of the last removal of a prefix, in the state of the ledger from which the
-/// member knows that the keys belong to the cluster.
+/// `routes` is the version of the last removal of a prefix, in the state of the ledger from which
+/// the member knows that the keys belong to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Step {
@@ -48,7 +49,8 @@ pub enum Step {
         routes: u64,
         operation: Operation,
     },
-    /// Checks the cluster's part of a commit, and holds its keys until the ledger has decided its own.
+    /// Checks the cluster's part of a commit, and holds its keys until the ledger has decided its
+    /// own.
     Prepare {
         routes: u64,
         operation: Operation,
@@ -203,14 +205,14 @@ impl KvTable {
         }
     }
 
-    /// The time of the log has gone back, or comes from another leader's clock now. The difference says
-    /// nothing about how much time has passed, so it does not count against any lease.
+    /// The time of the log has gone back, or comes from another leader's clock now. The difference
+    /// says nothing about how much time has passed, so it does not count against any lease.
     pub(crate) fn change_clock(&mut self, before: Time, now: Time) {
         self.table.carry_leases_over(before, now);
     }
 
-    /// Skips the versions and fencing numbers that a lost log may have given out. It cannot have given
-    /// out more than one in a microsecond.
+    /// Skips the versions and fencing numbers that a lost log may have given out. It cannot have
+    /// given out more than one in a microsecond.
     pub(crate) fn skip_versions(&mut self, now: Time) {
         if !self.is_unused() {
             self.table.restart_at(now.0.saturating_mul(1_000));

@@ -9,9 +9,9 @@ use protocol::{Job, Time};
 
 /// A replica may be silent for this multiple of the longest run time of its program, if that is
 /// known.
-const OF_MOST: u64 = 4;
+const LONGEST_FACTOR: u64 = 4;
 /// The same for the mean run time. The longer of the two times counts.
-const OF_MEAN: u64 = 20;
+const MEAN_FACTOR: u64 = 20;
 
 impl Work {
     /// How long a replica of this job may be silent on a node.
@@ -30,14 +30,14 @@ pub(crate) fn lease_ms(
     class: &NodeClass,
     job: &Job,
 ) -> u64 {
-    let most_ms = job.limits.wall_ms.saturating_add(config.lease_ms);
+    let max_ms = job.limits.wall_ms.saturating_add(config.lease_ms);
     let (mean, longest) = (
         runtime_stats.expected_ms(&job.program, class),
-        runtime_stats.most_ms(&job.program, class),
+        runtime_stats.longest_ms(&job.program, class),
     );
-    let (Some(mean), Some(longest)) = (mean, longest) else { return most_ms };
-    let expected_ms = mean.saturating_mul(OF_MEAN).max(longest.saturating_mul(OF_MOST));
-    expected_ms.saturating_add(config.lease_ms).min(most_ms)
+    let (Some(mean), Some(longest)) = (mean, longest) else { return max_ms };
+    let expected_ms = mean.saturating_mul(MEAN_FACTOR).max(longest.saturating_mul(LONGEST_FACTOR));
+    expected_ms.saturating_add(config.lease_ms).min(max_ms)
 }
 
 /// When the lease of a replica ends if its node sends nothing more.

@@ -2,13 +2,14 @@
 //!
 //! [`Work`] is a state machine: it takes [`Input`]s and returns [`Effect`]s. It assigns replicas of
 //! every task to K nodes of different parties and collects their commitments. It then shows each
-//! node all commitments and compares the outcomes that the nodes reveal. Each agreement stays in the
-//! outbox until the ledger has accepted it.
+//! node all commitments and compares the outcomes that the nodes reveal. Each agreement stays in
+//! the outbox until the ledger has accepted it.
 //!
 //! `queue_snapshot` decides which job gets a free slot, `dispatch` assigns tasks to slots,
 //! `eligibility` decides which nodes may run a job, `score` ranks them, and `place` follows the
 //! draw. `runtime_stats` measures programs and nodes. [`Work::placement`], [`Work::position`] and
-//! [`Work::node`] explain these decisions to users. [`flow`] has the streams, whose steps are tasks.
+//! [`Work::node`] explain these decisions to users. [`flow`] has the streams, whose steps are
+//! tasks.
 //!
 //! Rules between a home and its workers:
 //!
@@ -152,7 +153,8 @@ pub struct Work {
     verdict_fuel: Option<u64>,
     #[serde(default, skip_serializing_if = "locality::Locality::is_empty")]
     locality: locality::Locality,
-    /// Nodes that made room for a critical job, and the turn until which background jobs wait there.
+    /// Nodes that made room for a critical job, and the turn until which background jobs wait
+    /// there.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
     yielding: BTreeMap<(PublicKey, JobId), u64>,
     #[serde(default, skip_serializing_if = "flow::Flows::is_unused")]

@@ -1,8 +1,9 @@
 //! Sends tasks to the nodes that have their inputs.
 //!
 //! The home remembers which nodes read or wrote each large file. When a job starts, it earmarks the
-//! first replica of a task for the node with most of its bytes. All of this is a hint: a node that has
-//! deleted a file fetches it again, and an idle node takes the tasks of one that is full or away.
+//! first replica of a task for the node with most of its bytes. All of this is a hint: a node that
+//! has deleted a file fetches it again, and an idle node takes the tasks of one that is full or
+//! away.
 
 use crate::{
     JobRecord, Work,
@@ -144,7 +145,8 @@ impl Work {
         }
     }
 
-    /// Earmarks the tasks of a job that is about to start, and notes each node's share of its inputs.
+    /// Earmarks the tasks of a job that is about to start, and notes each node's share of its
+    /// inputs.
     pub(crate) fn earmark_tasks(&mut self, job: &JobId) {
         let Some((_, inputs)) = self.locality.inputs.get(job) else { return };
         let is_wanted = |record: &&JobRecord| {
@@ -193,8 +195,8 @@ impl Work {
         earmarked
     }
 
-    /// The new task for a node: one that is earmarked for it, else one that is not earmarked, else one
-    /// whose node cannot take it.
+    /// The new task for a node: one that is earmarked for it, else one that is not earmarked, else
+    /// one whose node cannot take it.
     pub(crate) fn new_task_for(
         &self,
         record: &JobRecord,

@@ -64,12 +64,12 @@ impl Work {
                 self.timers.set(record.gather_until, Timer::Gather(job));
                 return;
             }
-            let (most_tasks, most_bytes) = (self.config.batch_tasks, self.config.tx_bytes);
+            let (max_tasks, max_bytes) = (self.config.batch_tasks, self.config.tx_bytes);
             let Some(record) = self.jobs.get_mut(&job) else { return };
             if record.is_of_flow() {
-                record.keep_covered(most_tasks, most_bytes);
+                record.keep_covered(max_tasks, max_bytes);
             }
-            let (pending, too_large) = pack(record, &record.agreed, most_tasks, most_bytes);
+            let (pending, too_large) = pack(record, &record.agreed, max_tasks, max_bytes);
             for task in too_large {
                 self.reject_tasks(job, &[task], step);
             }
@@ -204,25 +204,25 @@ impl Work {
 pub(crate) fn pack(
     record: &JobRecord,
     agreed: &BTreeMap<TaskIndex, Settlement>,
-    most_tasks: usize,
-    most_bytes: usize,
+    max_tasks: usize,
+    max_bytes: usize,
 ) -> (Option<PendingTx>, Vec<TaskIndex>) {
     let mut builder = TxBuilder::new(record);
     let mut too_large = Vec::new();
     // Conflicts are rare. The limit bounds the cost of a node that causes them on purpose.
-    for settlement in agreed.values().take(most_tasks.saturating_mul(4)) {
+    for settlement in agreed.values().take(max_tasks.saturating_mul(4)) {
         let is_apart = |first: &Settlement| settlement.alone || settlement.redrawn != first.redrawn;
         if builder.tasks.first().is_some_and(is_apart) {
             continue;
         }
-        match builder.add(settlement, most_bytes) {
+        match builder.add(settlement, max_bytes) {
             Added::Yes => {}
             Added::Conflict => continue,
             Added::TooLarge if builder.tasks.is_empty() => too_large.push(settlement.agreed.task),
             Added::TooLarge => break,
         }
         let alone = builder.tasks.first().is_some_and(|first| first.alone);
-        if alone || builder.tasks.len() >= most_tasks {
+        if alone || builder.tasks.len() >= max_tasks {
             break;
         }
     }
@@ -251,7 +251,7 @@ impl<'a> TxBuilder<'a> {
     /// Adds a task with its batches, unless they conflict with the other tasks. A transaction may
     /// hold one commitment and one reveal of each replica, and reveals only of executors and of
     /// nodes that are listed as skipped.
-    fn add(&mut self, settlement: &'a Settlement, most_bytes: usize) -> Added {
+    fn add(&mut self, settlement: &'a Settlement, max_bytes: usize) -> Added {
         let record = self.record;
         let task = settlement.agreed.task;
         let mut size_bytes = self.size_bytes + canonical::encode(&settlement.agreed).len();
@@ -287,7 +287,7 @@ impl<'a> TxBuilder<'a> {
         if replicas.any(|(_, attempt)| !settlement.allowed_reveals.contains(attempt)) {
             return Added::Conflict;
         }
-        if size_bytes > most_bytes {
+        if size_bytes > max_bytes {
             return Added::TooLarge;
         }
         // `append` would rebuild the whole set.

@@ -2,8 +2,8 @@
 //!
 //! If the config and the job allow it, a score chooses the node of the first replica. The draw
 //! orders the candidates, and the other replicas go to the first ones that are of different parties
-//! and were not skipped. The home waits for a candidate that is busy with its tasks, that it has yet to
-//! dial, or that disconnected a moment ago, because none of these is a reason to skip it.
+//! and were not skipped. The home waits for a candidate that is busy with its tasks, that it has
+//! yet to dial, or that disconnected a moment ago, because none of these is a reason to skip it.
 
 use crate::{
     Work,

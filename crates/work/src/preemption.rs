@@ -1,7 +1,7 @@
 //! A critical job stops the background replicas that are in its way.
 //!
-//! A stopped replica waits for the same node and keeps its attempt, so it is neither lost nor skipped,
-//! and the draw stays as it was. Each replica is stopped at most once.
+//! A stopped replica waits for the same node and keeps its attempt, so it is neither lost nor
+//! skipped, and the draw stays as it was. Each replica is stopped at most once.
 
 use crate::{
     Effect, JobRecord, Work,
@@ -40,7 +40,8 @@ impl Work {
             })
     }
 
-    /// The nodes that critical jobs use or wait for, with the cores for replicas that have no slot yet.
+    /// The nodes that critical jobs use or wait for, with the cores for replicas that have no slot
+    /// yet.
     fn critical_demand(&self, queue: &QueueSnapshot) -> Vec<(PublicKey, JobId, usize)> {
         let mut demand = Vec::new();
         let entries = queue.entries().iter().enumerate();
@@ -64,7 +65,8 @@ impl Work {
         demand
     }
 
-    /// Stops replicas of these jobs, the latest first, until all others have a core and `cores` are free.
+    /// Stops replicas of these jobs, the latest first, until all others have a core and `cores` are
+    /// free.
     fn free_cores(
         &mut self,
         node: &PublicKey,

@@ -45,13 +45,13 @@ impl Reservation {
     pub fn check(&self, now: Time) -> Result<(), Error> {
         let wrong = |reason: &'static str| Err(Error::Reservation { reason });
         if self.until <= now || self.until <= self.from {
-            return wrong("it has ended already; let it end later");
+            return wrong("it has ended already; choose a later end");
         }
         if self.nodes.is_empty() || self.nodes.len() > NODES {
             return wrong("it names no nodes, or more than 256");
         }
         if self.resources().is_nothing() {
-            return wrong("it holds nothing back; name cores, memory or GPUs");
+            return wrong("it reserves nothing; name cores, memory or GPUs");
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ const MEASURABLE_MS: u64 = 50;
 /// this much in about half a second.
 const MEASURABLE_FUEL: u64 = 1_000_000_000;
 /// A node that claims to be more than this many times faster than the home is not believed.
-const BELIEVED: u64 = 20;
+const MAX_SPEED_RATIO: u64 = 20;
 
 impl Work {
     /// Records the run time of a replica that has committed.
@@ -87,6 +87,6 @@ impl Work {
     fn is_impossible(&self, fuel: u64, took_ms: u64) -> bool {
         let Some(own) = self.workers.fuel_ms(&self.me) else { return false };
         // Plus one, because timestamps are whole milliseconds.
-        fuel / took_ms.saturating_add(1) > own.max(1).saturating_mul(BELIEVED)
+        fuel / took_ms.saturating_add(1) > own.max(1).saturating_mul(MAX_SPEED_RATIO)
     }
 }

@@ -28,8 +28,8 @@ pub struct Weights {
     pub history: u32,
     /// Round-trip time to the node. Default 100.
     pub latency: u32,
-    /// The node's share of the job's large inputs. If no node has any: whether it has run the program
-    /// before, or is the home's own node. Default 100.
+    /// The node's share of the job's large inputs. If no node has any: whether it has run the
+    /// program before, or is the home's own node. Default 100.
     pub locality: u32,
     /// Price of the node. Default 50.
     pub price: u32,

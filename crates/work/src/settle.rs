@@ -9,7 +9,7 @@ use identity::PublicKey;
 use protocol::{Agreed, Height, JobEvent, JobId, NotAgreed, TaskIndex, Time, draw::Skip};
 use std::collections::BTreeSet;
 
-/// From this many consecutive tasks on, tasks that end together share one event.
+/// At least this many consecutive tasks that end together share one event.
 const RANGE_TASKS: u32 = 64;
 /// Tasks of a job for which the home keeps details after they ended without agreement.
 const UNFINISHED_TASKS: usize = 16;

@@ -13,12 +13,12 @@ use protocol::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of replicas or tasks in one message.
-const NAMED: usize = 10_000;
+const MAX_MESSAGE_TASKS: usize = 10_000;
 /// Maximum size of one member of a commitment set.
 const MEMBER_BYTES: usize = 128;
 /// Maximum size of one commitment leaf.
 const LEAF_BYTES: usize = 64;
-/// Size of sets and batches from which on a message is sent: half of the limit, so that one more
+/// The size of sets and batches at which a message is sent: half of the limit, so that one more
 /// task with the largest number of batches still fits.
 const SETS_BYTES: usize = MESSAGE_BYTES / 2;
 
@@ -104,7 +104,7 @@ impl Work {
             let replicas: Vec<_> = replicas.into_iter().collect();
             let addition_of = |(task, _): &(TaskIndex, Attempt)| record.addition_of(*task);
             let together = replicas.chunk_by(|one, other| addition_of(one) == addition_of(other));
-            for chunk in together.flat_map(|replicas| replicas.chunks(NAMED)) {
+            for chunk in together.flat_map(|replicas| replicas.chunks(MAX_MESSAGE_TASKS)) {
                 let message = ToWorker::Assign {
                     order: record.order.clone(),
                     drawn,
@@ -126,7 +126,7 @@ impl Work {
         for ((to, job), tasks) in closes {
             for (job, tasks) in self.by_statement_id(job, tasks) {
                 let tasks: Vec<_> = tasks.into_iter().collect();
-                for chunk in tasks.chunks(NAMED).filter(|_| self.workers.is_up(&to)) {
+                for chunk in tasks.chunks(MAX_MESSAGE_TASKS).filter(|_| self.workers.is_up(&to)) {
                     let message = ToWorker::Close { job, tasks: chunk.to_vec() };
                     effects.push(Effect::Send { to, message });
                 }
@@ -134,8 +134,8 @@ impl Work {
         }
     }
 
-    /// Tasks of a job by the id in the statements about them. A job that has ended keeps the id with
-    /// which its node asked.
+    /// Tasks of a job by the id in the statements about them. A job that has ended keeps the id
+    /// with which its node asked.
     fn by_statement_id(
         &self,
         job: JobId,

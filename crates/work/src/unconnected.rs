@@ -1,4 +1,5 @@
-//! Unconnected nodes: the home has no connection to them, and no reason to think that they are offline.
+//! Unconnected nodes: the home has no connection to them, and no reason to think that they are
+//! offline.
 //!
 //! A task waits for an unconnected candidate. The leader dials [`Work::nodes_to_dial`], and reports
 //! each as [`crate::Input::Connected`] or [`crate::Input::Gone`].
@@ -42,7 +43,8 @@ impl Work {
         self.jobs.values().any(needs_nodes)
     }
 
-    /// The unconnected nodes that the draw has named, and one for each task that any node could take.
+    /// The unconnected nodes that the draw has named, and one for each task that any node could
+    /// take.
     pub fn nodes_to_dial(&self) -> BTreeSet<PublicKey> {
         let mut wanted: BTreeSet<_> =
             self.unconnected().filter(|node| self.is_in_use(node)).copied().collect();

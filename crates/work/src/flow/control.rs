@@ -1,4 +1,4 @@
-//! What the owner changes in a flow: whether it runs, its limits, and the code of its stages.
+//! The owner's changes to a flow: whether it runs, its limits, and the code of its stages.
 
 use super::{Flow, FlowRefusal, RunState, Stage, Stream, Trial, TrialStart, progress::require};
 use protocol::flow::{DEAD, FlowSpec, LATE, SinkSpec, StageCode, TRIAL, side_name};
@@ -10,7 +10,7 @@ impl Flow {
         self.problems.clear();
     }
 
-    /// Why another description is not one of this flow. It may differ in limits, times and
+    /// Why another description conflicts with this flow. It may differ in limits, times and
     /// verification, may have other sinks, and may name the code that a stage runs now.
     pub fn conflict_with(&self, other: &FlowSpec) -> Option<String> {
         let own = &self.spec;
@@ -47,7 +47,8 @@ impl Flow {
         Some(format!("its sink {name} reads another stream"))
     }
 
-    /// A further sink of a stream whose first lines are gone. A sink counts lines from the first one.
+    /// A new sink that reads a stream whose first lines are gone, if there is one. A sink counts
+    /// lines from the first one.
     pub fn too_late_sink<'a>(&self, spec: &'a FlowSpec) -> Option<&'a str> {
         let has_dropped = |input| self.streams.get(input).is_some_and(|kept| kept.start.lines > 0);
         let mut new = spec.sinks.iter().filter(|(name, _)| !self.sinks.contains_key(*name));

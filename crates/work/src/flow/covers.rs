@@ -1,4 +1,4 @@
-//! Keeps the steps of a flow off the ledger whose outcomes a later step covers ([`protocol::Cover`]).
+//! Keeps a flow's step off the ledger if a later step covers its outcome ([`protocol::Cover`]).
 
 use crate::{
     TaskStatus,
@@ -9,8 +9,8 @@ use protocol::{Cover, OutcomeDigest, TaskIndex, UnrecordedPart};
 use std::collections::BTreeMap;
 
 impl JobRecord {
-    /// The cover for tasks that are added now: the agreed tasks that no transaction has, up to the first
-    /// task that still runs.
+    /// The cover for tasks that are added now: the agreed tasks that no transaction has, up to the
+    /// first task that still runs.
     pub fn next_cover(&self) -> Option<Cover> {
         let first = *self.agreed.keys().next().filter(|_| self.is_of_flow())?;
         let (mut end, mut outcomes) = (first, Vec::<OutcomeDigest>::new());
@@ -28,8 +28,8 @@ impl JobRecord {
         Some(Cover::new(first, end, &outcomes))
     }
 
-    /// Takes the agreed tasks out of the outbox that another one in it covers.
-    pub(crate) fn keep_covered(&mut self, most_tasks: usize, most_bytes: usize) {
+    /// Removes from the outbox the agreed tasks that another task in it covers.
+    pub(crate) fn keep_covered(&mut self, max_tasks: usize, max_bytes: usize) {
         let covers = self.agreed.keys().filter_map(|task| self.cover_of(*task));
         let Some(cover) = covers.max_by_key(|cover| cover.end) else { return };
         // The ledger must have the tasks of its disputes.
@@ -38,7 +38,7 @@ impl JobRecord {
         let covered: Vec<_> = self.agreed.keys().copied().filter(is_covered).collect();
         let taken = covered.iter().filter_map(|task| self.agreed.remove_entry(task));
         let mut covered: BTreeMap<TaskIndex, Settlement> = taken.collect();
-        while let (Some(kept), _) = pack(self, &covered, most_tasks, most_bytes) {
+        while let (Some(kept), _) = pack(self, &covered, max_tasks, max_bytes) {
             kept.tasks.iter().for_each(|settlement| drop(covered.remove(&settlement.agreed.task)));
             self.covered.push(kept);
         }

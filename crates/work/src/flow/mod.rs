@@ -1,9 +1,9 @@
 //! The flows of a home: their streams, how far each part is, and their standing orders.
 //!
-//! The node reads sources, runs steps and writes sinks, and reports each result as a [`FlowUpdate`].
-//! An update names the state from which it was made, and the home refuses it if that state has
-//! changed. So one entry of the cluster's log accepts a step with its output, its states and its
-//! place in its inputs, and a former leader cannot add the same lines again.
+//! The node reads sources, runs steps and writes sinks, and reports each result as a
+//! [`FlowUpdate`]. An update names the state that it is based on, and the home refuses it if that
+//! state has changed. So one entry of the cluster's log accepts a step with its output, its states
+//! and its place in its inputs, and a former leader cannot add the same lines again.
 
 mod control;
 mod covers;
@@ -31,9 +31,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Flows of one home.
-const FLOWS: usize = 256;
+const MAX_FLOWS: usize = 256;
 /// Requests whose answers the home remembers. The sender reads its answer at once.
-const ANSWERS: usize = 4_096;
+const MAX_ANSWERS: usize = 4_096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Flows {
@@ -72,7 +72,7 @@ impl Work {
         }
         let answer = self.update_flow(&name, id, update, step);
         self.close_unneeded_orders(&name, step);
-        if self.flows.answers.len() == ANSWERS {
+        if self.flows.answers.len() == MAX_ANSWERS {
             self.flows.answers.pop_front();
         }
         self.flows.answers.push_back((request, answer.err()));
@@ -91,7 +91,7 @@ impl Work {
             if flows.contains_key(name) {
                 return Err(FlowRefusal::Outdated);
             }
-            if flows.len() >= FLOWS {
+            if flows.len() >= MAX_FLOWS {
                 return Err(FlowRefusal::TooManyFlows);
             }
             flows.insert(name.into(), Flow::new(id, *spec, machine, step.now));

@@ -1,4 +1,4 @@
-//! Accepts what sources have read, what steps have written, and what sinks have had.
+//! Records the progress of sources, stages and sinks.
 
 use super::{AcceptedStep, Append, Flow, FlowRefusal, Problem, RunState, Sink, Stage};
 use protocol::{

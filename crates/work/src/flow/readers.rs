@@ -1,10 +1,11 @@
-//! What the readers of a stream may have, and whether its writer must wait for them.
+//! How far the readers of a stream may read, and whether its writer must wait for them.
 
 use super::{Flow, control::streams_of};
 use protocol::flow::{Batch, Offset, Origin, Wait, producer_of};
 use std::collections::BTreeMap;
 
-/// The writer of a stream waits once it has so many recent batches, which bounds the state of the home.
+/// The writer of a stream waits once it has this many recent batches, which bounds the state of the
+/// home.
 const MAX_RECENT_BATCHES: usize = 4_096;
 
 impl Flow {
@@ -26,7 +27,7 @@ impl Flow {
         self.offered_steps(stage, Wait { agreed: true, depth: 0 }, &mut BTreeMap::new())
     }
 
-    /// `known` has the offered steps of stages, so that each is looked at once.
+    /// `known` has the offered steps of stages, so that each is visited once.
     fn offered<'a>(&'a self, name: &'a str, wait: Wait, known: &mut BTreeMap<&'a str, u64>) -> u64 {
         let (stream, producer) = (&self.streams[name], producer_of(name));
         if stream.ended || wait == Wait::default() {
@@ -80,7 +81,7 @@ impl Flow {
     }
 
     /// The stage or sink that is furthest behind in a stream, and by how many bytes. Trials do not
-    /// count, nor do sinks that have all that they want yet.
+    /// count, nor do sinks that have read all lines offered to them.
     pub fn slowest_reader<'a>(&'a self, stream: &'a str) -> Option<(&'a str, u64)> {
         let counts = |(name, cursor): &(&str, Offset)| match self.spec.sinks.get(*name) {
             Some(sink) => cursor.lines < self.offered_lines(stream, sink.wait),

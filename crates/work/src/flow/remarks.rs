@@ -1,4 +1,4 @@
-//! What the program of a stage reports about likely mistakes.
+//! The warnings of a stage's program about likely mistakes.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Moves old batches out of the state of the home, and forgets them after their time.
+//! Moves old batches out of the state of the home, and drops them after their retention period.
 
 use super::{Flow, FlowRefusal, Segment, progress::require, readers::step_number};
 use objects::Cid;
@@ -9,13 +9,14 @@ use protocol::{
 
 /// Batches of a segment.
 pub const SEGMENT_BATCHES: usize = 256;
-/// Batches of a stream that stay recent in any flow.
+/// The minimum number of recent batches that a stream keeps.
 const MIN_RECENT_BATCHES: usize = 64;
-/// Segments of a stream that all its readers have had. With ten batches a second they last 19 days.
-const SEGMENTS: usize = 65_536;
-/// Closed orders of a flow that stay however old they are, and that stay at most.
+/// The maximum number of fully read segments that a stream keeps. With ten batches a second they
+/// last 19 days.
+const MAX_SEGMENTS: usize = 65_536;
+/// The minimum and maximum number of closed orders that a flow keeps.
 const CLOSED_ORDERS: (usize, usize) = (64, 16_384);
-/// How long a trial can make its stage's streams stay beyond their time.
+/// How long a trial can keep its stage's streams beyond their retention period.
 const TRIAL_GRACE_MS: u64 = 86_400_000;
 
 impl Flow {
@@ -75,7 +76,7 @@ impl Flow {
         let Some(oldest) = segments.front() else { return false };
         let is_old = now.since_ms(oldest.last_time) >= self.retention_of(name).keep_ms;
         let followed = self.trial_of(name).and_then(|stage| stage.trial);
-        (is_old || segments.len() > SEGMENTS)
+        (is_old || segments.len() > MAX_SEGMENTS)
             && self.readers(name).all(|(_, cursor)| cursor >= oldest.span.end)
             && followed.is_none_or(|trial| {
                 trial.first_unread_step >= oldest.first_batch + SEGMENT_BATCHES as u64
@@ -92,14 +93,14 @@ impl Flow {
             let at = segments.partition_point(|old| {
                 old.first_batch + SEGMENT_BATCHES as u64 <= trial.first_unread_step
             });
-            let most_ms = self.retention_of(stage).keep_ms.saturating_add(TRIAL_GRACE_MS);
-            segments.get(at).is_some_and(|segment| now.since_ms(segment.last_time) > most_ms)
+            let max_ms = self.retention_of(stage).keep_ms.saturating_add(TRIAL_GRACE_MS);
+            segments.get(at).is_some_and(|segment| now.since_ms(segment.last_time) > max_ms)
         };
         self.spec.stages.keys().find(is_stale).cloned()
     }
 
-    /// Whether the oldest order ended before every step that the cluster keeps, or before the time for
-    /// which any stage keeps its output.
+    /// Whether the oldest order ended before every step that the cluster keeps, or before the time
+    /// for which any stage keeps its output.
     fn has_old_order(&self, now: Time) -> bool {
         let count = self.closed_orders.len();
         let Some(closed) = self.closed_orders.front().and_then(|order| order.finished) else {

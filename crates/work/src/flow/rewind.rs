@@ -70,7 +70,7 @@ impl Flow {
                 stage.watermarks[usize::from(task.shard)] = None;
             }
             stage.confirmed = stage.confirmed.min(batch.number);
-            // The step runs again with the code of now.
+            // The step runs again with the current code.
             if stage.current.first_step > batch.number {
                 stage.current.first_step = batch.number;
                 stage.current.lines_before = batch.span.start.lines;
@@ -78,8 +78,8 @@ impl Flow {
             }
             for ending in [LATE, DEAD] {
                 let side = self.stream_mut(&side_name(name, ending));
-                // Older batches are merged into segments, which cannot be rewound and may hold lines
-                // of this step.
+                // Older batches are merged into segments, which cannot be rewound and may hold
+                // lines of this step.
                 if side.recent.is_empty() && side.batches > 0 {
                     return None;
                 }
@@ -97,7 +97,7 @@ impl Flow {
         Some(())
     }
 
-    /// Makes a sink take back what it may have had beyond the end of its stream.
+    /// Makes a sink take back any lines that it may have received beyond the end of its stream.
     fn correct_sink(&mut self, name: &str, offered_lines: u64) {
         let spec = &self.spec.sinks[name];
         let end = self.streams[&spec.input].end;

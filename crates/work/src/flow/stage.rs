@@ -1,4 +1,4 @@
-//! How far a stage is, and what it runs.
+//! The progress and the code of a stage.
 
 use super::Remarks;
 use protocol::flow::{Offset, StageCode, StateFile};
@@ -6,33 +6,35 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// Earlier versions of a stage's code that the home remembers.
-const VERSIONS: usize = 256;
+const MAX_VERSIONS: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
     /// The version that runs.
     pub current: CodeVersion,
-    /// The oldest first.
+    /// Oldest first.
     pub earlier: VecDeque<CodeVersion>,
     /// How far it has read each input.
     pub cursors: Vec<Offset>,
-    /// Of each shard.
+    /// The state of each shard.
     pub states: Vec<Option<StateFile>>,
-    /// Of each shard, in milliseconds since 1970.
+    /// The watermark of each shard, in milliseconds since 1970.
     pub watermarks: Vec<Option<i64>>,
     pub fuel: u64,
-    /// The latest file that this version has written in vain.
+    /// The latest file that this version has written and the flow ignores.
     pub ignored_file: Option<String>,
-    /// About all lines that this version has read.
+    /// The remarks on all lines that this version has read.
     #[serde(default, skip_serializing_if = "Remarks::is_empty")]
     pub remarks: Remarks,
-    /// Changes when a step that has begun would be wrong: with the code, and when lines are taken back.
+    /// Changes when a step that has begun would be wrong: with the code, and when lines are taken
+    /// back.
     pub epoch: u64,
     /// The steps before this one have agreed results.
     pub confirmed: u64,
     /// A step whose early result was wrong. It runs again without one.
     pub refuted: Option<u64>,
-    /// The steps before this one cannot be taken back, because their states are those of other code.
+    /// The steps before this one cannot be taken back, because their states are those of other
+    /// code.
     pub(super) first_reversible: u64,
     /// Only in the trial of a stage.
     pub trial: Option<Trial>,
@@ -40,7 +42,7 @@ pub struct Stage {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeVersion {
-    /// From 1.
+    /// Starts at 1.
     pub number: u32,
     pub code: StageCode,
     pub first_step: u64,
@@ -51,7 +53,7 @@ pub struct CodeVersion {
 /// A trial repeats the steps of a stage with other code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
-    /// The first step of the stage that it has not read whole.
+    /// The first step of the stage that it has not read completely.
     #[serde(rename = "follows")]
     pub first_unread_step: u64,
     /// Whether the stage waits for the trial, and then takes its code and states.
@@ -89,7 +91,7 @@ impl Stage {
         self.versions().find(|version| version.number == number)
     }
 
-    /// Of all shards together.
+    /// The total size of the states of all shards.
     pub fn state_bytes(&self) -> u64 {
         self.states.iter().flatten().map(|state| state.size_bytes).sum()
     }
@@ -103,7 +105,7 @@ impl Stage {
         if previous.first_step < first_step {
             self.earlier.push_back(previous);
         }
-        if self.earlier.len() > VERSIONS {
+        if self.earlier.len() > MAX_VERSIONS {
             self.earlier.pop_front();
         }
     }

@@ -9,7 +9,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The name under which [`Flow::problems`] has that of the standing orders. No part can have it.
+/// The key in [`Flow::problems`] for the standing orders. No part can have this name.
 pub const ORDERS_PART: &str = ".orders";
 /// Likewise for the segments of the streams.
 pub const HISTORY_PART: &str = ".history";
@@ -24,10 +24,10 @@ pub struct Flow {
     pub state: RunState,
     pub streams: BTreeMap<String, Stream>,
     pub sources: BTreeMap<String, Source>,
-    /// With trials.
+    /// Includes trials.
     pub stages: BTreeMap<String, Stage>,
     pub sinks: BTreeMap<String, Sink>,
-    /// Why parts do not work, until they do again.
+    /// The current problem of each failing part.
     pub problems: BTreeMap<String, Problem>,
     /// The standing orders that take steps now.
     pub orders: Vec<FlowOrder>,
@@ -52,7 +52,7 @@ pub enum RunState {
 pub struct Source {
     /// How often it has added something, or was opened.
     pub appends: u64,
-    /// Where its connector goes on.
+    /// Where its connector resumes.
     pub position: Option<String>,
 }
 
@@ -62,21 +62,21 @@ pub struct Sink {
     pub cursor: Offset,
     /// How often it had to take lines back.
     pub correction: u64,
-    /// It must take back the lines after so many before it gets further ones.
+    /// It must take back the lines after this many before it gets new ones.
     pub take_back: Option<u64>,
     /// Lines that it may have had before the latest lines of its stream were taken back.
     pub(super) offered_lines: u64,
     /// Whether it has all lines of a stream that has ended.
     pub closed: bool,
-    /// Whether it was added or moved, and has not yet set the position that is stored at its address.
-    /// A delivery without new lines says that it has.
+    /// Whether it was added or moved, and has not yet set the position that is stored at its
+    /// address. A delivery without new lines says that it has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_new_address: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Whether somebody has to change something.
+    /// Whether the problem needs a person to fix it.
     pub is_permanent: bool,
     pub message: String,
     pub next: Option<String>,
@@ -150,7 +150,7 @@ impl Flow {
         self.stages.get_mut(name).expect("the caller has found the stage")
     }
 
-    /// Makes the step of a stage outdated that may have begun.
+    /// Invalidates any step of the stage that is in progress.
     pub(super) fn next_epoch(&mut self, stage: &str) {
         self.epochs += 1;
         self.stage_mut(stage).epoch = self.epochs;

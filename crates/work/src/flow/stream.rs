@@ -1,4 +1,4 @@
-//! A stream as the cluster's log has it: its latest batches, and the blocks with the earlier ones.
+//! A stream in the cluster's log: its latest batches, and the blocks with the earlier ones.
 
 use super::Content;
 use objects::Cid;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 /// Corrections whose places a stream remembers for its readers.
-const CORRECTIONS: usize = 256;
+const MAX_CORRECTIONS: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
@@ -40,8 +40,8 @@ pub struct Segment {
 }
 
 impl Stream {
-    /// The lines that have stayed since the stream had so many corrections; `None` if there was no
-    /// further one.
+    /// The lines that have stayed since the stream had this many corrections; `None` if there has
+    /// been no correction since.
     pub fn kept_since(&self, corrections: u64) -> Option<u64> {
         let missed = usize::try_from(self.corrections.saturating_sub(corrections)).ok()?;
         if missed > self.kept_lines.len() {
@@ -50,7 +50,8 @@ impl Stream {
         self.kept_lines.iter().rev().take(missed).copied().min()
     }
 
-    /// When the line after so many lines came, or its segment began; `None` if it has not come.
+    /// When the line after the first `lines` arrived, or its segment began; `None` if it has not
+    /// arrived.
     pub fn time_after(&self, lines: u64) -> Option<Time> {
         let segment = self.segments.partition_point(|segment| segment.span.end.lines <= lines);
         let batch = self.recent.partition_point(|batch| batch.span.end.lines <= lines);
@@ -105,7 +106,7 @@ impl Stream {
     }
 
     pub(super) fn record_correction(&mut self) {
-        if self.kept_lines.len() == CORRECTIONS {
+        if self.kept_lines.len() == MAX_CORRECTIONS {
             self.kept_lines.pop_front();
         }
         self.kept_lines.push_back(self.end.lines);

@@ -28,20 +28,20 @@ pub enum FlowUpdate {
     SetState(RunState),
     /// Other limits and times, and other sinks: see [`super::Flow::conflict_with`].
     Tune(Box<FlowSpec>),
-    /// A standing order takes the place of the one with the same terms. `number` counts the orders of
-    /// the flow before it.
+    /// A standing order takes the place of the one with the same terms. `number` counts the orders
+    /// of the flow before it.
     Order {
         number: u64,
         order: Box<FlowOrder>,
     },
-    /// A source is opened anew, so what it has read before and proposed in vain no longer counts.
+    /// A source is reopened, which invalidates its pending appends.
     Reopen {
         source: String,
     },
     Append(Box<Append>),
     Step(Box<AcceptedStep>),
-    /// Replicas agree with the early results of the steps from `first` on. Their tasks replace those
-    /// of the steps.
+    /// Replicas agree with the early results of the steps from `first` on. Their tasks replace
+    /// those of the steps.
     Confirm {
         stage: String,
         epoch: u64,
@@ -72,7 +72,7 @@ pub enum FlowUpdate {
         corrections: u64,
         cid: Cid,
     },
-    /// Forgets what is older than its stream keeps.
+    /// Drops history that is older than its retention period.
     Trim,
     Problem {
         part: String,
@@ -100,7 +100,7 @@ pub struct Content {
     pub size: Offset,
 }
 
-/// What a source has read.
+/// The lines that a source has read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
     pub source: String,
@@ -115,7 +115,7 @@ pub struct Append {
     pub ended: bool,
 }
 
-/// A step whose tasks have ended well, or that has put a line aside.
+/// A step whose tasks have succeeded, or that has put a line aside.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcceptedStep {
     pub stage: String,
@@ -127,14 +127,14 @@ pub struct AcceptedStep {
     pub output: Content,
     pub late: Content,
     pub dead: Content,
-    /// What the shards have reported.
+    /// The watermarks that the shards have reported.
     pub watermarks: Vec<(u16, i64)>,
     pub fuel: u64,
     /// A file that the program has written, and that means nothing to a flow.
     pub ignored_file: Option<String>,
     #[serde(default, skip_serializing_if = "Remarks::is_empty")]
     pub remarks: Remarks,
-    /// For a trial: the first step of its stage that it has not read whole.
+    /// For a trial: the first step of its stage that it has not read completely.
     #[serde(rename = "follows")]
     pub first_unread_step: Option<u64>,
 }

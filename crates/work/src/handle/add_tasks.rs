@@ -39,8 +39,8 @@ impl Work {
         }
     }
 
-    /// Checks that a standing order can take these tasks now, from index `first` on. `size_bytes` is
-    /// the size of their table.
+    /// Checks that a standing order can take these tasks now, from index `first` on. `size_bytes`
+    /// is the size of their table.
     ///
     /// # Errors
     /// [`Error::Closed`], [`Error::NotNext`] or [`Error::FullOrder`], and the errors of

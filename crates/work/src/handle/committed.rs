@@ -37,8 +37,8 @@ impl Work {
             self.counts.malformed += 1;
             return;
         }
-        let most = self.config.max_batch_leaves(record.order.payload.verification.n);
-        if batch.statement.by != node || !(1..=most).contains(&batch.leaves.len()) {
+        let max_leaves = self.config.max_batch_leaves(record.order.payload.verification.n);
+        if batch.statement.by != node || !(1..=max_leaves).contains(&batch.leaves.len()) {
             self.counts.malformed += 1;
             return;
         }

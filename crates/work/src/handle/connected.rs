@@ -43,7 +43,8 @@ impl Work {
         let Some(record) = self.jobs.get(&job) else { return };
         let attempt = record.candidate(node).and_then(|candidate| record.attempt(task, candidate));
         let (Some(attempt), Some(attempts)) = (attempt, record.attempts(task)) else { return };
-        // The node may have rebooted, and would then start the task again. Its next quote resends it.
+        // The node may have rebooted, and would then start the task again. Its next quote resends
+        // it.
         if record.order.payload.terms.needs.measured_boot
             && !record.measured.as_ref().is_some_and(|all| all.contains(node))
         {

@@ -4,7 +4,7 @@ use crate::{Work, step::StepContext};
 use identity::PublicKey;
 
 /// Characters of the reason that the home keeps.
-const REASON: usize = 200;
+const MAX_REASON_CHARS: usize = 200;
 
 impl Work {
     pub(crate) fn on_cordon(
@@ -13,7 +13,7 @@ impl Work {
         reason: Option<String>,
         step: &mut StepContext<'_>,
     ) {
-        let reason = reason.map(|reason| reason.chars().take(REASON).collect());
+        let reason = reason.map(|reason| reason.chars().take(MAX_REASON_CHARS).collect());
         if self.workers.set_cordon(node, reason) {
             self.eligibility_changed(node, step);
         } else {

@@ -1,7 +1,7 @@
 //! The ledger holds agreements that this home does not remember, because it restarted from an older
 //! state. The agreements count. The ledger has no outcomes, so the home runs these tasks again, and
-//! does not send their agreements a second time. If its replicas find another outcome, somebody else
-//! may have made the agreement, and the home disputes it.
+//! does not send their agreements a second time. If its replicas find another outcome, somebody
+//! else may have made the agreement, and the home disputes it.
 
 use crate::{
     Effect, Work,
@@ -11,8 +11,8 @@ use crate::{
 use identity::Digest;
 use protocol::{Agreements, Height, JobEvent, JobId, TaskIndex};
 
-/// Maximum number of disputes about one transaction. The ledger limits open disputes, and one verdict
-/// is enough to sanction the executors.
+/// Maximum number of disputes about one transaction. The ledger limits open disputes, and one
+/// verdict is enough to sanction the executors.
 const MAX_DISPUTES: usize = 4;
 
 impl Work {
@@ -41,8 +41,8 @@ impl Work {
         step.changed_jobs.insert(job);
     }
 
-    /// Withdraws pending transactions and covered steps whose tasks are on the ledger already. Their other tasks go
-    /// into new transactions.
+    /// Withdraws pending transactions and covered steps whose tasks are on the ledger already.
+    /// Their other tasks go into new transactions.
     fn withdraw_recovered(&mut self, job: JobId, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let has = |record: &crate::JobRecord, tx: &Digest| {

@@ -55,8 +55,8 @@ impl Work {
     }
 
     /// Gives a task the order of candidates of the latest draw, and releases the replicas that the
-    /// earlier one chose. A node that is drawn again continues its replica. Returns false if nothing
-    /// changes.
+    /// earlier one chose. A node that is drawn again continues its replica. Returns false if
+    /// nothing changes.
     pub(crate) fn move_to_latest_draw(
         &mut self,
         job: JobId,

@@ -48,9 +48,9 @@ impl Work {
             self.counts.malformed += 1;
             return;
         }
-        let most = self.config.max_batch_leaves(record.order.payload.verification.n);
+        let max_leaves = self.config.max_batch_leaves(record.order.payload.verification.n);
         let whole = outcomes.len() == batch.leaves.len();
-        if batch.statement.by != node || !whole || !(1..=most).contains(&batch.leaves.len()) {
+        if batch.statement.by != node || !whole || !(1..=max_leaves).contains(&batch.leaves.len()) {
             self.counts.malformed += 1;
             return;
         }

@@ -1,5 +1,5 @@
-//! Takes a service one step towards what its owner wants: starts and stops instances, moves those whose
-//! host is lost, and completes or gives up an update.
+//! Takes a service one step towards its desired state: starts and stops instances, moves those
+//! whose host is lost, and completes or gives up an update.
 
 use super::{HostView, placement};
 use identity::PublicKey;
@@ -27,8 +27,8 @@ struct Step<'a> {
     epochs: &'a mut u64,
 }
 
-/// `hosts` has every node that has an instance or could take one. Their free memory shrinks by what this
-/// places on them.
+/// `hosts` has every node that has an instance or could take one. Their free memory shrinks by what
+/// this places on them.
 pub fn advance(record: &mut ServiceRecord, hosts: &mut BTreeMap<PublicKey, HostView>, now: Time) {
     let ServiceRecord { id, wanted, current, next, failed_update, states, ended, epochs, .. } =
         record;
@@ -86,7 +86,7 @@ impl Step<'_> {
         status.saved.is_none_or(|saved| self.states.get(path) == Some(&saved))
     }
 
-    /// Takes what the host says about an instance, or notices that the host is lost.
+    /// Applies the host's report on an instance, or notices that the host is lost.
     fn observe(&mut self, deployment: &mut Deployment, path: &InstancePath, keeps_state: bool) {
         let Some(HostEpoch { node, epoch }) = deployment.instances[path].host else { return };
         let host = self.hosts.get(&node);
@@ -123,8 +123,8 @@ impl Step<'_> {
         instance.status = Status { reason, children, ..*reported };
     }
 
-    /// A lost host has data that no snapshot has. So the instance waits for it, unless another node can
-    /// take over, or the host was removed from the network.
+    /// A lost host has data that no snapshot has. So the instance waits for it, unless another node
+    /// can take over, or the host was removed from the network.
     fn take_from_lost_host(
         &mut self,
         deployment: &mut Deployment,

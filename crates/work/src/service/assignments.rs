@@ -1,4 +1,4 @@
-//! Turns the records of services into what each host is to run.
+//! Turns the records of services into the assignments of each host.
 
 use super::{HostView, placement};
 use identity::PublicKey;
@@ -21,7 +21,8 @@ pub fn assignments(
         for (path, instance) in &deployment.instances {
             let Some(HostEpoch { node, epoch }) = instance.host else { continue };
             let component = &deployment.components[&path.component()];
-            // A host that has lost its directories must not go back to the state that it began with.
+            // A host that has lost its directories must not go back to the state that it began
+            // with.
             let last = record.states.get(path).copied().filter(|_| component.has_state);
             let variables = component.secrets.iter();
             let secrets = variables

@@ -1,7 +1,8 @@
 //! The services of a home.
 //!
-//! The leader looks at its hosts, and [`advance()`] says what follows for a service. The result enters the
-//! cluster's log as a whole record, and counts only if nothing else has changed the record meanwhile.
+//! The leader polls its hosts, and [`advance()`] computes the next state of a service. The result
+//! enters the cluster's log as a whole record, and counts only if nothing else has changed the
+//! record meanwhile.
 
 mod advance;
 mod assignments;
@@ -22,7 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// Services of one home.
 pub const SERVICES: usize = 1_024;
 /// Changes that the home remembers. Their sender asks at once.
-const REMEMBERED: usize = 1_024;
+const MAX_APPLIED: usize = 1_024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServiceTable {
@@ -54,7 +55,7 @@ impl ServiceTable {
     }
 
     fn remember(&mut self, request: u64) {
-        if self.applied.len() == REMEMBERED {
+        if self.applied.len() == MAX_APPLIED {
             self.applied.pop_front();
         }
         self.applied.push_back(request);

@@ -1,4 +1,5 @@
-//! Chooses the host of an instance. Only the home does that, so a request never goes round in a circle.
+//! Chooses the host of an instance. Only the home does that, so a request never goes round in a
+//! circle.
 
 use identity::PublicKey;
 use protocol::{

@@ -19,8 +19,8 @@ pub(crate) struct Draw {
     /// The beacon and the root of the roster of the latest draw.
     pub(crate) beacon: Digest,
     pub(crate) roster: Digest,
-    /// Node and party of every candidate: those of the first draw, sorted, and then those that later
-    /// draws added. A [`CandidateIndex`] is an index into this list.
+    /// Node and party of every candidate: those of the first draw, sorted, and then those that
+    /// later draws added. A [`CandidateIndex`] is an index into this list.
     pub(crate) nodes: Vec<(PublicKey, PublicKey)>,
     /// Candidates whose party was sanctioned at the time of the draw. `None` if all replicas are
     /// drawn, because the order of candidates then excludes them.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Once the weights reach this sum they are halved, so that recent events count more.
-const RECENT: u32 = 256;
+const DECAY_THRESHOLD: u32 = 256;
 
 /// What a node did since the home first met it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ impl NodeHistory {
     }
 
     fn decay(&mut self) {
-        if self.good + self.bad >= RECENT {
+        if self.good + self.bad >= DECAY_THRESHOLD {
             self.halve(1);
         }
     }
@@ -76,6 +76,6 @@ mod tests {
         (0..1_000).for_each(|_| history.add_success());
         assert!(history.factor() > 980, "{}", history.factor());
         (0..10_000).for_each(|_| history.add_fault(8));
-        assert!(history.factor() < 50 && history.bad < RECENT);
+        assert!(history.factor() < 50 && history.bad < DECAY_THRESHOLD);
     }
 }

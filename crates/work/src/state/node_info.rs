@@ -5,8 +5,8 @@ use identity::PublicKey;
 use objects::Cid;
 use protocol::{Profile, Time};
 
-/// The latest speed counts for one part in this many of the moving average.
-const SHARE: u64 = 8;
+/// The latest speed has the weight `1 / SMOOTHING` in the moving average.
+const SMOOTHING: u64 = 8;
 
 impl Workers {
     /// Stores the profile of a node. Returns whether anything but its time has changed, or `None`
@@ -116,7 +116,7 @@ impl Workers {
     pub(crate) fn record_fuel_rate(&mut self, node: &PublicKey, fuel_ms: u64) {
         if let Some(state) = self.state_mut(node) {
             let before = state.info.seen_fuel_ms.unwrap_or(fuel_ms);
-            state.info.seen_fuel_ms = Some(before - before / SHARE + fuel_ms / SHARE);
+            state.info.seen_fuel_ms = Some(before - before / SMOOTHING + fuel_ms / SMOOTHING);
         }
     }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum number of maintenance windows of one node.
 pub(crate) const WINDOWS: usize = 16;
 /// The number of programs that a node ran last and probably still has.
-const RUN: usize = 16;
+const MAX_RECENT_PROGRAMS: usize = 16;
 
 /// A time in which the owner of a node maintains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -213,7 +213,7 @@ impl NodeState {
         let run = &mut self.info.run;
         run.retain(|other| *other != program);
         run.push(program);
-        if run.len() > RUN {
+        if run.len() > MAX_RECENT_PROGRAMS {
             run.remove(0);
         }
     }

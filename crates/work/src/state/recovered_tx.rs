@@ -48,7 +48,8 @@ impl RecoveredTx {
 /// ended here.
 fn has_outcome(tasks: &Tasks, agreed: &Agreed) -> Option<bool> {
     match tasks.get(agreed.task).map(|record| &record.state) {
-        // A home that restarted from an older state does not know the latest tasks of a standing order.
+        // A home that restarted from an older state does not know the latest tasks of a standing
+        // order.
         None if !tasks.has(agreed.task) => Some(false),
         None => tasks.why(agreed.task).map(|_| false),
         Some(TaskState::Waiting | TaskState::Open(_)) => None,

@@ -5,12 +5,12 @@ use protocol::pairs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The number of measurements from which on a run time is used.
-const ENOUGH: u32 = 4;
+/// The minimum number of measurements before a run time is used.
+const MIN_SAMPLES: u32 = 4;
 /// Run times are stored in this fraction of a millisecond, so that short ones have a precise mean.
-const PARTS: u64 = 16;
-/// The latest run time counts for one part in this many of the moving average.
-const SHARE: u64 = 8;
+const UNITS_PER_MS: u64 = 16;
+/// The latest run time has the weight `1 / SMOOTHING` in the moving average.
+const SMOOTHING: u64 = 8;
 
 /// Nodes with the same processor architecture and about the same speed, as a power of two.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -46,12 +46,12 @@ impl RuntimeStats {
     /// Records the time of a replica from its start to its commitment.
     pub(crate) fn record(&mut self, program: Cid, class: NodeClass, took_ms: u64, most: usize) {
         self.count += 1;
-        let took = took_ms.saturating_mul(PARTS);
+        let took = took_ms.saturating_mul(UNITS_PER_MS);
         let used = self.count;
         let fresh = Runtime { mean: took, most: took, seen: 0, used };
         let runtime = self.runtimes.entry((program, class)).or_insert(fresh);
-        runtime.mean = runtime.mean - runtime.mean / SHARE + took / SHARE;
-        runtime.most = took.max(runtime.most - runtime.most / (4 * SHARE));
+        runtime.mean = runtime.mean - runtime.mean / SMOOTHING + took / SMOOTHING;
+        runtime.most = took.max(runtime.most - runtime.most / (4 * SMOOTHING));
         runtime.seen = runtime.seen.saturating_add(1);
         runtime.used = used;
         if self.runtimes.len() > most.max(1) {
@@ -64,24 +64,24 @@ impl RuntimeStats {
 
     /// The expected run time of a program, if there are enough measurements.
     pub(crate) fn expected_ms(&self, program: &Cid, class: &NodeClass) -> Option<u64> {
-        self.runtime(program, class).map(|runtime| runtime.mean.div_ceil(PARTS))
+        self.runtime(program, class).map(|runtime| runtime.mean.div_ceil(UNITS_PER_MS))
     }
 
     /// The longest recent run time of a program.
-    pub(crate) fn most_ms(&self, program: &Cid, class: &NodeClass) -> Option<u64> {
-        self.runtime(program, class).map(|runtime| runtime.most.div_ceil(PARTS))
+    pub(crate) fn longest_ms(&self, program: &Cid, class: &NodeClass) -> Option<u64> {
+        self.runtime(program, class).map(|runtime| runtime.most.div_ceil(UNITS_PER_MS))
     }
 
     /// The shortest expected run time of a program, of all node classes.
     pub(crate) fn shortest_ms(&self, program: &Cid) -> Option<u64> {
         let first = (*program, NodeClass::default());
         let of_program = self.runtimes.range(first..).take_while(|((cid, _), _)| cid == program);
-        let seen = of_program.filter(|(_, runtime)| runtime.seen >= ENOUGH);
-        seen.map(|(_, runtime)| runtime.mean.div_ceil(PARTS)).min()
+        let seen = of_program.filter(|(_, runtime)| runtime.seen >= MIN_SAMPLES);
+        seen.map(|(_, runtime)| runtime.mean.div_ceil(UNITS_PER_MS)).min()
     }
 
     fn runtime(&self, program: &Cid, class: &NodeClass) -> Option<&Runtime> {
-        self.runtimes.get(&(*program, class.clone())).filter(|runtime| runtime.seen >= ENOUGH)
+        self.runtimes.get(&(*program, class.clone())).filter(|runtime| runtime.seen >= MIN_SAMPLES)
     }
 }
 

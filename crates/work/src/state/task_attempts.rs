@@ -31,16 +31,17 @@ pub(crate) struct Replica {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) took_ms: Option<u64>,
     /// The replica was lost or had no result.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) failed: bool,
-    /// Heartbeats cannot extend the lease past this time. The first one after an assignment sets it.
+    /// Heartbeats cannot extend the lease past this time. The first one after an assignment sets
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) heartbeat_deadline: Option<Time>,
     /// Why the node has no result, if it said so since the last assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) no_result: Option<NoResult>,
     /// A critical job stopped the replica once.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) preempted: bool,
 }
 
@@ -105,7 +106,7 @@ pub(crate) struct TaskAttempts {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first: Option<CandidateIndex>,
     /// The first replica was lost, and the score will choose another node for it.
-    #[serde(rename = "loose", default, skip_serializing_if = "is_false")]
+    #[serde(rename = "loose", default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) reassign: bool,
     /// The node that runs a copy of the only replica, which is slow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -114,15 +115,11 @@ pub(crate) struct TaskAttempts {
     #[serde(rename = "watch", default, skip_serializing_if = "Option::is_none")]
     pub(crate) straggler_check_at: Option<Time>,
     /// The draw chose an observed node, so the task gets a further replica if it can.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) wants_further: bool,
     /// The observed node that also runs the only replica, until it reveals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) probe: Option<CandidateIndex>,
-}
-
-fn is_false(flag: &bool) -> bool {
-    !flag
 }
 
 impl TaskAttempts {

@@ -120,7 +120,8 @@ impl Tasks {
         self.rows.insert(task, row);
     }
 
-    /// Ends the tasks from `from` on that have not started. Returns the start and length of each range.
+    /// Ends the tasks from `from` on that have not started. Returns the start and length of each
+    /// range.
     pub(crate) fn end_rest(
         &mut self,
         mut from: TaskIndex,

@@ -28,9 +28,9 @@ pub(crate) enum Readiness {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Workers {
     me: PublicKey,
-    /// The most uncommitted replicas that one node may have.
+    /// Maximum number of uncommitted replicas that one node may have.
     slots: u32,
-    /// The most nodes to remember.
+    /// Maximum number of nodes to remember.
     peers: usize,
     #[serde(rename = "stations", with = "pairs")]
     nodes: BTreeMap<PublicKey, NodeState>,
@@ -230,10 +230,7 @@ impl Workers {
     pub(crate) fn stall(&mut self, node: &PublicKey) -> Vec<(JobId, TaskIndex)> {
         let Some(state) = self.nodes.get_mut(node) else { return Vec::new() };
         state.stalled = true;
-        let of_job = |(job, tasks): (&JobId, &BTreeSet<TaskIndex>)| {
-            tasks.iter().map(|task| (*job, *task)).collect::<Vec<_>>()
-        };
-        state.queue.iter().flat_map(of_job).collect()
+        self.queue(node)
     }
 
     /// Gives a stalled node another chance. Returns whether it can take a replica now.

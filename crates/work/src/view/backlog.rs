@@ -15,7 +15,7 @@ pub struct PlannedNode<'a> {
     pub profile: Option<&'a Profile>,
 }
 
-/// What such nodes would find to do.
+/// The work that such nodes could take.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
     pub tasks: u64,

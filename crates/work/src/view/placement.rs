@@ -10,7 +10,7 @@ use protocol::{Factors, Ineligible, JobId, TaskIndex};
 use std::cmp::Reverse;
 
 /// Maximum number of nodes in each list.
-const NODES: usize = 64;
+const MAX_NODES: usize = 64;
 
 /// An available node and its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,9 +54,9 @@ impl Work {
             }
         }
         nodes.sort_by_key(|scored| Reverse((scored.score.total, Reverse(scored.node))));
-        let others = nodes.len().saturating_sub(NODES) + passed.len().saturating_sub(NODES);
-        nodes.truncate(NODES);
-        passed.truncate(NODES);
+        let others = nodes.len().saturating_sub(MAX_NODES) + passed.len().saturating_sub(MAX_NODES);
+        nodes.truncate(MAX_NODES);
+        passed.truncate(MAX_NODES);
         let first =
             attempts.and_then(|attempts| attempts.first).map(|candidate| record.node(candidate));
         let weights = self.config.weights.factors();

@@ -40,8 +40,8 @@ impl Work {
         busy.map(|(node, _)| *node).collect()
     }
 
-    /// The last messages to a node about these replicas, if they are still open, so that the leader of
-    /// this home's cluster can send them again.
+    /// The last messages to a node about these replicas, if they are still open, so that the leader
+    /// of this home's cluster can send them again.
     pub fn messages_to_resend(
         &self,
         node: &PublicKey,

@@ -1,4 +1,5 @@
-//! Flows: the home accepts each batch and step once, and takes back what followed from a correction.
+//! Flows: the home accepts each batch and step once, and takes back what followed from a
+//! correction.
 
 use crate::{
     worker::Behaviour::Honest,
@@ -37,12 +38,13 @@ fn content(lines: u64) -> Content {
     Content { cid: cid("lines"), size: place(lines) }
 }
 
-/// The state of a program that has read so many lines.
+/// The state of a program that has read this many lines.
 fn state(lines: u64) -> Option<StateFile> {
     (lines > 0).then(|| StateFile { cid: cid(&lines.to_string()), size_bytes: 1 })
 }
 
-/// The source `in`, the stages `a` and `b` in a row, and three sinks of `b` that differ in their waits.
+/// The source `in`, the stages `a` and `b` in a row, and three sinks of `b` that differ in their
+/// waits.
 fn spec() -> FlowSpec {
     let stage = |input: &str| StageSpec {
         verify: Some(Verification { k: 2, n: 3 }),
@@ -155,7 +157,7 @@ impl Home {
         self.update(self.step_of(name, is_early))
     }
 
-    /// Lets so many lines pass both stages.
+    /// Lets this many lines pass both stages.
     fn pass(&mut self, lines: u64, is_early: bool) {
         self.append(0, lines).unwrap();
         self.step("a", is_early).unwrap();
@@ -444,7 +446,8 @@ fn an_order_is_closed_when_it_is_renewed_and_when_its_flow_stops_or_goes() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Each line of the source is marked by the operation that added it, and a sink copies the marks.
+    /// Each line of the source is marked by the operation that added it, and a sink copies the
+    /// marks.
     #[test]
     fn after_any_history_each_sink_has_the_lines_that_stayed(
         operations in proptest::collection::vec((0..9u8, 1..4u64), 0..80),

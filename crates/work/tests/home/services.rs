@@ -154,7 +154,7 @@ fn a_child_with_state_ends_only_when_the_home_has_its_last_snapshot() {
     let mut scene = Scene::new(1);
     scene.report("0", asking_for(&["db.0"]));
     let saved = SavedState { root: Cid::of(Codec::DagCbor, b"state"), taken: Time(1) };
-    // The parent has started anew, and asks for the child again.
+    // The parent has restarted, and asks for the child again.
     scene.report("0", Status { starts: 2, ..asking_for(&["db.0"]) });
     scene.report(
         "0/db.0",

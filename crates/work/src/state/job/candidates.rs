@@ -6,7 +6,8 @@ use identity::{Digest, PublicKey};
 use protocol::{Height, TaskIndex};
 
 impl JobRecord {
-    /// Height of the block whose beacon first drew the nodes; `None` while the job waits for its draw.
+    /// Height of the block whose beacon first drew the nodes; `None` while the job waits for its
+    /// draw.
     pub fn drawn(&self) -> Option<Height> {
         self.draw.as_ref().map(|draw| draw.height)
     }
