@@ -59,9 +59,9 @@ impl StreamPermits {
         Self::new(streams, Arc::new(|_| true), limits)
     }
 
-    /// Handles every incoming stream in a task of its own, until the network closes. `peer_of` names
-    /// the peer, and `handle` keeps the permit as long as the stream counts. Dropping the future
-    /// ends the tasks.
+    /// Handles every incoming stream in a task of its own, until the network closes. `peer_of`
+    /// names the peer, and `handle` keeps the permit as long as the stream counts. Dropping the
+    /// future ends the tasks.
     pub async fn serve<S, F: Future<Output = ()> + Send + 'static>(
         &self,
         mut incoming: Events<S>,
