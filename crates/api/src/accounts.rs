@@ -9,7 +9,8 @@ pub struct AccountInfo {
     /// The name that the other owner chose; it proves nothing.
     pub name: String,
     pub account: Account,
-    /// Tasks that the other owner's machines ran for this owner, and have not signed a bill for yet.
+    /// Tasks that the other owner's machines ran for this owner, and have not signed a bill for
+    /// yet.
     pub unbilled_tasks: u64,
     /// Their cost, which is not in the balance yet.
     pub unbilled: Sum,
@@ -23,6 +24,7 @@ pub enum AccountChange {
     Credit { limit: Option<Amount> },
     /// Records that the other owner has paid. Repeating it changes nothing.
     Settle { amount: Amount, reference: String },
-    /// Reports a payment to the other owner, whose node settles it if its payment program confirms it.
+    /// Reports a payment to the other owner, whose node settles it if its payment program confirms
+    /// it.
     Paid { amount: Amount, reference: String },
 }

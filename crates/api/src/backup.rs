@@ -59,13 +59,13 @@ pub enum BackupError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The file is not a backup, or one of a later version.
-    #[error("this is no copy of a cluster that this version knows")]
+    #[error("this is not a cluster backup that this version can read")]
     Foreign,
     /// The content of the file is invalid.
-    #[error("the copy is damaged: {0}")]
+    #[error("the backup is damaged: {0}")]
     Damaged(String),
     /// The backup is of another network.
-    #[error("the copy is of the network {of}, this is {ours}")]
+    #[error("the backup belongs to the network {of}, not to {ours}")]
     Network { of: NetworkId, ours: NetworkId },
 }
 
@@ -149,7 +149,7 @@ fn read_head(file: &mut impl Read, network: NetworkId) -> Result<Signed<BackupHe
     }
     head.check(network).map_err(|error| damaged(error.to_string()))?;
     if head.payload.origin_bytes.max(head.payload.state_bytes) > STATE_BYTES {
-        return Err(damaged("it says that it is larger than any copy"));
+        return Err(damaged("it claims to be larger than any backup can be"));
     }
     Ok(head)
 }
@@ -177,10 +177,10 @@ fn check_end(
     head: &Signed<BackupHead>,
 ) -> Result<(), BackupError> {
     if file.read(&mut [0])? > 0 {
-        return Err(damaged("something follows its end"));
+        return Err(damaged("it has extra bytes at its end"));
     }
     if pieces.finish() != head.payload.digest {
-        return Err(damaged("its bytes are not those that were signed"));
+        return Err(damaged("its content does not match its signature"));
     }
     Ok(())
 }
@@ -191,7 +191,7 @@ fn damaged(reason: impl Into<String>) -> BackupError {
 
 fn cut(error: io::Error) -> BackupError {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => damaged("it ends before its end"),
+        io::ErrorKind::UnexpectedEof => damaged("it is truncated"),
         _ => BackupError::Io(error),
     }
 }

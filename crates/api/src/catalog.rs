@@ -9,7 +9,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The names of the keys for which an owner vouches begin so.
+/// The prefix of the names of keys for which an owner vouches.
 pub const SIGNER_PREFIX: &str = ".signers/";
 
 /// The metadata of an entry: any JSON object.
@@ -19,7 +19,7 @@ pub type Metadata = serde_json::Map<String, serde_json::Value>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EntryInfo {
-    /// The shortest text that means this entry on this node, such as `ana/fit@1.2.0`.
+    /// The shortest reference to this entry on this node, such as `ana/fit@1.2.0`.
     pub reference: String,
     pub owner: PublicKey,
     /// The name without its owner and version.
@@ -41,19 +41,19 @@ pub struct EntryInfo {
 }
 
 impl EntryInfo {
-    /// The text that means this entry on every node.
+    /// The reference that identifies this entry on every node.
     pub fn full_name(&self) -> String {
         let version = self.version.as_ref().map(|version| format!("@{version}"));
         format!("{}/{}{}", self.owner, self.name, version.unwrap_or_default())
     }
 }
 
-/// The entry that a name means.
+/// The entry that a name resolves to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NameInfo {
     pub entry: EntryInfo,
-    /// What followed the name in the request: a path into its content.
+    /// The path into its content that followed the name in the request.
     pub path: Vec<String>,
     /// The records of other writers that lost against the entry, the highest first.
     pub superseded: Vec<EntryInfo>,

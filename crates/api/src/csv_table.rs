@@ -1,4 +1,5 @@
-//! Turns the JSON lines of a stream into CSV (RFC 4180). Nodes write it to files, and clients print it.
+//! Turns the JSON lines of a stream into CSV (RFC 4180). Nodes write it to files, and clients print
+//! it.
 
 use protocol::flow::OTHER_COLUMNS;
 use serde::de::{Deserializer, MapAccess, Visitor};
@@ -126,7 +127,8 @@ fn write_row(cells: &[String], out: &mut String) {
     }
 }
 
-/// The members of an object in their order: each name as a header has it, and the JSON of its value.
+/// The members of an object in their order: each name as a header has it, and the JSON of its
+/// value.
 fn members(line: &str) -> Option<Vec<(String, &str)>> {
     let mut reader = serde_json::Deserializer::from_str(line);
     reader.deserialize_map(Members).ok().filter(|_| reader.end().is_ok())

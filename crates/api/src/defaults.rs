@@ -1,4 +1,4 @@
-//! What a job gets where its order says nothing. The command line and the node share these rules.
+//! The defaults of a job. The command line and the node share these rules.
 
 use identity::Digest;
 use protocol::{Distinct, Placement, Verification};

@@ -117,7 +117,7 @@ pub struct ApiError {
     pub code: Code,
     /// What happened, for people: one sentence without a full stop.
     pub message: String,
-    /// What the user can type or do next, if the node knows.
+    /// What the user can run or do next, if the node knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }

@@ -79,7 +79,7 @@ impl CommandSummary {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CommandInfo {
     pub status: CommandStatus,
-    /// The time for which the status holds.
+    /// The time at which the status was taken.
     pub time: Time,
     /// The reruns and rollbacks of the command, the oldest first.
     pub follow_ups: Vec<JobId>,
@@ -100,7 +100,7 @@ pub enum CommandChange {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GrantInfo {
     pub id: Digest,
-    /// Who signed it.
+    /// The key that signed it.
     pub by: PublicKey,
     /// Its rights, such as `read` or `call:shop`.
     pub may: Vec<String>,
@@ -112,7 +112,7 @@ pub struct GrantInfo {
     pub status: GrantStatus,
 }
 
-/// Whether a chain of grants holds.
+/// Whether a chain of grants is valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GrantStatus {
@@ -120,7 +120,7 @@ pub struct GrantStatus {
     pub owner: PublicKey,
     /// Its holder: the owner that has the holder's key, or else that key.
     pub holder: PublicKey,
-    /// Why it does not hold.
+    /// Why it is not valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
     /// Whether the reason is a revocation.

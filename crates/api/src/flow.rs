@@ -1,4 +1,4 @@
-//! What a node tells about its flows, and how clients change them.
+//! The state of a node's flows, and the changes that clients make to them.
 
 use identity::PublicKey;
 use objects::Cid;
@@ -8,20 +8,21 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A flow and how far it is. Lines are numbered from 1.
+/// A flow and its progress. Lines are numbered from 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FlowInfo {
     pub name: String,
-    /// Tells this flow from earlier ones of its name. Sinks have it in their keys.
+    /// Distinguishes this flow from earlier ones with the same name. Sinks have it in their keys.
     pub id: String,
     pub state: FlowState,
-    /// As the latest start has given it; `stages` has the code that runs.
+    /// As given at the latest start; `stages` has the code that runs now.
     pub spec: FlowSpec,
     pub started: Time,
     /// The node's time of this answer.
     pub now: Time,
-    /// The node that reads and writes the flow's files, and runs the programs of its sources and sinks.
+    /// The node that reads and writes the flow's files, and runs the programs of its sources and
+    /// sinks.
     pub machine: PublicKey,
     pub streams: Vec<StreamInfo>,
     pub stages: Vec<StageInfo>,
@@ -57,7 +58,7 @@ pub struct StreamInfo {
     pub agreed_lines: u64,
     /// Over the last ten seconds.
     pub lines_per_second: u64,
-    /// What its slowest reader has not had.
+    /// Bytes that its slowest reader has not read yet.
     pub backlog_bytes: u64,
     /// How often lines were taken back.
     pub corrections: u64,
@@ -67,9 +68,9 @@ pub struct StreamInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StageInfo {
-    /// That of a trial ends with `.trial`.
+    /// The name of a trial ends with `.trial`.
     pub name: String,
-    /// What it runs now.
+    /// The code that it runs now.
     pub code: StageCode,
     /// Counts changes of code and rules, from 1.
     pub version: u32,
@@ -93,7 +94,7 @@ pub struct StageInfo {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SinkInfo {
     pub name: String,
-    /// Lines that it has had.
+    /// Lines that it has received.
     pub lines: u64,
     pub lag_lines: u64,
     pub lag_ms: u64,
@@ -108,7 +109,7 @@ pub struct FlowNotice {
     pub part: Option<String>,
     /// A sentence without a full stop. Further lines are what a program printed.
     pub message: String,
-    /// What to type or do.
+    /// What to run or do next.
     pub next: Option<String>,
 }
 
@@ -120,7 +121,7 @@ pub enum NoticeLevel {
     Failed,
     /// A part cannot work now, and tries again.
     Retrying,
-    /// A part works, but will not for ever.
+    /// A part works now, but will stop eventually.
     Warning,
     /// A part waits for another one.
     Waiting,
@@ -132,11 +133,11 @@ pub enum NoticeLevel {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FlowChange {
     Pause {},
-    /// Lets a paused or stopped flow go on, and failed parts try again.
+    /// Resumes a paused or stopped flow, and retries failed parts.
     Resume {},
     Stop {},
-    /// Gives a stage other rules from its next step on. The node first runs the stage's program with
-    /// them, and refuses them if it fails.
+    /// Gives a stage other rules from its next step on. The node first runs the stage's program
+    /// with them, and refuses them if it fails.
     Rules {
         stage: String,
         rules: Cid,
@@ -146,12 +147,13 @@ pub enum FlowChange {
         stage: String,
         code: StageCode,
     },
-    /// Runs other code beside a stage, over the same steps, in place of an earlier trial. No sink gets
-    /// its output.
+    /// Runs other code beside a stage, over the same steps, in place of an earlier trial. No sink
+    /// gets its output.
     Try {
         stage: String,
         code: StageCode,
-        /// Begins with a step of this time or before, if the cluster keeps one. Default: with the next.
+        /// Begins with a step of this time or before, if the cluster keeps one. Default: with the
+        /// next.
         #[serde(default)]
         since: Option<Time>,
         /// Begins without a state, instead of the one that the stage had then.
@@ -165,12 +167,12 @@ pub enum FlowChange {
     DropTrial {
         stage: String,
     },
-    /// A client has had so many lines of a sink of the kind `api`.
+    /// Confirms that a client has read this many lines of a sink of the kind `api`.
     Acknowledge {
         sink: String,
         lines: u64,
-        /// As in the page that had these lines. Without it, lines that were taken back since then count
-        /// as had.
+        /// The value from the page that had these lines. Without it, lines that were taken back
+        /// since then count as read.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         corrections: Option<u64>,
     },
@@ -180,7 +182,8 @@ pub enum FlowChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StreamPage {
-    /// If lines that the reader has had were taken back: how many stay. The batches follow these.
+    /// If lines that the reader has read were taken back: how many remain. The batches follow
+    /// these.
     pub kept_lines: Option<u64>,
     pub batches: Vec<StreamLines>,
     /// For the next request.
@@ -204,7 +207,7 @@ pub struct StreamLines {
     pub text: String,
 }
 
-/// How a line came about.
+/// The provenance of a line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LineTrace {
@@ -213,7 +216,8 @@ pub struct LineTrace {
     pub text: String,
     /// The batch that has the line, then the batches that its step read, and so on to the sources.
     pub batches: Vec<TracedBatch>,
-    /// Whether the list lacks batches, because there are too many or the cluster does not keep them.
+    /// Whether the list lacks batches, because there are too many or the cluster does not keep
+    /// them.
     pub incomplete: bool,
 }
 
@@ -283,7 +287,7 @@ pub struct TrialComparison {
     /// Steps of the stage that were compared: the latest that the trial has done.
     pub steps: u64,
     pub differing_steps: u64,
-    /// Input lines that the trial lacks to catch up.
+    /// Input lines that the trial must still read to catch up.
     pub behind_lines: u64,
     /// The first of the differing steps.
     pub differences: Vec<StepDifference>,
@@ -313,7 +317,7 @@ pub struct FlowOrderInfo {
     pub receipt: Option<Cid>,
 }
 
-/// The answer of a source that has taken lines.
+/// The answer of a source that has accepted lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AppendedLines {

@@ -21,8 +21,8 @@ pub struct JobOrder {
     /// has no `tasks`, `arguments`, `inputs` or `environment` of its own.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kind: Kind,
-    /// For the kind `private`: the name under which its files went to `POST /v1/uploads/{upload}`. The job
-    /// runs on nodes of this owner and of `needs.owners`.
+    /// For the kind `private`: the name under which its files went to `POST /v1/uploads/{upload}`.
+    /// The job runs on nodes of this owner and of `needs.owners`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload: Option<String>,
     /// Arguments after the program's name. `{}` stands for the name of the task, and `{x}` for its
@@ -61,10 +61,10 @@ pub struct JobOrder {
     /// How the executors are drawn. Default: `fast`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
-    /// Any text, from which the random numbers of the tasks follow.
+    /// Any text. It seeds the random numbers of the tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<String>,
-    /// What a task may use.
+    /// The limits of each task.
     #[serde(default, skip_serializing_if = "LimitsOrder::is_default")]
     #[serde(deserialize_with = "protocol::json_object::one")]
     pub limits: LimitsOrder,
@@ -142,7 +142,7 @@ pub struct LimitsOrder {
     pub wall_ms: Option<u64>,
 }
 
-/// A job that the node has taken.
+/// A job that the node has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OrderedJob {
@@ -156,10 +156,10 @@ pub struct OrderedJob {
         schemars(with = "String", regex(pattern = r"^(single|[1-9][0-9]?of[1-9][0-9]?)$"))
     )]
     pub verify: Verification,
-    /// Why, for people.
+    /// The reason for that, in words.
     pub verify_reason: String,
     pub placement: Placement,
-    /// The time until which results count.
+    /// The time after which results are no longer accepted.
     pub expires: Time,
     /// Whether an earlier request with the same idempotency key had ordered the job.
     #[serde(default)]
@@ -167,7 +167,7 @@ pub struct OrderedJob {
     pub paths: JobPaths,
 }
 
-/// Where a client finds what happens to a job.
+/// The paths at which a client can follow a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobPaths {
@@ -205,12 +205,12 @@ impl LimitsOrder {
 
     /// All limits, with the default for those that the order does not name.
     pub fn limits(&self) -> Limits {
-        let usual = Limits::default();
+        let defaults = Limits::default();
         Limits {
-            fuel: self.fuel.unwrap_or(usual.fuel),
-            memory_bytes: self.memory_bytes.unwrap_or(usual.memory_bytes),
-            output_bytes: self.output_bytes.unwrap_or(usual.output_bytes),
-            wall_ms: self.wall_ms.unwrap_or(usual.wall_ms),
+            fuel: self.fuel.unwrap_or(defaults.fuel),
+            memory_bytes: self.memory_bytes.unwrap_or(defaults.memory_bytes),
+            output_bytes: self.output_bytes.unwrap_or(defaults.output_bytes),
+            wall_ms: self.wall_ms.unwrap_or(defaults.wall_ms),
         }
     }
 }
@@ -259,7 +259,7 @@ impl JobOrder {
         let one = [TaskOrder::default()];
         let tasks = self.tasks.as_deref().unwrap_or(&one);
         if tasks.is_empty() {
-            return Err(ApiError::new(Code::Malformed, "the order has a list of no tasks")
+            return Err(ApiError::new(Code::Malformed, "the order's list of tasks is empty")
                 .next("leave 'tasks' out to run the program once without inputs"));
         }
         let name = |at, task: &TaskOrder| task.default_name(at, tasks.len());
@@ -311,8 +311,8 @@ fn table_of(
     Ok(table)
 }
 
-/// The table of tasks that are added to a standing order from index `first` on. A task without a name
-/// is named after its number in the job.
+/// The table of tasks that are added to a standing order from index `first` on. A task without a
+/// name is named after its number in the job.
 ///
 /// # Errors
 /// [`Code::Refused`] with the name or count that is out of bounds.
@@ -326,7 +326,7 @@ pub fn table_of_added(
     table_of(&request.arguments, common, &request.tasks, name, size_of)
 }
 
-/// Tasks that a standing order has taken.
+/// Tasks that were added to a standing order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AddedTasks {
@@ -461,7 +461,7 @@ mod tests {
         let twice = refusal(r#"[{"inputs":{"a":"CID"}},{"inputs":{"a":"CID"}}]"#);
         assert!(twice.message.contains("two tasks are named a"), "{twice}");
         assert!(twice.next.unwrap().contains("'name'"));
-        assert!(refusal("[]").message.contains("no tasks"));
+        assert!(refusal("[]").message.contains("list of tasks is empty"));
         assert!(refusal(r#"[{"parameters":{"a-b":"1"}}]"#).message.contains("a-b"));
         assert!(refusal(r#"[{"inputs":{"a/../b":"CID"}}]"#).message.contains(".."));
     }

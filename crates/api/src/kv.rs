@@ -57,7 +57,8 @@ pub struct KeyInfo {
     pub value: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base64: Option<Base64>,
-    /// 0 if the key is absent. Versions grow, but not by one, and a key never has the same one twice.
+    /// 0 if the key is absent. Versions grow, but not by one, and a key never has the same one
+    /// twice.
     pub version: u64,
     pub consistency: Consistency,
     pub guarantee: Guarantee,
@@ -101,13 +102,13 @@ pub struct LostWrite {
     pub value: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base64: Option<Base64>,
-    /// The node that took it.
+    /// The node that accepted it.
     pub node: PublicKey,
     pub time: Time,
 }
 
-/// One key of a commit. It has at most one of `value`, `base64`, `add` and `remove`. With none of them
-/// the commit only checks its conditions.
+/// One key of a commit. It has at most one of `value`, `base64`, `add` and `remove`. With none of
+/// them the commit only checks its conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -140,8 +141,8 @@ pub struct CommitInfo {
     /// The block that decided it, if it has keys on the ledger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<Height>,
-    /// The cluster has not confirmed that it has applied its part, so `keys` lacks the cluster's keys.
-    /// It does so by itself, and no linearizable read shows their old values meanwhile.
+    /// The cluster has not confirmed that it has applied its part, so `keys` lacks the cluster's
+    /// keys. It does so by itself, and no linearizable read shows their old values meanwhile.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
 }
@@ -161,8 +162,8 @@ pub struct KeyPage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyUpdates {
-    /// The newest state of each key that has changed, the oldest change first. A removed key has the
-    /// version 0.
+    /// The newest state of each key that has changed, the oldest change first. A removed key has
+    /// the version 0.
     pub keys: Vec<KeyInfo>,
     /// For the next request. For cluster and ledger keys, that may go to another node.
     pub cursor: String,
@@ -215,7 +216,7 @@ pub struct HoldInfo {
     pub fence: Option<u64>,
     pub since: Time,
     pub expires: Time,
-    /// Why it stays, and what ends it.
+    /// Why it is still held, and what ends it.
     pub reason: String,
     /// By this node's clock it should have ended.
     pub overdue: bool,

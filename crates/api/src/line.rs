@@ -1,5 +1,5 @@
-//! Encodes the lines of text with which people found or join a network, recover their key, or pass on
-//! a right.
+//! Encodes the lines of text with which people found or join a network, recover their key, or pass
+//! on a right.
 //!
 //! A line consists of a word for its kind, `1` for the version, and base32 text (RFC 4648, lower
 //! case, no padding). The text encodes canonical DAG-CBOR and the first four bytes of its SHA-256,
@@ -22,7 +22,7 @@ const CHECK_BYTES: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LineError {
     /// The text does not begin with the prefix of the line.
-    #[error("this is no {noun}: it should begin with {prefix}")]
+    #[error("this is not a {noun}: it should begin with {prefix}")]
     Prefix {
         /// The name of the expected line.
         noun: &'static str,
@@ -33,7 +33,7 @@ pub enum LineError {
     #[error("the {0} was not copied whole; copy it again, as one line")]
     Damaged(&'static str),
     /// The line is complete, but its content is invalid.
-    #[error("the {noun} does not hold: {reason}")]
+    #[error("the {noun} is invalid: {reason}")]
     Wrong {
         /// The name of the expected line.
         noun: &'static str,
@@ -198,7 +198,8 @@ pub struct JoinLine {
     pub key: SecretKey,
     /// Some nodes that are online now.
     pub peers: Vec<KnownPeer>,
-    /// The ids of the recoveries that the inviter's ledger has gone through. The new node follows them.
+    /// The ids of the recoveries that the inviter's ledger has gone through. The new node follows
+    /// them.
     pub recoveries: Vec<Digest>,
 }
 
@@ -249,7 +250,7 @@ impl FromStr for JoinLine {
         let genesis = Genesis::decode(&bytes.genesis.encode()).map_err(|e| JOIN.wrong(e))?;
         bytes.invitation.check(genesis.network()).map_err(|e| JOIN.wrong(e))?;
         if bytes.invitation.payload.key != key.public() {
-            return Err(JOIN.wrong("the one-time key is another invitation's"));
+            return Err(JOIN.wrong("the one-time key belongs to another invitation"));
         }
         let many = |peer: &KnownPeer| {
             peer.addresses.len() > 8 || peer.addresses.iter().any(|a| a.len() > 256)

@@ -1,5 +1,5 @@
-//! What a live view needs: news of changes, the ledger in words, the caller's rights, and the controls
-//! of a simulated network.
+//! What a live view needs: change notifications, block summaries, the caller's rights, and the
+//! controls of a simulated network.
 
 use crate::ApiError;
 use identity::{Digest, PublicKey};
@@ -48,13 +48,13 @@ pub struct BlockSummary {
     pub time: Time,
     pub proposer: Option<PublicKey>,
     pub transactions: u32,
-    /// What the first transactions say, at most [`Self::MAX_DESCRIPTIONS`].
+    /// Descriptions of the first transactions, at most [`Self::MAX_DESCRIPTIONS`].
     pub descriptions: Vec<String>,
 }
 
 impl BlockSummary {
     pub const MAX_DESCRIPTIONS: usize = 10;
-    /// The most blocks in one list.
+    /// The maximum number of blocks in one list.
     pub const MAX_PER_PAGE: usize = 25;
 }
 
@@ -115,7 +115,7 @@ impl std::fmt::Debug for ReadOnlyToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SimulationInfo {
-    /// In decimal digits, because JavaScript has no numbers of 64 bits.
+    /// In decimal digits, because JavaScript numbers cannot hold 64 bits.
     pub seed: String,
     pub nodes: Vec<SimulatedNode>,
 }
@@ -128,7 +128,7 @@ pub struct SimulatedNode {
     pub faults: Faults,
 }
 
-/// What is wrong with a simulated node.
+/// The faults of a simulated node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]

@@ -60,8 +60,8 @@ impl Exclusion {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExpulsionInfo {
     pub owner: NamedOwner,
-    /// The owners that would leave with it, because they joined through it and nobody has vouched for
-    /// them.
+    /// The owners that would leave with it, because they joined through it and nobody has vouched
+    /// for them.
     pub dependants: Vec<NamedOwner>,
     /// The validators that vote for it.
     pub approved_by: Vec<PublicKey>,

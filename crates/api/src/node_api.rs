@@ -55,12 +55,13 @@ pub trait NodeApi: StorageApi + ClusterApi {
         unsupported()
     }
 
-    /// News of what changes in the node, so that a view knows when to ask again.
+    /// Notifications of changes in the node, so that a view knows when to refresh.
     fn changes(&self) -> Reply<'_, crate::ChangeEvents> {
         unsupported()
     }
 
-    /// Connects to a slot of a running instance of a service. Without a slot it is `http`, or the first.
+    /// Connects to a slot of a running instance of a service. Without a slot it is `http`, or the
+    /// first.
     fn connect_service(
         &self,
         _service: String,
@@ -84,7 +85,7 @@ pub trait NodeApi: StorageApi + ClusterApi {
     /// # Errors
     /// [`crate::Code::Unauthorized`] with the reason.
     fn authenticate(&self, _token: &GrantToken) -> Result<Caller, ApiError> {
-        Err(ApiError::new(crate::Code::Unauthorized, "this node takes no grants"))
+        Err(ApiError::new(crate::Code::Unauthorized, "this node does not accept grants"))
     }
 
     /// The API as a guest sees it: with only its own jobs and files. `None` for other callers.
@@ -92,8 +93,8 @@ pub trait NodeApi: StorageApi + ClusterApi {
         None
     }
 
-    /// Waits until a token that [`Self::authenticate`] has accepted no longer holds, and gives the
-    /// reason.
+    /// Waits until a token that [`Self::authenticate`] has accepted is no longer valid, and returns
+    /// the reason.
     fn token_ended(&self, _token: GrantToken) -> Answer<'_, ApiError> {
         Box::pin(std::future::pending())
     }

@@ -48,7 +48,7 @@ pub const CLUSTER_PATH: &str = "/v1/cluster";
 pub const BACKUP_PATH: &str = "/v1/cluster/backup";
 /// Services. `GET …/NAME/connection?slot=SLOT` with `Upgrade:` [`TUNNEL`] connects to one.
 pub const SERVICES_PATH: &str = "/v1/services";
-/// News of changes, as a stream.
+/// A stream of change notifications.
 pub const EVENTS_PATH: &str = "/v1/events";
 /// The rights of the caller.
 pub const RIGHTS_PATH: &str = "/v1/rights";
@@ -164,11 +164,12 @@ pub const DAMAGED: usize = 1_000;
 pub const KEYS: usize = 10_000;
 /// Maximum size in bytes of a request body that is not a stream.
 pub const REQUEST_BYTES: usize = 1 << 20;
-/// The most characters of an idempotency key.
+/// Maximum length of an idempotency key in characters.
 pub const IDEMPOTENCY_KEY_CHARS: usize = 255;
 /// Maximum size in bytes of an order as JSON. Its task table has at most [`limits::TABLE_BYTES`].
 pub const ORDER_BYTES: usize = 16 << 20;
-/// Maximum size in bytes of a request with lines for a source: the longest line in Base64, and more.
+/// Maximum size in bytes of a request with lines for a source: the longest line in Base64, and
+/// more.
 pub const LINES_BYTES: usize = 32 << 20;
 /// How long a node lets a client wait for a line of a stream, or for a change of a command.
 pub const STREAM_WAIT_MS: u64 = 20_000;

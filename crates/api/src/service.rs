@@ -38,8 +38,8 @@ pub enum ServiceChange {
     Update { program: Cid },
     /// 0 stops the service, and keeps its state.
     Scale { instances: u16 },
-    /// Lets this node pass every connection at an IP address and port to the service. Port 0 chooses a
-    /// free one.
+    /// Lets this node pass every connection at an IP address and port to the service. Port 0
+    /// chooses a free one.
     Publish {
         address: String,
         slot: Option<String>,
@@ -70,7 +70,7 @@ pub struct ServiceInfo {
     pub updating: Option<Cid>,
     /// Why the last update was given up.
     pub failed_update: Option<String>,
-    /// The last snapshot of each instance with directories that last.
+    /// The last snapshot of each instance with persistent directories.
     pub states: BTreeMap<InstancePath, SavedState>,
     /// What the last snapshot with changes has cost, for each of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -103,7 +103,7 @@ pub struct InstanceInfo {
     /// Whether it belongs to the update that is under way.
     pub is_update: bool,
     pub phase: Phase,
-    /// What holds it up, or what went wrong last.
+    /// Why it is waiting, or its last error.
     pub reason: String,
     pub node: Option<PublicKey>,
     /// The name of that node's owner.
@@ -118,7 +118,7 @@ pub struct InstanceInfo {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogPage {
     pub text: String,
-    /// The value of `from` for what follows.
+    /// The value of `from` for the next page.
     pub next: u64,
 }
 

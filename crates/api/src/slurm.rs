@@ -60,7 +60,7 @@ pub struct AllocatorInfo {
 #[serde(rename_all = "snake_case")]
 pub enum AllocatorState {
     Active,
-    /// Slurm, the cluster or the ledger keeps it from working. It goes on by itself afterwards.
+    /// Slurm, the cluster or the ledger keeps it from working. It resumes by itself afterwards.
     Blocked,
     /// It has failed repeatedly, and waits until it is resumed.
     Paused,

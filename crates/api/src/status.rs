@@ -54,7 +54,7 @@ pub struct Status {
     /// The work of the node as a home.
     #[serde(default)]
     pub totals: Totals,
-    /// How far its ledger is, compared with other nodes.
+    /// The progress of its ledger, compared with other nodes.
     #[serde(default)]
     pub sync: LedgerSync,
     /// How long the node has been running; `None` from older versions.
@@ -63,8 +63,8 @@ pub struct Status {
     /// How other nodes reach this one.
     #[serde(default)]
     pub reachability: Reachability,
-    /// The keys of its owner; `None` if the node is not admitted, or the network still follows rules
-    /// under which keys do not change.
+    /// The keys of its owner; `None` if the node is not admitted, or the network still follows
+    /// rules under which keys do not change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_keys: Option<OwnerKeysInfo>,
     /// The id of a recovery of the ledger that is under way, or that other nodes have gone through
@@ -165,7 +165,7 @@ impl Status {
     }
 }
 
-/// How far a node is, compared with others.
+/// The progress of a node's ledger, compared with other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]

@@ -29,7 +29,8 @@ pub trait StorageApi: RequestHandler {
         unsupported()
     }
 
-    /// Keeps blocks outside the store, for the private order that names this [`crate::JobOrder::upload`].
+    /// Keeps blocks outside the store, for the private order that names this
+    /// [`crate::JobOrder::upload`].
     fn put_private(&self, _upload: String, _blocks: Blocks) -> Reply<'_, ()> {
         unsupported()
     }
@@ -190,7 +191,7 @@ pub enum MaintenanceTask {
     },
 }
 
-/// How a chore goes on.
+/// The progress of a maintenance task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case", tag = "progress", deny_unknown_fields)]

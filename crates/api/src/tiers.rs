@@ -159,7 +159,7 @@ pub struct TierInfo {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ContentLocation {
-    /// The first 100 objects that the name means.
+    /// The first 100 objects that the name refers to.
     pub roots: Vec<Cid>,
     pub bytes: u64,
     pub hot_bytes: u64,

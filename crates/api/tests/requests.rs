@@ -504,8 +504,8 @@ fn a_body_is_read_together_with_the_values_of_its_path() {
     let other = format!(r#"{{"job":"{}","tasks":[{{}}]}}"#, cid());
     for (body, reason) in [
         ("{}", "missing field `tasks`"),
-        ("[]", "no JSON object"),
-        ("", "no JSON object"),
+        ("[]", "not a JSON object"),
+        ("", "not a JSON object"),
         (r#"{"task":[]}"#, "unknown field `task`"),
         (other.as_str(), "duplicate field `job`"),
     ] {

@@ -83,7 +83,7 @@ async fn open(data: &DataDir) -> io::Result<Stream> {
     Ok(Box::new(connected.map_err(explain_certificate)?.compat()))
 }
 
-/// A node whose certificate is refused does run, so the usual advice would mislead.
+/// A node whose certificate is refused is running, so the usual advice would mislead.
 fn explain_certificate(error: io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|it| it.downcast_ref::<rustls::Error>());
     let Some(rustls::Error::InvalidCertificate(reason)) = cause else { return error };
@@ -92,7 +92,7 @@ fn explain_certificate(error: io::Error) -> io::Error {
             let message = "the node's certificate is not from the authority that you trust; its \
                            owner may have a new key";
             ApiError::new(Code::Unreachable, message).next(
-                "ask the owner for the output of 'key authority', and type again: polity \
+                "ask the owner for the output of 'key authority', and run: polity \
                  grant accept FILE --api HOST:PORT --authority FILE.pem",
             )
         }
@@ -143,7 +143,7 @@ pub fn no_node_failure(data: &DataDir) -> Failure {
     match data.origin() {
         DirOrigin::Named if !data.root().is_dir() => {
             failure(format!("no node runs in {dir}: there is no such directory")).next(format!(
-                "check the name; to create it, type 'polity up --data {dir}' with --genesis or \
+                "check the name; to create it, run 'polity up --data {dir}' with --genesis or \
                  --join"
             ))
         }
@@ -155,7 +155,7 @@ pub fn no_node_failure(data: &DataDir) -> Failure {
         }
         DirOrigin::Named => failure(format!("no node runs in {dir}"))
             .next(format!("start it with: polity up --data {dir}")),
-        DirOrigin::Own => failure(format!("your own node, in {dir}, does not run"))
+        DirOrigin::Own => failure(format!("your own node, in {dir}, is not running"))
             .next("start it with: polity up"),
         DirOrigin::Embedded => failure("no node runs in the background".into())
             .next("the next 'polity run' starts one"),

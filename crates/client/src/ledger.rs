@@ -1,4 +1,4 @@
-//! The ledger in words.
+//! Describes blocks and transactions for people.
 
 use crate::{fleet::label_text, text};
 use api::BlockSummary;
@@ -67,7 +67,7 @@ pub fn describe_tx(tx: &Tx) -> String {
                     let devices = text::plural(command.devices.len(), "device");
                     format!("…{} gives command {job} to {devices}", order.by.short())
                 }
-                None => format!("job {job}, whose nodes the next block chooses by lot"),
+                None => format!("job {job}, whose nodes are drawn at random with the next block"),
             }
         }
         Tx::Fleet(tx) => format!("…{} {}", tx.signer().short(), describe_fleet_tx(tx)),

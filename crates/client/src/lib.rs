@@ -4,9 +4,9 @@
 //! [`data`] is the directory that a node shares with its owner's programs, and [`connect`] reaches
 //! the node that runs there. A [`Session`] submits jobs to it, and [`run`] orders only the tasks
 //! that are neither known nor running. [`job`] turns files into a signed order and its results back
-//! into files, [`flow`] does the same for streams and [`fleet`] for commands to devices, [`content`]
-//! moves files into and out of the node's store, and [`verify`] checks receipts and evidence without
-//! any node. Every error is a [`Failure`], which says what to do next.
+//! into files, [`flow`] does the same for streams and [`fleet`] for commands to devices,
+//! [`content`] moves files into and out of the node's store, and [`verify`] checks receipts and
+//! evidence without any node. Every error is a [`Failure`], which says what to do next.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

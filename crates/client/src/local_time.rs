@@ -1,4 +1,4 @@
-//! Formats a time for people in another time zone than UTC.
+//! Formats a time for people in a time zone other than UTC.
 
 use crate::text;
 use chrono::{Local, Offset, TimeZone};

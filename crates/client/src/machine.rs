@@ -9,14 +9,18 @@ use std::{
     time::SystemTime,
 };
 
-/// The user's directory for what commands can make again: `polity` in the XDG cache home. `None` if
-/// there is no such directory.
+/// The user's directory for files that commands can recreate: `polity` in the XDG cache home.
+/// `None` if there is no such directory.
 pub fn cache_dir() -> Option<PathBuf> {
+    Some(xdg_dir("XDG_CACHE_HOME", ".cache")?.join("polity"))
+}
+
+/// A base directory of the XDG specification: the value of `variable`, or else `default` in the
+/// user's home directory. Relative paths do not count.
+pub(crate) fn xdg_dir(variable: &str, default: &str) -> Option<PathBuf> {
     let absolute =
-        |name| env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute());
-    let cache = absolute("XDG_CACHE_HOME");
-    let cache = cache.or_else(|| absolute("HOME").map(|home| home.join(".cache")))?;
-    Some(cache.join("polity"))
+        |name: &str| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    absolute(variable).or_else(|| Some(absolute("HOME")?.join(default)))
 }
 
 pub fn now() -> Time {

@@ -1,4 +1,4 @@
-//! Replaces the key of an owner, and makes recovery keys. No secret leaves this process: the node
+//! Replaces the key of an owner, and creates recovery keys. No secret leaves this process: the node
 //! only gets signatures.
 
 use crate::{data::DataDir, exit::Exit, failure::Failure, job::order, machine, text};
@@ -128,8 +128,8 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         &self.keys
     }
 
-    /// Replaces `owner.key`, on the ledger and then on the disk. The new key is on the disk before the
-    /// ledger hears of it, so a second call finishes what an interrupted one began.
+    /// Replaces `owner.key`, on the ledger and then on the disk. The new key is on the disk before
+    /// the ledger hears of it, so a second call finishes what an interrupted one began.
     ///
     /// # Errors
     /// If the ledger refuses the change or takes too long, or the disk fails.
@@ -139,9 +139,9 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         {
             self.data.discard_next_owner_key()?;
         }
-        // The ledger may still take the key of an interrupted call, so that key comes first. It is not
-        // enough for a revocation, because a thief of the directory has it too.
-        // Nor is a schedule's key enough for a manual rotation, which must replace the TLS authority.
+        // The ledger may still take the key of an interrupted call, so that key comes first. It is
+        // not enough for a revocation, because a thief of the directory has it too. Nor is a
+        // schedule's key enough for a manual rotation, which must replace the TLS authority.
         let is_enough = purpose == KeyPurpose::Rotation
             && (self.kept_invitations.is_some() || !self.data.has_scheduled_next_owner_key()?);
         let is_resumed = self.data.has_next_owner_key() && self.install_next_key(purpose).await?;
@@ -151,8 +151,8 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         Err(replaced(self.data))
     }
 
-    /// Like [`Self::rotate`], but keeps the TLS authority and these invitations, and lets the owner's
-    /// other machines fetch the new key.
+    /// Like [`Self::rotate`], but keeps the TLS authority and these invitations, and lets the
+    /// owner's other machines fetch the new key.
     ///
     /// # Errors
     /// As for [`Self::rotate`].
@@ -183,7 +183,7 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
                 return Err(Failure { next, ..error.into() });
             }
             Err(error) => {
-                let next = "the key may still change; type the same command again";
+                let next = "the key may still change; run the same command again";
                 return Err(Failure::from(error).next(next));
             }
         };
@@ -201,7 +201,8 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
     /// Checks that the ledger would accept a change that this changer signs.
     ///
     /// # Errors
-    /// If `owner.key` was replaced, or the ledger stands or follows rules without changes of keys.
+    /// If `owner.key` was replaced, or the ledger has stalled or follows rules without changes of
+    /// keys.
     pub async fn check_can_submit(&self) -> Result<(), Failure> {
         let refused = |reason: &str, next: &str| {
             let message = format!("nothing was changed, because {reason}");
@@ -218,12 +219,12 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         }
         let info = call(self.node, GetValidators {}).await?;
         let connected = info.validators.iter().filter(|validator| validator.connected).count();
-        // Other nodes than validators need not reach a quorum themselves.
+        // Nodes other than validators need not reach a quorum themselves.
         if connected < info.quorum as usize
             && (self.status.validator || self.status.ledger_is_stalled())
         {
             return refused(
-                "too few validators are there to make a block",
+                "too few validators are online to produce a block",
                 "see what to do with: polity doctor",
             );
         }

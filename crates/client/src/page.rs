@@ -49,7 +49,7 @@ pub fn html() -> String {
         .replace("{{verifier}}", &BASE64.encode(VERIFIER))
 }
 
-/// Makes one script of modules that import only from those before them, each in one line.
+/// Joins modules into one script. Each may import only from earlier ones, with one line per import.
 fn joined(modules: &[&str]) -> String {
     let lines = modules.iter().flat_map(|module| module.lines());
     let lines = lines.filter(|line| !line.starts_with("import "));
@@ -60,13 +60,14 @@ fn source_hash(source: &str) -> String {
     format!("sha256-{}", BASE64.encode(&Sha256::digest(source)))
 }
 
-/// Writes the page into a directory, and returns its path. It replaces an earlier page, but no other file.
+/// Writes the page into a directory, and returns its path. It replaces an earlier page, but no
+/// other file.
 pub fn write(dir: &Path) -> Result<PathBuf, Failure> {
     let path = dir.join(PAGE);
     if path.symlink_metadata().is_ok() && !is_page(&path) {
         let message = format!("{} is another file, so the page was not written", text::path(&path));
         return Err(Failure::usage(message).next(
-            "copy the receipt to another directory, and type there: polity verify receipt.polity \
+            "copy the receipt to another directory, and there run: polity verify receipt.polity \
              --with-page",
         ));
     }

@@ -1,5 +1,5 @@
-//! Reads the period of a statement. Months and days are in UTC, so that owners in different time zones
-//! mean the same instants.
+//! Reads the period of a statement. Months and days are in UTC, so that owners in different time
+//! zones mean the same instants.
 
 use chrono::{DateTime, Months, NaiveDate, NaiveTime};
 use protocol::{Time, accounts::Period};

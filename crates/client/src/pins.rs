@@ -39,12 +39,7 @@ pub fn load(named: Option<&str>, data: &[DataDir]) -> Result<NetworkPins, Failur
 }
 
 fn networks_file() -> Option<PathBuf> {
-    let absolute = |name| {
-        std::env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute())
-    };
-    absolute("XDG_CONFIG_HOME")
-        .or_else(|| absolute("HOME").map(|home| home.join(".config")))
-        .map(|config| config.join("polity/networks"))
+    Some(crate::machine::xdg_dir("XDG_CONFIG_HOME", ".config")?.join("polity/networks"))
 }
 
 fn read_networks(path: &Path) -> Result<Vec<(NetworkId, String)>, Failure> {

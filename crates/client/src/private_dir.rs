@@ -1,4 +1,5 @@
-//! Makes temporary directories that other users cannot read. Those of `tempfile` follow the umask.
+//! Creates temporary directories that other users cannot read. Those of `tempfile` follow the
+//! umask.
 
 use std::{fs::Permissions, io, os::unix::fs::PermissionsExt};
 use tempfile::TempDir;

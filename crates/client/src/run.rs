@@ -103,8 +103,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
     /// Finds the results that `reuse` allows, and verifies their receipts.
     ///
     /// # Errors
-    /// If the options do not fit the network, or the node does not answer. An unusable receipt is not
-    /// an error: `observer` gets a message, and its tasks run again.
+    /// If the options do not fit the network, or the node does not answer. An unusable receipt is
+    /// not an error: `observer` gets a message, and its tasks run again.
     pub async fn prepare(
         session: &'a Session<N>,
         request: RunRequest,
@@ -250,8 +250,8 @@ impl Run {
 }
 
 impl RemainingWork {
-    /// Orders the remaining tasks unless they are running, opens the events of their job, and records
-    /// that job in `results`. Returns `None` if no task remains.
+    /// Orders the remaining tasks unless they are running, opens the events of their job, and
+    /// records that job in `results`. Returns `None` if no task remains.
     ///
     /// # Errors
     /// As for [`Session::submit`].

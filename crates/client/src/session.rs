@@ -84,7 +84,8 @@ impl<N: NodeApi> Session<N> {
     }
 
     /// The best verification that the connected owners allow, fast placement, and no requirements
-    /// for nodes. With one connected owner that is [`protocol::Verification::SINGLE`], which compares nothing.
+    /// for nodes. With one connected owner that is [`protocol::Verification::SINGLE`], which
+    /// compares nothing.
     ///
     /// # Errors
     /// If no verification is possible.
@@ -142,12 +143,13 @@ impl<N: NodeApi> Session<N> {
     }
 
     /// Runs the tasks of a plan, writes the results into the directory `dir` as they become final,
-    /// and verifies the receipt. `dir` must be missing, empty, or have results of the same tasks. If
-    /// the same job is still running, because an earlier call was interrupted, waits for that one.
+    /// and verifies the receipt. `dir` must be missing, empty, or have results of the same tasks.
+    /// If the same job is still running, because an earlier call was interrupted, waits for that
+    /// one.
     ///
     /// # Errors
-    /// Why there are no results, or only some; those stay in `dir`. A program that ended with
-    /// another exit code than 0 is no error: see [`FinishedJob::tasks`].
+    /// Why there are no results, or only some; those stay in `dir`. A program that ended with a
+    /// nonzero exit code is not an error: see [`FinishedJob::tasks`].
     pub async fn run(
         &self,
         plan: Plan,

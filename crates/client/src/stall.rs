@@ -26,7 +26,7 @@ pub enum Stall {
 }
 
 impl Stall {
-    /// Resolves when the node shows another cause than the `reported` one.
+    /// Resolves when the node shows a cause other than the `reported` one.
     pub(crate) async fn watch(node: &impl NodeApi, reported: Option<Self>) -> Self {
         loop {
             sleep(INTERVAL).await;
@@ -49,7 +49,7 @@ impl Stall {
     pub async fn of_ledger(node: &impl NodeApi, status: &Status) -> Result<Option<Self>, ApiError> {
         let is_overdue = status.sync.block_is_overdue()
             || (status.ledger_is_stalled() && status.blocks_behind() == 0);
-        // Blocks can also arrive through other nodes than the validators.
+        // Blocks can also arrive through nodes other than the validators.
         if !is_overdue && Duration::from_millis(status.head_age_ms()) < INTERVAL {
             return Ok(None);
         }

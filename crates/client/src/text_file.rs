@@ -28,10 +28,12 @@ pub fn hidden_cause(line: &str) -> Option<String> {
     }
     if let Some(c) = invisible_character(line) {
         let code = u32::from(c);
-        return Some(format!("there is an invisible character in it (U+{code:04X}); type it anew"));
+        return Some(format!(
+            "there is an invisible character in it (U+{code:04X}); retype the line"
+        ));
     }
     let quote = line.chars().find(|c| CURLY_QUOTES.contains(c))?;
-    Some(format!("{quote} is no plain quote; write \" instead"))
+    Some(format!("{quote} is not a plain quote; write \" instead"))
 }
 
 /// Like [`hidden_cause`], for the line of `text` at a byte offset, where a parser failed.
@@ -93,7 +95,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
 /// mark, converts UTF-16 to UTF-8, and ends lines with line feeds.
 ///
 /// # Errors
-/// Why the bytes are no text.
+/// Why the bytes are not text.
 pub fn without_byte_order_mark(mut bytes: Vec<u8>) -> Result<Vec<u8>, String> {
     match Signature::of(&bytes) {
         Signature::Workbook => return Err("this is a workbook or an archive, not text".into()),
@@ -158,7 +160,7 @@ mod tests {
     fn hidden_causes_of_invalid_lines_are_named() {
         for (line, expected) in [
             ("price =\u{a0}7", "U+00A0"),
-            ("name = \u{201c}x\u{201d}", "\u{201c} is no plain quote"),
+            ("name = \u{201c}x\u{201d}", "\u{201c} is not a plain quote"),
             ("```toml", "copied"),
         ] {
             let text = format!("# first\n{line}\nlast = 1\n");

@@ -1,8 +1,9 @@
-//! TLS for the API beyond loopback: the certificate authority of an owner, and clients that trust one.
+//! TLS for the API beyond loopback: the certificate authority of an owner, and clients that trust
+//! one.
 //!
-//! The authority's key follows from the owner's key. So every machine of the owner has the same one
-//! without a further secret, and only a scheduled rotation passes it on, in `owner.key`. It is
-//! an ECDSA key, because browsers refuse certificates of Ed25519.
+//! The authority's key is derived from the owner's key. So every machine of the owner has the same
+//! one without a further secret, and only a scheduled rotation passes it on, in `owner.key`. It is
+//! an ECDSA key, because browsers refuse Ed25519 certificates.
 
 use crate::failure::Failure;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -21,7 +22,7 @@ use std::{sync::Arc, time::Duration};
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
-/// How long the certificate of a node holds.
+/// How long the certificate of a node is valid.
 pub const CERTIFICATE_LIFETIME_MS: u64 = 30 * 86_400_000;
 /// It begins a day early, for clients whose clock is behind.
 const BACKDATED_MS: u64 = 86_400_000;
@@ -121,7 +122,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-/// A client of TLS 1.3 that trusts only the certificates in a PEM file.
+/// A TLS 1.3 client that trusts only the certificates in a PEM file.
 ///
 /// # Errors
 /// If the text has no certificate.

@@ -1,4 +1,4 @@
-//! Reads and writes whole files: at most so many bytes, completely or not at all.
+//! Reads and writes whole files: bounded in size, and atomically.
 
 pub use offline::read::{plain, read_bounded};
 

@@ -34,7 +34,7 @@ impl TokenAuth {
     pub(crate) fn check_host(&self, headers: &HeaderMap) -> Result<(), ApiError> {
         if !self.has_tls && !host_is_one_of(headers, &LOOPBACK_HOSTS) {
             return Err(ApiError::new(Code::WrongHost, "this API answers to loopback names only")
-                .next("ask for 127.0.0.1"));
+                .next("use the host name 127.0.0.1"));
         }
         Ok(())
     }
@@ -77,7 +77,8 @@ pub(crate) fn host_is(host: &str, names: &[impl AsRef<str>]) -> bool {
     })
 }
 
-/// The token of the `Authorization` header, whose scheme can have any case (RFC 9110, section 11.1).
+/// The token of the `Authorization` header, whose scheme can have any case (RFC 9110, section
+/// 11.1).
 pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = text(headers, header::AUTHORIZATION).split_once(' ')?;
     scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_start_matches(' '))

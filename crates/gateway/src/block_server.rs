@@ -2,7 +2,7 @@
 
 use crate::{
     ServerHandle,
-    server::{ConnectionLimits, serve_on},
+    server::{self, ConnectionLimits},
 };
 use axum::{
     Router,
@@ -36,7 +36,8 @@ pub struct BlockServer {
 }
 
 impl BlockServer {
-    /// `directory` consists of letters and digits. The server closes connections beyond `connections`.
+    /// `directory` consists of letters and digits. The server closes connections beyond
+    /// `connections`.
     ///
     /// # Errors
     /// If it cannot listen on `addr`.
@@ -59,7 +60,8 @@ impl BlockServer {
         socket.bind(addr)?;
         // All devices of a command connect at the same moment, and the usual backlog is 128.
         let listener = socket.listen(u32::try_from(connections).unwrap_or(u32::MAX))?;
-        let handle = serve_on(listener, router.with_state(state), limits, stopped)?;
+        let router: Router = router.with_state(state);
+        let handle = server::start(listener, None, router, limits, stopped)?;
         Ok(Self { handle, _stop: stop })
     }
 

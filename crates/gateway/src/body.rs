@@ -1,10 +1,10 @@
 //! Reads request bodies, streamed or whole, with a limit on how long the client may be silent.
 
-use crate::{error_response::ErrorResponse, handlers::ApiState};
-use api::{ApiError, Code, path};
+use crate::error_response::ErrorResponse;
+use api::{ApiError, Code};
 use axum::{
     body::{Body, BodyDataStream, Bytes},
-    extract::{FromRequest, Request},
+    extract::Request,
     http::header,
 };
 use bytes::BytesMut;
@@ -33,19 +33,8 @@ impl BodyChunks {
     /// The reason why the rest of the body will not arrive.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, String> {
         let chunk = tokio::time::timeout(self.idle_timeout, self.body.next()).await;
-        let chunk = chunk.map_err(|_| "nothing came for too long")?;
+        let chunk = chunk.map_err(|_| "no data arrived for too long")?;
         chunk.transpose().map_err(|error| error.to_string())
-    }
-}
-
-/// A whole request body in memory, of at most [`path::REQUEST_BYTES`].
-pub(crate) struct FullBody(pub(crate) Bytes);
-
-impl FromRequest<ApiState> for FullBody {
-    type Rejection = ErrorResponse;
-
-    async fn from_request(request: Request, state: &ApiState) -> Result<Self, ErrorResponse> {
-        read_whole(request, path::REQUEST_BYTES, state.idle_timeout).await.map(Self)
     }
 }
 

@@ -32,7 +32,8 @@ pub struct Config {
 #[serde(deny_unknown_fields)]
 pub struct TlsConfig {
     pub addr: SocketAddr,
-    /// Host names and addresses for the certificate of the owner's authority, besides the machine's own.
+    /// Host names and addresses for the certificate of the owner's authority, besides the machine's
+    /// own.
     #[serde(default)]
     pub names: Vec<String>,
     /// A chain of certificates in PEM, instead of one of the owner's authority.

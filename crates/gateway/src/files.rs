@@ -44,7 +44,7 @@ pub(crate) async fn file(
     let cid = end.cid;
     match &end.node {
         Some(Node::Raw(_) | Node::File(_)) if slash => {
-            Err(no_file(&format!("{cid} is no directory")))
+            Err(no_file(&format!("{cid} is not a directory")))
         }
         Some(Node::Raw(_) | Node::File(_)) => {
             Ok(file_response(request.method(), request.headers(), &end, source, permit))
@@ -64,7 +64,7 @@ pub(crate) async fn file(
     }
 }
 
-/// An error breaks the connection, so that the client cannot take a part for the whole.
+/// An error breaks the connection, so that the client cannot mistake a part for the whole.
 pub(crate) async fn results_archive(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
@@ -86,7 +86,8 @@ pub(crate) async fn results_archive(
 
 fn acquire_permit(state: &ApiState) -> Result<OwnedSemaphorePermit, ApiError> {
     state.files.clone().try_acquire_owned().map_err(|_| {
-        ApiError::new(Code::Busy, "too many files are sent now").next("ask again when one is done")
+        ApiError::new(Code::Busy, "too many files are being sent")
+            .next("ask again when one is done")
     })
 }
 

@@ -33,8 +33,8 @@ const MAX_STREAMS: u32 = 100;
 const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
 /// What waits for the socket, for each call.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
-/// A quiet stream sends nothing, so only a ping shows that its client's machine is gone. It also keeps
-/// the connection in the tables of routers and firewalls.
+/// A quiet stream sends nothing, so only a ping shows that its client's machine is gone. It also
+/// keeps the connection in the tables of routers and firewalls.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A connection whose first bytes have been read, and are read once more.
@@ -62,7 +62,7 @@ impl<S: AsyncRead + Unpin> Peeked<S> {
 }
 
 /// Answers calls until the client leaves, or has had none with a token under way for a while. Other
-/// calls do not count, because anybody can watch the health for ever.
+/// calls do not count, because anybody can watch the health forever.
 pub(crate) async fn serve<S>(stream: S, grpc: Arc<Grpc>, peer: PeerAddr, limits: ConnectionLimits)
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -84,8 +84,9 @@ where
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
-    // As with HTTP/1.1, an idle connection is closed. The client opens another one for its next call.
-    // It first gets the time to read the rest of its answers, and to finish a call that just began.
+    // As with HTTP/1.1, an idle connection is closed. The client opens another one for its next
+    // call. It first gets the time to read the rest of its answers, and to finish a call that just
+    // began.
     for limit in [limits.head_timeout, limits.write_timeout] {
         tokio::select! {
             ended = &mut connection => {
@@ -99,8 +100,8 @@ where
     }
 }
 
-/// A body that fails unless the client has ended it. hyper takes a reset with `NO_ERROR` for the end,
-/// which would store the first part of an upload as a whole file.
+/// A body that fails unless the client has ended it. hyper takes a reset with `NO_ERROR` for the
+/// end, which would store the first part of an upload as a whole file.
 fn complete_body<B>(body: B) -> Body
 where
     B: HttpBody<Data = Bytes> + Send + Unpin + 'static,

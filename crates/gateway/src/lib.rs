@@ -4,8 +4,8 @@
 //! [`api::path`] and the DeCube API, and [`serve_tls`] does so beyond loopback. Both also
 //! answer gRPC.
 //! [`ipfs::serve`] offers the node's content to IPFS tools, on a listener of its
-//! own, and [`web::serve`] the view in a browser. All parse requests, enforce size and time limits and translate; no rule of the protocol
-//! lives here.
+//! own, and [`web::serve`] the view in a browser. All parse requests, enforce size and time limits
+//! and translate; no rule of the protocol lives here.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

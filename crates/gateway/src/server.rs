@@ -38,7 +38,8 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
 
-/// Chunks of snapshots that are received at the same time; each takes up to 250 MiB. Further ones wait.
+/// Chunks of snapshots that are received at the same time; each takes up to 250 MiB. Further ones
+/// wait.
 const MAX_CHUNK_REQUESTS: usize = 2;
 /// Files that are sent at the same time; each of them keeps some blocks in memory.
 const MAX_FILE_RESPONSES: usize = 64;
@@ -183,19 +184,10 @@ pub(crate) async fn listen(
 ) -> Result<ServerHandle, Error> {
     let failed = |source| Error::Listen { addr, source };
     let listener = TcpListener::bind(addr).await.map_err(failed)?;
-    serve_on(listener, router, connection_limits, stop).map_err(failed)
+    start(listener, None, router, connection_limits, stop).map_err(failed)
 }
 
-/// As [`listen`], with a socket that listens already.
-pub(crate) fn serve_on(
-    listener: TcpListener,
-    router: Router,
-    connection_limits: ConnectionLimits,
-    stop: oneshot::Receiver<()>,
-) -> std::io::Result<ServerHandle> {
-    start(listener, None, router, connection_limits, stop)
-}
-
+/// As [`listen`], with a socket that is already listening.
 pub(crate) fn start(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -224,7 +216,7 @@ fn router(state: ApiState, access: Arc<Access>) -> Router {
         .with_state(state)
 }
 
-/// The method and path of every route of the API that does not follow from the list of requests.
+/// The method and path of every route of the API that is not generated from the list of requests.
 pub fn unlisted_routes() -> Vec<(String, String)> {
     let streams = stream_routes().into_iter().map(|(method, path, _)| (method.into(), path));
     let decube = decube::routes().into_iter().map(|it| (it.method.to_string(), it.path.into()));
@@ -234,7 +226,7 @@ pub fn unlisted_routes() -> Vec<(String, String)> {
 /// Method, path and handler of a request that the list lacks.
 type StreamRoute = (&'static str, String, MethodRouter<ApiState>);
 
-/// The routes whose requests are not in the list, because a part of them is a stream or no JSON.
+/// The routes whose requests are not in the list, because a part of them is a stream or not JSON.
 /// [`openapi`] describes them, too.
 fn stream_routes() -> Vec<StreamRoute> {
     let events = format!("{}/{{job}}/events", path::JOBS_PATH);
@@ -297,7 +289,7 @@ async fn accept(
                     Err(error) => {
                         // The process has probably run out of file descriptors. Waiting lets some
                         // connections end.
-                        tracing::warn!(%error, "a connection could not be taken");
+                        tracing::warn!(%error, "a connection could not be accepted");
                         tokio::time::sleep(Duration::from_millis(50)).await;
                         continue;
                     }

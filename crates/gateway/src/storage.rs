@@ -1,14 +1,20 @@
 //! REST handlers for uploads, and for the maintenance of the store.
 
 use crate::{
-    body::{BodyChunks, FullBody},
+    body::{BodyChunks, read_whole},
     handlers::{ApiState, HandlerResult, events_response, malformed},
 };
 use api::{
     ApiError, Code, path,
     request::{Caller, Format, Json, Scope},
 };
-use axum::{Extension, body::Body, extract::State, http::header, response::IntoResponse};
+use axum::{
+    Extension,
+    body::Body,
+    extract::{Request, State},
+    http::header,
+    response::IntoResponse,
+};
 use futures::{StreamExt, stream};
 use objects::{Block, car};
 
@@ -75,9 +81,10 @@ fn unreadable(error: objects::Error) -> ApiError {
 pub(crate) async fn maintain(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
-    body: FullBody,
+    request: Request,
 ) -> HandlerResult {
     caller.check(Scope::Submit)?;
-    let task = api::request::read_json(&body.0)?;
+    let body = read_whole(request, path::REQUEST_BYTES, state.idle_timeout).await?;
+    let task = api::request::read_json(&body)?;
     Ok(events_response(state.api.maintain(task).await?))
 }

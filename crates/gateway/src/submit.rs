@@ -19,8 +19,9 @@ pub(crate) enum SubmissionForm {
     Frames(Body),
 }
 
-/// Finds out how the client sends a job. If the content type does not say it, like the one that curl
-/// sends with `-d`, the first byte decides: a frame that began like JSON would have over 160 MiB.
+/// Finds out how the client sends a job. If the content type does not say it, like the one that
+/// curl sends with `-d`, the first byte decides: a frame that began like JSON would have over 160
+/// MiB.
 pub(crate) async fn form(
     request: Request,
     idle_timeout: Duration,

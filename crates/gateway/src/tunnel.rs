@@ -46,7 +46,8 @@ pub(crate) async fn connect(
     let mut slot = connecting.await?.compat();
     let lease = request.extensions().get::<Lease>().cloned();
     let upgrade = hyper::upgrade::on(request);
-    // The task ends with the caller's grant or either connection. The node closes its own when it stops.
+    // The task ends with the caller's grant or either connection. The node closes its own when it
+    // stops.
     tokio::spawn(async move {
         let carry = async {
             let mut client = TokioIo::new(upgrade.await.map_err(std::io::Error::other)?);

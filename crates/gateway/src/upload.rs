@@ -1,4 +1,4 @@
-//! REST handler that stores a file as it is: it cuts the body into blocks.
+//! REST handler that stores a file as it is: it splits the body into blocks.
 
 use crate::{
     body::BodyChunks,

@@ -24,7 +24,7 @@ impl Deadline {
         Ok(Self(is_finite.then(|| Instant::now() + timeout)))
     }
 
-    /// Waits until the deadline has passed; without one, for ever.
+    /// Waits until the deadline has passed; without one, forever.
     pub(crate) async fn exceeded(self) -> Status {
         match self.0 {
             // A timer would fire a moment later, when the call has had its effect.

@@ -94,8 +94,8 @@ impl Endpoint {
         Self { timeouts, public, public_calls: Arc::new(Semaphore::new(MAX_PUBLIC_CALLS)) }
     }
 
-    /// Answers a call. `admitted` is the gateway's decision about it: the way to the REST API, `None`
-    /// for a call that [`is_public`], or the reason for its refusal.
+    /// Answers a call. `admitted` is the gateway's decision about it: the way to the REST API,
+    /// `None` for a call that [`is_public`], or the reason for its refusal.
     pub async fn answer<B>(
         &self,
         request: Request<B>,
@@ -149,8 +149,9 @@ impl Endpoint {
     }
 }
 
-/// Starts a call, and gives the maximum size of its messages. The REST API checks the caller's rights
-/// only after a message is decoded, so a caller who will be refused must not send a large one.
+/// Starts a call, and gives the maximum size of its messages. The REST API checks the caller's
+/// rights only after a message is decoded, so a caller who will be refused must not send a large
+/// one.
 fn route(rest: Arc<dyn Rest>, request: Request<Body>) -> Result<(Answering, usize), ApiError> {
     let service = service_of(request.uri().path()).to_owned();
     let caller = rest.caller();

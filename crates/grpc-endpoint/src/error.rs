@@ -64,7 +64,7 @@ pub(crate) fn deadline_exceeded() -> Status {
     encode(tonic::Code::DeadlineExceeded, "deadline_exceeded", message, Some(next))
 }
 
-/// Gives a stable code to a status that tonic has made. `message_bytes` is the limit of the call.
+/// Gives a stable code to a status that tonic created. `message_bytes` is the limit of the call.
 pub(crate) fn with_stable_code(plain: Status, message_bytes: usize) -> Status {
     if plain.metadata().contains_key(CODE_TRAILER) {
         return plain;

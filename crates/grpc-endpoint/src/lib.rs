@@ -1,8 +1,8 @@
 //! Serves jobs, files, names, keys and status to gRPC clients.
 //!
-//! The crate decides no rights. It translates each call of `proto/polity.proto` into a request of the
-//! REST API, which the gateway answers through [`Rest`]. [`Endpoint`] routes the calls, and enforces
-//! their deadlines.
+//! The crate decides no rights. It translates each call of `proto/polity.proto` into a request of
+//! the REST API, which the gateway answers through [`Rest`]. [`Endpoint`] routes the calls, and
+//! enforces their deadlines.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

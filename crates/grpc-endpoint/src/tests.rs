@@ -79,7 +79,7 @@ fn refusing() -> Arc<ScriptedRest> {
     rest(|| Err(ApiError::new(Code::MissingObject, "no \u{1b}[2Jprogram").next("upload it")))
 }
 
-/// Sends one event, and then nothing for ever.
+/// Sends one event, and then nothing forever.
 fn waiting() -> Arc<ScriptedRest> {
     let line = Bytes::from(event_line::encode(&Ok(JobEvent::Paused)));
     rest(move || Ok(whole(line.clone()).chain(stream::pending()).boxed()))

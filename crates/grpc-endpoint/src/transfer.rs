@@ -1,7 +1,7 @@
 //! Bounds the time and memory that the bodies of a call can take.
 //!
-//! HTTP/2 stops polling the body of a client that does not read, while its connection stays healthy.
-//! So a task reads the answer: it notices the deadline, and frees what the call holds.
+//! HTTP/2 stops polling the body of a client that does not read, while its connection stays
+//! healthy. So a task reads the answer: it notices the deadline, and frees what the call holds.
 
 use crate::{
     Rest,
@@ -53,7 +53,7 @@ where
             Ok(None) => return Ok(None),
             Ok(Some(Ok(frame))) => return Ok(Some((frame, body))),
             Ok(Some(Err(error))) => error.to_string(),
-            Err(_) => "nothing came for too long".into(),
+            Err(_) => "no data arrived for too long".into(),
         };
         let message = format!("the request stopped in the middle: {reason}");
         Err(status(ApiError::new(Code::Cut, message).next("send it again")))

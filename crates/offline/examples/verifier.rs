@@ -1,6 +1,7 @@
-//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY` does the checks of `polity
-//! verify` and prints one JSON object. `OUTPUTS` and `NETWORK` may be empty.
-//! `verifier RECEIPT` prints its job, and the path and CID of each result file, so that a page can fetch them.
+//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY` does the checks of
+//! `polity verify` and prints one JSON object. `OUTPUTS` and `NETWORK` may be empty.
+//! `verifier RECEIPT` prints its job, and the path and CID of each result file, so that a page can
+//! fetch them.
 
 use offline::{
     Failure, layout,

@@ -14,12 +14,13 @@ use std::{
 };
 
 const STEP_BYTES: usize = 256 << 10;
-/// The most attempts to read a file that keeps changing.
+/// The maximum number of attempts to read a file that keeps changing.
 const MAX_ATTEMPTS: usize = 3;
 /// Up to this many contents and bytes, one thread is as fast as several.
 const FEW_CONTENTS: usize = 64;
 const FEW_BYTES: u64 = 4 << 20;
-/// The coarsest times of usual file systems are 2 seconds apart, and [`FileStamp`] is read in seconds.
+/// The coarsest timestamps of common file systems are 2 seconds apart, and [`FileStamp`] is read in
+/// seconds.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 
 /// Where the bytes of some content are.
@@ -143,15 +144,16 @@ enum Source {
     Bytes(io::Cursor<Bytes>),
 }
 
-/// The attributes that change when a file is modified or replaced. Backup programs compare the same ones (borg:
-/// the time of the last change; restic: also the time of the last write, size and inode).
+/// The attributes that change when a file is modified or replaced. Backup programs compare the same
+/// ones (borg: the time of the last change; restic: also the time of the last write, size and
+/// inode).
 ///
-/// They are read from the open file. If another file replaced it, the old one has one name less, and
-/// the new one has another inode. Some changes stay unnoticed: an edit that keeps the
-/// size and falls into the same tick of the file system's clock as the previous one (up to 10 ms),
-/// an edit through a mapping (`mmap`) of a page that was written before, and on a network file
-/// system an edit that its server has not reported yet. Only regular files have a stamp: a pipe
-/// cannot be read twice.
+/// They are read from the open file. If another file replaced it, the old one has one name less,
+/// and the new one has another inode. Some changes stay unnoticed: an edit that keeps the size and
+/// falls into the same tick of the file system's clock as the previous one (up to 10 ms), an edit
+/// through a mapping (`mmap`) of a page that was written before, and on a network file system an
+/// edit that its server has not reported yet. Only regular files have a stamp: a pipe cannot be
+/// read twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct FileStamp {
     device: u64,

@@ -1,4 +1,5 @@
-//! What came of a command to devices: the state of each device, its files, and what it could touch.
+//! The results of a command to devices: the state of each device, its files, and what it could
+//! touch.
 
 use crate::exit::Exit;
 use api::CommandInfo;
@@ -69,7 +70,8 @@ impl DeviceState {
     }
 }
 
-/// The exit code for a command: that of the first device that failed, or else whether all completed.
+/// The exit code for a command: that of the first device that failed, or else whether all
+/// completed.
 pub fn exit_of(info: &CommandInfo) -> Exit {
     let devices = &info.status.devices;
     let mut ends = devices.iter().filter_map(|it| Some(it.recorded.as_ref()?.record.end));
@@ -94,8 +96,8 @@ pub struct OutputFile {
     pub cid: Cid,
 }
 
-/// All files of a receipt. A device's directory has the end of its key as its name, or the whole key if
-/// two ends differ only in their case.
+/// All files of a receipt. A device's directory has the end of its key as its name, or the whole
+/// key if two ends differ only in their case.
 pub fn files_of(report: &CommandReport) -> Vec<OutputFile> {
     let mut users: BTreeMap<String, usize> = BTreeMap::new();
     for proven in &report.devices {

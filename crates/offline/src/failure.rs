@@ -1,11 +1,11 @@
-//! The error type: exit code, message, and what the user can type next.
+//! The error type: exit code, message, and what the user can do next.
 
 use crate::{exit::Exit, read, spelling, text};
 use api::{ApiError, Code};
 use std::{io::ErrorKind, path::Path};
 
-/// Why something failed, and what the user can do. `main` may return it: Rust prints its `Debug` form,
-/// which is made for people.
+/// Why something failed, and what the user can do. `main` may return it: Rust prints its `Debug`
+/// form, which is made for people.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {

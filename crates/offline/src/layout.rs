@@ -131,13 +131,14 @@ pub fn files_of(name: &str, alone: bool, outcome: &Outcome) -> Vec<ResultFile> {
     files
 }
 
-/// Whether a program was stopped at a limit or crashed, possibly while it wrote a file. Nobody knows
-/// which one.
+/// Whether a program was stopped at a limit or crashed, possibly while it wrote a file. Nobody
+/// knows which one.
 pub fn was_stopped(end: End) -> bool {
     !matches!(end, End::Exit(_))
 }
 
-/// Paths below [`OWN_DIR`] that belong to one task: what it printed, and its files that may be cut off.
+/// Paths below [`OWN_DIR`] that belong to one task: what it printed, and its files that may be cut
+/// off.
 pub fn own_paths(name: &str, alone: bool) -> [PathBuf; 3] {
     let partial = Path::new(OWN_DIR).join(PARTIAL);
     let partial = if alone { partial } else { partial.join(name) };

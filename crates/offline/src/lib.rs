@@ -1,8 +1,8 @@
 //! What a client does without a node: it verifies receipts, evidence and result files.
 //!
 //! [`verify`] does the checks, [`layout`] and [`manifest`] say where the files of a run are, and
-//! [`content`] computes their CIDs. [`Failure`], [`Exit`] and [`text`] are the errors and text formats of
-//! every client.
+//! [`content`] computes their CIDs. [`Failure`], [`Exit`] and [`text`] are the errors and text
+//! formats of every client.
 //!
 //! The crate has no network, no async and no C code, so it also builds for `wasm32-wasip1`. The
 //! example `verifier` is the program inside `verify.html`.

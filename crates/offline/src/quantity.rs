@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The most digits after the decimal point.
+/// The maximum number of digits after the decimal point.
 const SCALE: usize = 9;
 
 /// The number `digits` / 10^`scale`.
@@ -23,8 +23,8 @@ impl Number {
         Some((Self { digits, scale }, rest.trim_start()))
     }
 
-    /// The product, rounded down. `None` for a part of the smallest unit: in some countries 5.000 is
-    /// five thousand.
+    /// The product, rounded down. `None` for a part of the smallest unit: in some countries 5.000
+    /// is five thousand.
     fn times(self, unit: u64) -> Option<u64> {
         if unit == 1 && self.scale > 0 {
             return None;
@@ -155,8 +155,8 @@ fn with_unit(mut number: u64, step: u64, units: &[&str]) -> String {
     format!("{number}{}", units[unit])
 }
 
-/// The frequent reason why a text is no number. Commas are decimal points in some countries, and
-/// separate thousands in others.
+/// The most common reason why a text is not a number. Commas are decimal points in some countries,
+/// and separate thousands in others.
 fn cause(text: &str) -> &'static str {
     if text.contains(',') { ", because it has a comma" } else { "" }
 }

@@ -1,4 +1,4 @@
-//! Reads a whole file of bounded size, and words the errors of files.
+//! Reads a whole file of bounded size, and formats file errors.
 
 use crate::{failure::Failure, text};
 use protocol::{Genesis, limits::GENESIS_BYTES};
@@ -17,6 +17,15 @@ pub fn read_bounded(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
     }
     Ok(bytes)
+}
+
+/// The first eight bytes of a regular file. Reading a pipe would take them away from the next
+/// reader, which also reports a file that cannot be read.
+pub(crate) fn magic_of(path: &Path) -> Option<[u8; 8]> {
+    let mut magic = [0; 8];
+    let is_read =
+        path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok();
+    is_read.then_some(magic)
 }
 
 /// Reads a genesis document from a file that the user named.

@@ -148,7 +148,8 @@ pub fn wrap_sentences(text: &str) -> String {
 }
 
 /// Wraps the lines of a message that are longer than 80 columns. Quoted texts and commands, which
-/// begin with `polity` and end with the line or at `;`, stay in one piece, so that they can be copied.
+/// begin with `polity` and end with the line or at `;`, stay in one piece, so that they can be
+/// copied.
 pub fn wrap_message(text: &str) -> Cow<'_, str> {
     if text.lines().all(|line| line.chars().count() <= COLUMNS) {
         return text.into();
@@ -252,8 +253,8 @@ pub fn shell_quote(word: &str) -> String {
     }
 }
 
-/// Formats words as further arguments of a command line: ` 'a b' c`, or ` -- -c` if one of them would
-/// otherwise be read as an option.
+/// Formats words as further arguments of a command line: ` 'a b' c`, or ` -- -c` if one of them
+/// would otherwise be read as an option.
 pub fn shell_args<S: AsRef<str>>(args: &[S]) -> String {
     let has_dash = args.iter().any(|arg| arg.as_ref().starts_with('-'));
     let quoted = args.iter().map(|arg| format!(" {}", shell_quote(arg.as_ref())));

@@ -6,17 +6,17 @@ use std::{
     thread,
 };
 
-/// The most threads: more gain little, and each takes memory.
-const MOST: usize = 8;
+/// The maximum number of threads: more gain little, and each takes memory.
+const MAX_THREADS: usize = 8;
 
 /// The number of threads. They exist only while [`Parallel::each`] runs.
 #[derive(Clone, Copy, Debug)]
 pub struct ThreadPool(usize);
 
 impl ThreadPool {
-    /// One thread for each core, up to [`MOST`].
+    /// One thread for each core, up to [`MAX_THREADS`].
     pub fn of_this_machine() -> Self {
-        Self(thread::available_parallelism().map_or(1, usize::from).min(MOST))
+        Self(thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds the word that somebody meant to type.
 
-/// The most letters in which a mistyped word may differ from the suggested one.
+/// The maximum number of letters in which a mistyped word may differ from the suggested one.
 const MAX_DISTANCE: usize = 3;
 
 /// The known word that a mistyped one probably means.

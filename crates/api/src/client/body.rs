@@ -110,7 +110,7 @@ pub(super) fn lines(
             match body.next().await {
                 Some(Ok(piece)) => buffer.extend_from_slice(&piece),
                 Some(Err(error)) => return Some((Err(error), (body, buffer))),
-                // A rest without a line feed was cut off, so it is dropped.
+                // A remainder without a line feed was cut off, so it is dropped.
                 None => return None,
             }
         }

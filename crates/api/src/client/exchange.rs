@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 const HEAD_BYTES: usize = 16 << 10;
 const READ_BYTES: usize = 64 << 10;
-/// Size in bytes from which on a piece is sent without copying it.
+/// A piece of at least this many bytes is sent without being copied.
 const SMALL_BYTES: usize = 16 << 10;
 
 pub(super) struct Request {
@@ -116,7 +116,7 @@ fn response(status: u16, answer: ResponseBody) -> Response {
 
 fn cut(error: &io::Error) -> ApiError {
     ApiError::new(Code::Cut, format!("the connection to the node broke: {error}"))
-        .next("does it still run? see: polity node describe")
+        .next("is it still running? see: polity node describe")
 }
 
 async fn send(mut writer: WriteHalf<Stream>, request: Request) -> Result<(), SendError> {
@@ -260,7 +260,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(usize, Head)>, ApiError> {
     let decoder = match (chunked, header("content-length")) {
         (true, _) => Decoder::Size,
         (false, Some(length)) => Decoder::Length(
-            length.parse().map_err(|_| malformed_answer("a length that is no number"))?,
+            length.parse().map_err(|_| malformed_answer("a length that is not a number"))?,
         ),
         (false, None) => Decoder::UntilClose,
     };

@@ -134,7 +134,7 @@ async fn collect(
 fn job_events(body: Events<Result<Bytes, ApiError>>) -> JobEvents {
     let cut = || {
         ApiError::new(Code::Cut, "the node stopped answering; the job goes on")
-            .next("see where it stands with: polity job list")
+            .next("check its progress with: polity job list")
     };
     event_stream(body, |event| matches!(event, JobEvent::Finished { .. }), cut)
 }

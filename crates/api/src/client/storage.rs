@@ -41,5 +41,5 @@ impl<C: Connect> StorageApi for Client<C> {
 
 fn cut() -> ApiError {
     ApiError::new(Code::Cut, "the node stopped answering before this was done")
-        .next("do it again: what was done until then stays done")
+        .next("run it again; the work done so far is kept")
 }

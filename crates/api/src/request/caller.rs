@@ -1,4 +1,4 @@
-//! Who makes a request, and with which rights.
+//! The caller of a request, and its rights.
 
 use super::{
     Request,
@@ -12,7 +12,8 @@ use protocol::{
 };
 use std::sync::Arc;
 
-/// The requests that a guest may send. The node answers them only about the guest's own jobs and files.
+/// The requests that a guest may send. The node answers them only about the guest's own jobs and
+/// files.
 const GUEST_REQUESTS: &[&str] = &[
     list::OrderJob::NAME,
     list::RepeatJob::NAME,
@@ -49,7 +50,8 @@ const GUEST_REQUESTS: &[&str] = &[
 pub enum Scope {
     /// See jobs, content, nodes and the ledger.
     Read,
-    /// Upload files, order commands that the caller has signed itself, and write the names of a grant.
+    /// Upload files, order commands that the caller has signed itself, and write the names of a
+    /// grant.
     Command,
     /// Run jobs, and store or remove content.
     Submit,
@@ -69,7 +71,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The owner of the node, who has all rights. So has every program with the node's token.
+    /// The owner of the node, who has all rights. So does every program with the node's token.
     pub fn owner() -> Self {
         Self::with(Scope::Manage)
     }
@@ -183,8 +185,8 @@ impl Caller {
     /// # Errors
     /// [`Code::Unauthorized`] if the caller may send no request of this type.
     pub fn check_request<R: Request>(&self) -> Result<(), ApiError> {
-        // Every holder can look up the slots that it may call, and revoke what it has passed on. The
-        // handlers of these requests check that.
+        // Every holder can look up the slots that it may call, and revoke what it has passed on.
+        // The handlers of these requests check that.
         if [GetService::NAME, RevokeGrant::NAME].contains(&R::NAME) {
             return Ok(());
         }

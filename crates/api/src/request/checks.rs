@@ -1,4 +1,5 @@
-//! The checks that rows of the list name: of a request's bounds, and of an answer against its request.
+//! The checks that rows of the list name: of a request's bounds, and of an answer against its
+//! request.
 
 use super::list::{
     AddEdgeDevices, AddTasks, CheckGrants, FindResults, GetBlock, GetBlocks, GetPrivateBlocks,
@@ -26,7 +27,7 @@ pub(super) fn short_key(request: &OrderJob) -> Result<(), ApiError> {
 
 pub(super) fn some_tasks(request: &AddTasks) -> Result<(), ApiError> {
     if request.tasks.is_empty() {
-        return Err(ApiError::new(Code::Malformed, "the request has a list of no tasks"));
+        return Err(ApiError::new(Code::Malformed, "the request's list of tasks is empty"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The forms in which answers travel.
+//! The wire formats of answers.
 
 use crate::{ApiError, error::malformed_answer, path};
 use bytes::Bytes;

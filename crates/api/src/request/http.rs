@@ -24,15 +24,15 @@ fn path_fields<R: Request>() -> impl Iterator<Item = &'static str> {
     R::PATH[1].split('{').skip(1).filter_map(|part| part.split_once('}')).map(|(field, _)| field)
 }
 
-/// Moves the fields of the path out of the body of a POST. They are the first fields of the request.
-/// The body stays text, because a JSON value would sort the names of its objects.
+/// Moves the fields of the path out of the body of a POST. They are the first fields of the
+/// request. The body stays text, because a JSON value would sort the names of its objects.
 fn split_body<R: Request>(mut path: String, body: String) -> Result<(String, String), ApiError> {
     let mut rest = body.as_str();
     for field in path_fields::<R>() {
         let value = rest.get(1..).and_then(|rest| rest.strip_prefix(&format!("\"{field}\":\"")));
-        let (value, after) = value
-            .and_then(|value| value.split_once('"'))
-            .ok_or_else(|| malformed(format!("{field} is no text at the start of the request")))?;
+        let (value, after) = value.and_then(|value| value.split_once('"')).ok_or_else(|| {
+            malformed(format!("{field} is not a string at the start of the request"))
+        })?;
         path = path.replace(&format!("{{{field}}}"), &escaped(value));
         rest = after;
     }
@@ -47,7 +47,7 @@ fn split_body<R: Request>(mut path: String, body: String) -> Result<(String, Str
 /// Adds the values of the path to the body of a POST.
 fn join_body(values: &[(String, String)], body: &[u8]) -> Result<Vec<u8>, ApiError> {
     let rest = body.trim_ascii_start().strip_prefix(b"{");
-    let rest = rest.ok_or_else(|| malformed("the body is no JSON object"))?.trim_ascii_start();
+    let rest = rest.ok_or_else(|| malformed("the body is not a JSON object"))?.trim_ascii_start();
     let mut whole = b"{".to_vec();
     for (name, value) in values {
         let (name, value) = (serde_json::to_string(name), serde_json::to_string(value));
@@ -112,8 +112,8 @@ impl HttpRequest {
     }
 }
 
-/// Reads a body. Whole numbers may be written as `1e9` or `1000.0`, as programs do that calculate
-/// them.
+/// Reads a body. Whole numbers may be written as `1e9` or `1000.0`, as programs often do when they
+/// compute them.
 ///
 /// # Errors
 /// [`Code::Malformed`] with the reason.

@@ -82,8 +82,8 @@ requests! {
     ///
     /// `first` is the index that the first of these tasks gets in the job: the number of tasks that
     /// were added before. A client that got no answer repeats its request with the same `first`:
-    /// tasks that the job has there already are not added again, and the answer is the same. Without
-    /// `first` the tasks go to the end, and a repeated request adds them again.
+    /// tasks that the job has there already are not added again, and the answer is the same.
+    /// Without `first` the tasks go to the end, and a repeated request adds them again.
     ///
     /// [`Code::Refused`] if the job takes no more tasks, and [`Code::Duplicate`] if it has other
     /// tasks at `first`.
@@ -142,14 +142,15 @@ requests! {
     /// Cancels a job: every task that is not final ends as cancelled.
     CancelJob { job: JobId } -> () as Json, Submit, "DELETE", JOBS_PATH "/{job}";
 
-    /// Orders the tasks of a job once more, as a new job. They run again even if their results are known.
+    /// Orders the tasks of a job once more, as a new job. They run again even if their results are
+    /// known.
     RepeatJob { job: JobId } -> OrderedJob as Json, Submit, "POST", JOBS_PATH "/{job}/repetitions";
 
     /// Pauses a job: its home assigns none of its tasks to further nodes, but running tasks
     /// continue. The job's expiry is not extended.
     PauseJob { job: JobId } -> () as Json, Submit, "PUT", JOBS_PATH "/{job}/pause";
 
-    /// Lets a paused job go on.
+    /// Resumes a paused job.
     ResumeJob { job: JobId } -> () as Json, Submit, "DELETE", JOBS_PATH "/{job}/pause";
 
     /// Gets the receipt file of a finished job; [`Code::NotFinished`] before that. A command to
@@ -157,8 +158,8 @@ requests! {
     GetReceipt { job: JobId } -> Bytes as Raw, Read, "GET", JOBS_PATH "/{job}/receipt";
 
     /// Gets the first of these blocks of a private job: at least one, and as many as fit into
-    /// [`path::BLOBS_BYTES`]. Never ask for them at another path, where the node would send their CIDs to
-    /// its peers.
+    /// [`path::BLOBS_BYTES`]. Never ask for them at another path, where the node would send their
+    /// CIDs to its peers.
     GetPrivateBlocks { job: JobId, cids: Vec<Cid> }
         -> Vec<Bytes> as DagCbor, Submit, "POST", JOBS_PATH "/{job}/blocks",
         check few_private_blocks, check_answer first_private_blocks;
@@ -167,8 +168,9 @@ requests! {
     GetPrivateFile { job: JobId, cid: Cid }
         -> Bytes as Raw, Submit, "GET", JOBS_PATH "/{job}/files/{cid}";
 
-    /// Deletes a finished private job with its inputs, results and receipt from this node's cluster.
-    /// Answers with the members that have not confirmed it; they delete their copies when they return.
+    /// Deletes a finished private job with its inputs, results and receipt from this node's
+    /// cluster. Answers with the members that have not confirmed it; they delete their copies when
+    /// they return.
     ForgetJob { job: JobId } -> Vec<PublicKey> as Json, Submit, "DELETE", JOBS_PATH "/{job}/files";
 
     /// Gets one block of content, from the node's store or from a peer. A file over 1 MiB has
@@ -182,7 +184,7 @@ requests! {
     GetBlocks { cids: Vec<Cid> } -> Vec<Bytes> as DagCbor, Read, "POST", BLOBS_PATH "",
         check few_blocks, check_answer first_blocks;
 
-    /// Tells which of these blocks the node's store has; at most [`path::CIDS`] in one request.
+    /// Checks which of these blocks the node's store has; at most [`path::CIDS`] in one request.
     #[serde(transparent)]
     HasBlocks { cids: Vec<Cid> } -> Vec<bool> as Json, Read, "POST", HAS_PATH "",
         check few_cids, check_answer one_for_each_cid;
@@ -249,8 +251,8 @@ requests! {
     EndorseOwner { owner: PublicKey }
         -> Digest as Json, Manage, "POST", SECONDINGS_PATH "";
 
-    /// Takes a node of this owner out of the network for ever, and waits until that is final. It gets
-    /// no more tasks, and no other node listens to it. [`Code::Refused`] if it is a validator.
+    /// Permanently removes a node of this owner from the network, and waits until that is final. It
+    /// gets no more tasks, and no other node listens to it. [`Code::Refused`] if it is a validator.
     RemoveNode { node: PublicKey } -> () as Json, Manage, "DELETE", NODES_PATH "/{node}";
 
     /// Lists the validators of the ledger, and the proposals to change them.
@@ -259,8 +261,8 @@ requests! {
 
     /// Votes for other validators with the key of this node, and waits until the vote is final.
     /// Returns the id of the change, which takes place once a quorum of the validators voted for
-    /// the same one. [`Code::Refused`] if this node is no validator, or if too few nodes would be
-    /// there to make a block.
+    /// the same one. [`Code::Refused`] if this node is not a validator, or if too few nodes would
+    /// be online to produce a block.
     ElectValidators {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         add: Vec<PublicKey>,
@@ -282,8 +284,8 @@ requests! {
     ListRecoveries {} -> Vec<RecoveryInfo> as Json, Read, "GET", RECOVERIES_PATH "";
 
     /// Proposes that the ledger continues with these validators after its last block, and agrees to
-    /// that. [`Code::Refused`] if this node is no validator, or reaches a quorum of the validators, or
-    /// too few for a recovery.
+    /// that. [`Code::Refused`] if this node is not a validator, or reaches a quorum of the
+    /// validators, or too few for a recovery.
     ProposeRecovery {
         validators: Vec<PublicKey>,
         /// Only checks the proposal.
@@ -291,11 +293,11 @@ requests! {
         dry_run: bool,
     } -> RecoveryInfo as Json, Manage, "POST", RECOVERIES_PATH "";
 
-    /// Lets this node follow a recovery of the ledger. A validator signs it, and stops voting with the
-    /// old validators.
+    /// Lets this node follow a recovery of the ledger. A validator signs it, and stops voting with
+    /// the old validators.
     AgreeToRecovery { id: Digest } -> RecoveryInfo as Json, Manage, "PUT", RECOVERIES_PATH "/{id}";
 
-    /// Gives the keys of the owner that has this key, or had it.
+    /// Gets the keys of the owner that has this key, or had it.
     GetOwnerKeys { key: PublicKey } -> OwnerKeysInfo as Json, Read, "GET", KEYS_PATH "/{key}";
 
     /// Puts a signed change of an owner's keys on the ledger, and waits until it is final. After
@@ -303,7 +305,7 @@ requests! {
     ChangeKey { change: Box<Signed<KeyChange>> }
         -> OwnerKeysInfo as Json, Manage, "POST", KEYS_PATH "";
 
-    /// Gives the schedule on which this owner's key is replaced; `null` if there is none.
+    /// Gets the schedule on which this owner's key is replaced; `null` if there is none.
     GetKeySchedule {} -> Option<KeySchedule> as Json, Read, "GET", "/v1/key-schedule" "";
 
     /// Lets this node, and no other, replace the owner's key whenever it is `every_ms` old.
@@ -344,11 +346,11 @@ requests! {
     Invite { kind: InvitationKind, lifetime_ms: u64 }
         -> JoinLine as Json, Manage, "POST", INVITATIONS_PATH "";
 
-    /// Lists the invitations that this node has made, until they expire.
+    /// Lists the invitations that this node has created, until they expire.
     #[derive(Copy, Default)]
     ListInvitations {} -> Vec<InvitationInfo> as Json, Manage, "GET", INVITATIONS_PATH "";
 
-    /// Withdraws an invitation that this node has made, and waits until that is final.
+    /// Withdraws an invitation that this node has created, and waits until that is final.
     /// [`Code::Refused`] if somebody has used it.
     WithdrawInvitation { id: PublicKey } -> () as Json, Manage, "DELETE", INVITATIONS_PATH "/{id}";
 
@@ -381,7 +383,7 @@ requests! {
     LocateObject { object: Cid }
         -> Vec<ProtectedObjectInfo> as Json, Read, "GET", WHERE_PATH "/{object}";
 
-    /// Tells what the node knows about its cluster, which works without a leader, too. With
+    /// Describes the node's cluster. This also works without a leader. With
     /// `current` the answer includes every change that any member acknowledged before (a
     /// linearizable read). That takes at most a second; [`Code::Unavailable`] if a majority did not
     /// confirm its leader within that time.
@@ -395,9 +397,9 @@ requests! {
     #[serde(transparent)]
     ChangeCluster { change: ClusterChange } -> () as Json, Manage, "POST", CLUSTER_PATH "";
 
-    /// Starts a flow. If the same flow has this name already, it goes on.
-    /// [`Code::Duplicate`] if another one has the name, [`Code::NotAdmitted`] if this node lacks the
-    /// owner's key, and [`Code::MissingObject`] if it lacks a program or a file.
+    /// Starts a flow. If the same flow already has this name, it continues.
+    /// [`Code::Duplicate`] if another one has the name, [`Code::NotAdmitted`] if this node lacks
+    /// the owner's key, and [`Code::MissingObject`] if it lacks a program or a file.
     StartFlow { flow: String, spec: Box<FlowSpec> } -> FlowInfo as Json, Manage, "POST", FLOWS_PATH "",
         body_bytes ORDER_BYTES;
 
@@ -414,18 +416,19 @@ requests! {
     /// Ends a flow and forgets its streams and states. What its sinks wrote stays.
     RemoveFlow { flow: String } -> () as Json, Manage, "DELETE", FLOWS_PATH "/{flow}";
 
-    /// Gives lines to a source of the kind `api`, and answers once the cluster has them. The last line
-    /// needs no newline. [`Code::Busy`] if the flow is paused or its buffer stays full for some seconds.
+    /// Appends lines to a source of the kind `api`, and answers once the cluster has them. The last
+    /// line needs no newline. [`Code::Busy`] if the flow is paused or its buffer stays full for
+    /// some seconds.
     AppendLines {
         flow: String,
         source: String,
         #[serde(default, skip_serializing_if = "String::is_empty")]
         text: String,
-        /// Instead of `text`, for bytes that may be no UTF-8.
+        /// Instead of `text`, for bytes that may not be UTF-8.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         base64: Option<String>,
         /// A name of the sender, and the number of this request, which grows. The source ignores a
-        /// number that it has had, so a sender that got no answer can repeat its request.
+        /// number that it has seen, so a sender that got no answer can repeat its request.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sequence: Option<(String, u64)>,
         /// Ends the source after these lines.
@@ -434,8 +437,8 @@ requests! {
     } -> AppendedLines as Json, Submit, "POST", FLOWS_PATH "/{flow}/sources/{source}",
         body_bytes LINES_BYTES;
 
-    /// Gets some megabytes of a stream: the lines after the first `after`, or those that came from
-    /// the time `since` on, or else all that the cluster keeps.
+    /// Gets up to a few megabytes of a stream: the lines after the first `after`, or those that
+    /// came from the time `since` on, or else all that the cluster keeps.
     #[derive(Default)]
     ReadStream {
         flow: String,
@@ -450,7 +453,7 @@ requests! {
         /// Leaves out lines that depend on unconfirmed early results.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         agreed: bool,
-        /// Leaves out what follows from the last so many lines of a source that can undo.
+        /// Leaves out results that depend on the last `depth` lines of a source that can undo.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         depth: Option<u32>,
         /// How long the node waits for a line if it has none, up to [`path::STREAM_WAIT_MS`].
@@ -458,8 +461,8 @@ requests! {
         wait_ms: Option<u64>,
     } -> StreamPage as Json, Read, "GET", FLOWS_PATH "/{flow}/streams/{stream}";
 
-    /// Tells how a line of a stream came about: the one with this number, or the latest that contains
-    /// this text.
+    /// Traces the provenance of a line of a stream: the one with this number, or the latest that
+    /// contains this text.
     TraceLine {
         flow: String,
         stream: String,
@@ -477,8 +480,8 @@ requests! {
     ListFlowOrders { flow: String }
         -> Vec<FlowOrderInfo> as Json, Read, "GET", FLOWS_PATH "/{flow}/orders";
 
-    /// Puts the signed order of a command to devices on the ledger, and waits until it is final. The
-    /// node must have its program, table and inputs. Repeating the request changes nothing.
+    /// Puts the signed order of a command to devices on the ledger, and waits until it is final.
+    /// The node must have its program, table and inputs. Repeating the request changes nothing.
     OrderCommand {
         order: Box<Signed<Job>>,
         /// Only checks the order, without its files.
@@ -486,8 +489,8 @@ requests! {
         dry_run: bool,
     } -> () as Json, Command, "POST", COMMANDS_PATH "", body_bytes ORDER_BYTES;
 
-    /// Lists the commands of the caller, latest first, at most [`path::JOBS`]. With `all` also those of
-    /// others that were submitted to a node of this owner, or that name this node.
+    /// Lists the commands of the caller, latest first, at most [`path::JOBS`]. With `all` also
+    /// those of others that were submitted to a node of this owner, or that name this node.
     #[derive(Copy, Default)]
     ListCommands { #[serde(default)] all: bool }
         -> Vec<CommandSummary> as Json, Read, "GET", COMMANDS_PATH "";
@@ -503,9 +506,9 @@ requests! {
         wait_ms: Option<u64>,
     } -> CommandInfo as Json, Read, "GET", COMMANDS_PATH "/{job}";
 
-    /// Pauses, resumes or cancels a command, and waits until that is final. The holder of a grant may
-    /// change only its own commands. A cancellation also ends later reruns. If the command's home belongs
-    /// to another owner, it holds only for the devices of this node's owner.
+    /// Pauses, resumes or cancels a command, and waits until that is final. The holder of a grant
+    /// may change only its own commands. A cancellation also ends later reruns. If the command's
+    /// home belongs to another owner, it holds only for the devices of this node's owner.
     ChangeCommand { job: JobId, change: CommandChange }
         -> () as Json, Command, "POST", COMMANDS_PATH "/{job}/changes";
 
@@ -513,8 +516,9 @@ requests! {
     #[derive(Copy, Default)]
     ListDevices {} -> Vec<DeviceInfo> as Json, Read, "GET", DEVICES_PATH "";
 
-    /// Makes these keys edge devices of this node, with these labels, and waits until that is final. At
-    /// most [`path::FLEET_ITEMS`]. [`Code::NotAdmitted`] if this node lacks the owner's key.
+    /// Makes these keys edge devices of this node, with these labels, and waits until that is
+    /// final. At most [`path::FLEET_ITEMS`]. [`Code::NotAdmitted`] if this node lacks the owner's
+    /// key.
     AddEdgeDevices { devices: Vec<PublicKey>, #[serde(default)] labels: Labels }
         -> () as Json, Manage, "POST", DEVICES_PATH "", check few_devices;
 
@@ -528,19 +532,19 @@ requests! {
     /// [`Code::NotAdmitted`] if this node lacks the key.
     EndGrant { id: Digest } -> () as Json, Manage, "DELETE", GRANTS_PATH "/{id}";
 
-    /// Tells for each chain of grants whether it holds now; at most [`path::FLEET_ITEMS`].
+    /// Checks whether each chain of grants is valid now; at most [`path::FLEET_ITEMS`].
     CheckGrants { chains: Vec<GrantChain> }
         -> Vec<GrantStatus> as Json, Read, "POST", GRANTS_PATH "/checks",
         check few_chains, body_bytes ORDER_BYTES;
 
-    /// Ends a grant on this node at once, and waits until its revocation is final on the ledger. After
-    /// [`Code::Unavailable`] the node keeps submitting it. The holder of a grant may send only its own
-    /// revocations, of grants that come from this node's owner.
+    /// Ends a grant on this node at once, and waits until its revocation is final on the ledger.
+    /// After [`Code::Unavailable`] the node keeps submitting it. The holder of a grant may send
+    /// only its own revocations, of grants that come from this node's owner.
     RevokeGrant { revocation: Signed<Revocation> }
         -> () as Json, Read, "POST", GRANTS_PATH "/revocations";
 
-    /// Sets a name in the catalog, and answers when that is durable on the node that signed it. The name
-    /// of another owner needs a grant, and a node of that owner that can be reached.
+    /// Sets a name in the catalog, and answers when that is durable on the node that signed it. The
+    /// name of another owner needs a grant, and a node of that owner that can be reached.
     #[derive(Default)]
     SetName {
         /// `weather/2013`, `fit@1.2.0` or `OWNER/weather/2013`.
@@ -562,8 +566,8 @@ requests! {
         fetch: bool,
     } -> EntryInfo as Json, Command, "POST", NAMES_PATH "";
 
-    /// Sets a name as an addition to an observed-remove set. A concurrent write or removal of the name
-    /// does not undo it: the entry stays, and gets the tags and fields of both.
+    /// Sets a name as an addition to an observed-remove set. A concurrent write or removal of the
+    /// name does not undo it: the entry stays, and gets the tags and fields of both.
     #[derive(Default)]
     AddName {
         name: String,
@@ -578,14 +582,14 @@ requests! {
         metadata: Metadata,
     } -> EntryInfo as Json, Command, "POST", NAMES_PATH "/additions";
 
-    /// Checks that the caller may set a name, before it stores much content for it. Answers with the
-    /// full name, which begins with the key of its owner.
+    /// Checks that the caller may set a name, before it stores much content for it. Answers with
+    /// the full name, which begins with the key of its owner.
     CheckName { name: String } -> String as Json, Command, "GET", NAMES_PATH "/check";
 
     /// Deletes one version of a name, or the entry that has none.
     RemoveName { name: String } -> EntryInfo as Json, Command, "DELETE", NAMES_PATH "";
 
-    /// Finds the entry that a name means, such as `fit@^1.2`.
+    /// Finds the entry that a name resolves to, such as `fit@^1.2`.
     GetName {
         name: String,
         /// Lets a path into the content follow the name, as in `weather/2013/march.csv`.
@@ -596,10 +600,11 @@ requests! {
     /// Searches the catalog.
     #[derive(Default)]
     SearchNames {
-        /// Conditions that all hold, such as `type=dataset size>1G tag=raw`.
+        /// Conditions that must all hold, such as `type=dataset size>1G tag=raw`.
         #[serde(default)]
         query: String,
-        /// Only the names of one owner that begin so. An empty text means all names of this node's owner.
+        /// Only the names of one owner that have this prefix. An empty string means all names of
+        /// this node's owner.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         under: Option<String>,
         /// As `next` in the previous answer.
@@ -641,8 +646,8 @@ requests! {
     /// Stops vouching for the key of a program.
     RemoveSigner { name: String } -> () as Json, Manage, "DELETE", SIGNERS_PATH "/{name}";
 
-    /// Checks the signature of a request, carries it out, and waits until it is final on the ledger.
-    /// [`Code::Duplicate`] for a request that was carried out before.
+    /// Checks the signature of a request, carries it out, and waits until it is final on the
+    /// ledger. [`Code::Duplicate`] for a request that was carried out before.
     Attest {
         #[serde(rename = "type")]
         request_type: AttestationType,
@@ -651,8 +656,8 @@ requests! {
         signature: String,
     } -> AttestedRequest as Json, Command, "POST", ATTESTATIONS_PATH "";
 
-    /// Runs a service under a name, or gives one that exists this order. Returns once the order is on the
-    /// ledger; the instances start afterwards.
+    /// Runs a service under a name, or applies this order to an existing one. Returns once the
+    /// order is on the ledger; the instances start afterwards.
     RunService { service: String, order: Box<ServiceOrder> }
         -> ServiceInfo as Json, Manage, "POST", SERVICES_PATH "";
 
@@ -674,7 +679,7 @@ requests! {
     /// Ends a service at once, and forgets its state.
     RemoveService { service: String } -> () as Json, Manage, "DELETE", SERVICES_PATH "/{service}";
 
-    /// Gets what an instance has printed, as far as its host still has that.
+    /// Gets the output of an instance, as far as its host still has it.
     GetServiceLog {
         service: String,
         /// Such as `0` or `0/db.0`.
@@ -684,15 +689,16 @@ requests! {
         from: u64,
     } -> LogPage as Json, Manage, "GET", SERVICES_PATH "/{service}/log";
 
-    /// Says whether boxes have limits on this node. [`Code::Refused`] with the reason if it runs none.
+    /// Says whether boxes have limits on this node. [`Code::Refused`] with the reason if it runs
+    /// none.
     GetBoxes {} -> bool as Json, Read, "GET", BOXES_PATH "";
 
     /// Lists the final blocks below a height, or the last ones, latest first.
     ListBlocks { #[serde(default, skip_serializing_if = "Option::is_none")] below: Option<Height> }
         -> Vec<BlockSummary> as Json, Read, "GET", BLOCKS_PATH "";
 
-    /// Lists the objects that nodes of this owner have spread, as far as this node knows them: sorted,
-    /// only those after `after`, and at most [`path::PINS`].
+    /// Lists the objects that nodes of this owner have spread, as far as this node knows them:
+    /// sorted, only those after `after`, and at most [`path::PINS`].
     ListProtected { #[serde(default, skip_serializing_if = "Option::is_none")] after: Option<Cid> }
         -> Vec<Cid> as Json, Read, "GET", WHERE_PATH "";
 
@@ -703,7 +709,8 @@ requests! {
         job: Option<JobId>,
     } -> Vec<CompilationInfo> as Json, Read, "GET", COMPILATIONS_PATH "";
 
-    /// Lists this node's load, speed and traffic for each hour of the last four weeks, the oldest first.
+    /// Lists this node's load, speed and traffic for each hour of the last four weeks, the oldest
+    /// first.
     GetLoadHistory {} -> Vec<crate::HourlyLoad> as Json, Read, "GET", STATUS_PATH "/history";
 
     /// Lists all owners with the level and the trust that this node's owner gives them.
@@ -713,7 +720,7 @@ requests! {
     GetOwnerTrust { owner: PublicKey }
         -> OwnerAssessment as Json, Read, "GET", TRUST_PATH "/owners/{owner}";
 
-    /// Tells how far this node's owner trusts a packed service, and whose opinions count.
+    /// Shows how much this node's owner trusts a packed service, and whose opinions count.
     GetServiceTrust { cid: Cid } -> Reputation as Json, Read, "GET", TRUST_PATH "/services/{cid}";
 
     /// Sets an opinion, or blocks or unblocks an owner, for all machines of this node's owner.
@@ -744,7 +751,8 @@ requests! {
     /// Asks the sites of a dataset for statistics. The same request gets the same answer again at
     /// no cost, unless it is `fresh`. A dry run spends nothing.
     ///
-    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or fails.
+    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or
+    /// fails.
     AskStatistics {
         dataset: String,
         query: Query,
@@ -756,7 +764,8 @@ requests! {
 
     /// Runs one round of federated learning, and adds the updates of the sites.
     ///
-    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or fails.
+    /// [`Code::Refused`] if a site refuses, and [`Code::Unavailable`] if a node is offline or
+    /// fails.
     RunRound { dataset: String, round: Round, model: Base64, #[serde(default)] choice: SiteChoice }
         -> RoundAnswer as Json, Submit, "POST", "/v1/datasets" "/{dataset}/rounds",
         body_bytes ORDER_BYTES;
@@ -776,7 +785,8 @@ requests! {
     GetStatement { owner: PublicKey, from: Time, until: Time }
         -> Bytes as Raw, Manage, "GET", "/v1/accounts" "/{owner}/statement";
 
-    /// Writes the proof of the entry that a name means on this node, as a file for `polity verify`.
+    /// Writes the proof of the entry that a name resolves to on this node, as a file for
+    /// `polity verify`.
     ProveName {
         name: String,
         /// Random bytes from the verifier, which show that the proof is new.
@@ -804,15 +814,15 @@ requests! {
     /// Lists the buckets of this node's cluster.
     ListBuckets {} -> Vec<BucketInfo> as Json, Read, "GET", "/v1/buckets" "";
 
-    /// Changes a bucket, and answers when a majority of the cluster has the change and its content on
-    /// disk. The answer is the last object, upload or part that was written. A grant needs
+    /// Changes a bucket, and answers when a majority of the cluster has the change and its content
+    /// on disk. The answer is the last object, upload or part that was written. A grant needs
     /// `write:BUCKET`. A zero byte and up to 8 MiB of content may follow the JSON.
     ChangeBucket { bucket: String, change: BucketChange, #[serde(skip)] data: Bytes }
         -> Option<ObjectInfo> as Json, Command, "POST", "/v1/buckets" "/{bucket}/changes",
         body_bytes ORDER_BYTES, attachment data;
 
-    /// Describes an object, or one of its unfinished uploads, as JSON. A zero byte and the requested
-    /// content follow, as far as the object has it, and at most 8 MiB.
+    /// Describes an object, or one of its unfinished uploads, as JSON. A zero byte and the
+    /// requested content follow, as far as the object has it, and at most 8 MiB.
     #[derive(Default)]
     GetObject {
         bucket: String,
@@ -833,28 +843,30 @@ requests! {
         limit: u32,
     } -> ObjectPage as Json, Read, "POST", "/v1/buckets" "/{bucket}/listings";
 
-    /// Stores a directory with the objects whose keys begin with `path` and a slash, as they are now.
-    /// The empty path means the whole bucket.
+    /// Stores a directory with the objects whose keys begin with `path` and a slash, as they are
+    /// now. The empty path means the whole bucket.
     StoreBucketDirectory { bucket: String, path: String }
         -> Cid as Json, Command, "POST", "/v1/buckets" "/{bucket}/directories";
 
-    /// Lists the prefixes of keys, as far as this node has the ledger. Those of another owner, given by
-    /// its name or key, leave out the prefixes of its cluster.
+    /// Lists the prefixes of keys, as far as this node has the ledger. Those of another owner,
+    /// given by its name or key, leave out the prefixes of its cluster.
     #[derive(Default)]
     ListPrefixes { #[serde(default, skip_serializing_if = "Option::is_none")] owner: Option<String> }
         -> Vec<PrefixInfo> as Json, Read, "GET", "/v1/kv" "/prefixes";
 
-    /// Creates a prefix such as `run/`, and waits until it is final on the ledger, where every member
-    /// can see its name. Creating it again changes nothing. [`Code::Duplicate`] if it has another
-    /// consistency, contains another prefix, or lies below one. A grant needs `write:PREFIX`.
+    /// Creates a prefix such as `run/`, and waits until it is final on the ledger, where every
+    /// member can see its name. Creating it again changes nothing. [`Code::Duplicate`] if it has
+    /// another consistency, contains another prefix, or lies below one. A grant needs
+    /// `write:PREFIX`.
     CreatePrefix { prefix: String, consistency: Consistency }
         -> PrefixInfo as Json, Command, "POST", "/v1/kv" "/prefixes";
 
     /// Removes a prefix. [`Code::Refused`] while it has keys or locks.
     RemovePrefix { prefix: String } -> () as Json, Command, "DELETE", "/v1/kv" "/prefixes";
 
-    /// Reads a key. An absent key has the version 0, and no value. [`Code::NotFound`] if it lies below
-    /// no prefix, and [`Code::Held`] if a commit that writes it stays undecided for some seconds.
+    /// Reads a key. An absent key has the version 0, and no value. [`Code::NotFound`] if it lies
+    /// below no prefix, and [`Code::Held`] if a commit that writes it stays undecided for some
+    /// seconds.
     #[derive(Default)]
     GetKey {
         /// `run/limit`, or `OWNER/run/limit` with the public key of another owner.
@@ -864,11 +876,11 @@ requests! {
         local: bool,
     } -> KeyInfo as Json, Read, "GET", "/v1/kv" "/key";
 
-    /// Sets a key to `value` or `base64`, or adds to its number. A grant needs `write:NAME` for the key
-    /// or a name above it.
+    /// Sets a key to `value` or `base64`, or adds to its number. A grant needs `write:NAME` for the
+    /// key or a name above it.
     ///
-    /// After [`Code::OutcomeUnknown`], without an answer, or if the grant ends during the request, the
-    /// write may have taken effect. After every other error it has not, and never will.
+    /// After [`Code::OutcomeUnknown`], without an answer, or if the grant ends during the request,
+    /// the write may have taken effect. After every other error it has not, and never will.
     #[derive(Default)]
     SetKey {
         key: String,
@@ -917,13 +929,14 @@ requests! {
     } -> KeyPage as Json, Read, "GET", "/v1/kv" "/keys";
 
     /// Waits for changes of keys. It may skip a change that another one has replaced, but never a
-    /// key's latest change. [`Code::CursorExpired`] if the node cannot keep that promise from this cursor.
+    /// key's latest change. [`Code::CursorExpired`] if the node cannot keep that promise from this
+    /// cursor.
     #[derive(Default)]
     WatchKeys {
         /// One key, or all keys below a text that ends with a slash.
         key: String,
-        /// As in the previous answer, or in a listing. Without it, the watch begins with the present
-        /// keys, and answers at once.
+        /// As in the previous answer, or in a listing. Without it, the watch begins with the
+        /// present keys, and answers at once.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
         /// How long the node waits for a change. Default and maximum: 20,000.
@@ -931,13 +944,13 @@ requests! {
         wait_ms: Option<u64>,
     } -> KeyUpdates as Json, Read, "GET", "/v1/kv" "/changes";
 
-    /// Changes up to 128 keys of the cluster and of the ledger, all or none. Rights and errors are those
-    /// of setting each key.
+    /// Changes up to 128 keys of the cluster and of the ledger, all or none. Rights and errors are
+    /// those of setting each key.
     CommitKeys { changes: Vec<KeyWrite> }
         -> CommitInfo as Json, Command, "POST", "/v1/kv" "/commits", body_bytes ORDER_BYTES;
 
-    /// Locks a key of the cluster or of the ledger, which need not exist. Until the lease ends, the key
-    /// changes only with the lock's fencing number. [`Code::Held`] if somebody else has it.
+    /// Locks a key of the cluster or of the ledger, which need not exist. Until the lease ends, the
+    /// key changes only with the lock's fencing number. [`Code::Held`] if somebody else has it.
     #[derive(Default)]
     AcquireLock {
         key: String,
@@ -947,8 +960,8 @@ requests! {
         /// From a second to a day. Default: 30,000.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lease_ms: Option<u64>,
-        /// How long the node waits for the lock. Default: 0, and at most 20,000. Waiters get it in no
-        /// particular order.
+        /// How long the node waits for the lock. Default: 0, and at most 20,000. Waiters get it in
+        /// no particular order.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         wait_ms: Option<u64>,
     } -> LockInfo as Json, Command, "POST", "/v1/kv" "/locks";
@@ -966,8 +979,8 @@ requests! {
     /// Ends a lock. [`Code::LockLost`] if it has ended before.
     ReleaseLock { key: String, fence: u64 } -> () as Json, Command, "DELETE", "/v1/kv" "/locks";
 
-    /// Lists this owner's locks and prepared commits, each with the reason why it stays. The node
-    /// answers from its own copy, also without a quorum.
+    /// Lists this owner's locks and prepared commits, each with the reason why it is still held.
+    /// The node answers from its own copy, even without a quorum.
     #[derive(Copy, Default)]
     ListHolds {} -> Vec<HoldInfo> as Json, Read, "GET", "/v1/kv" "/holds";
 
@@ -985,7 +998,8 @@ requests! {
         remove: Vec<String>,
     } -> SetInfo as Json, Command, "POST", "/v1/kv" "/set";
 
-    /// Lists this node's Slurm allocators, each with its allocations and the reason for what it does.
+    /// Lists this node's Slurm allocators, each with its allocations and the reason for what it
+    /// does.
     ListAllocators {} -> Vec<AllocatorInfo> as Json, Manage, "GET", "/v1/slurm" "";
 
     /// Adds, resumes or removes an allocator. A removal answers when no allocation is left.
@@ -999,19 +1013,19 @@ requests! {
     /// Changes tiers or policies, or moves content, and answers when that is done.
     ChangeTiers { change: TierChange } -> TierReport as Json, Manage, "POST", "/v1/tiers" "";
 
-    /// Tells in which tiers the content of a name or CID is. Downloads nothing.
+    /// Finds the tiers that hold the content of a name or CID. Downloads nothing.
     LocateContent { content: String } -> ContentLocation as Json, Submit, "GET", "/v1/tiers" "/content";
 
-    /// Tells what the caller may do.
+    /// Gets the rights of the caller.
     GetRights {} -> Rights as Json, Read, "GET", RIGHTS_PATH "";
 
-    /// Makes a token for reading only, which holds for a week or until its grant is revoked.
+    /// Creates a read-only token, which is valid for a week or until its grant is revoked.
     GrantReading {} -> ReadOnlyToken as Json, Manage, "POST", GRANTS_PATH "/readers";
 
-    /// Tells the truth about a simulated network; `null` for a real one.
+    /// Gets the true state of a simulated network; `null` for a real one.
     GetSimulation {} -> Option<SimulationInfo> as Json, Read, "GET", SIMULATION_PATH "";
 
-    /// Sets what is wrong with a node of a simulated network. [`Code::NotFound`] in a real one.
+    /// Sets the faults of a node of a simulated network. [`Code::NotFound`] in a real one.
     SetFaults { node: PublicKey, faults: Faults }
         -> () as Json, Manage, "POST", SIMULATION_PATH "/nodes/{node}";
 }

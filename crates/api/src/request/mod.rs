@@ -1,8 +1,8 @@
 //! Requests as values: each request is a type, and a row in one list ([`list`]).
 //!
-//! The client, the HTTP routes of the gateway and the fakes of tests follow from that list. Streams
-//! of content or events are no rows: they are methods of [`crate::NodeApi`], [`crate::StorageApi`]
-//! and [`crate::ClusterApi`].
+//! The client, the HTTP routes of the gateway and the fakes of tests are generated from that list.
+//! Streams of content or events are not rows: they are methods of [`crate::NodeApi`],
+//! [`crate::StorageApi`] and [`crate::ClusterApi`].
 
 mod attachment;
 mod caller;
@@ -33,7 +33,7 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
     type Answer: Send + 'static;
     /// Its name in the list.
     const NAME: &'static str;
-    /// How the answer travels.
+    /// The wire format of the answer.
     type Format: Format<Self::Answer>;
     const METHOD: &'static str;
     /// The path in two parts: a literal or a constant of [`crate::path`], and what follows it.
@@ -69,7 +69,8 @@ pub trait Request: Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 
 
     fn into_any(self) -> AnyRequest;
 
-    /// `None` if the request has another type. A type outside the list has no case in [`AnyRequest`].
+    /// `None` if the request has another type. A type outside the list has no case in
+    /// [`AnyRequest`].
     fn from_any(_request: AnyRequest) -> Option<Self> {
         None
     }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use objects::{Cid, Codec, DirectoryWalker, Entry, LinkCid, Node};
 use serde::Serialize;
 
-/// The most invalid names that are reported one by one. Further ones are only counted.
+/// The maximum number of invalid names that are reported one by one. Further ones are only counted.
 pub const REFUSED: usize = 100;
-/// The most entries that are read of one directory.
+/// The maximum number of entries that are read from one directory.
 pub const ENTRIES: u64 = 10_000_000;
 
 /// All entries of a directory, sorted by name, and the errors of invalid names. `polity put` never
@@ -91,7 +91,7 @@ pub struct ListedEntry {
     pub bytes: u64,
 }
 
-/// Adds the types to entries. For every entry that is no raw block, this reads the first block.
+/// Adds the types to entries. For every entry that is not a raw block, this reads the first block.
 pub async fn with_types<N: NodeApi>(
     prefetcher: &mut Prefetcher<N>,
     entries: Vec<Entry<LinkCid>>,

@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// The most blocks that are requested in advance.
+/// The maximum number of blocks that are requested in advance.
 pub const PREFETCH_BLOCKS: usize = 256;
 /// Blocks in one request: as many as fit into one answer, if they are as large as those of the last
 /// answer.
@@ -108,7 +108,7 @@ impl<N: NodeApi> Prefetcher<N> {
                 }
                 Ok(())
             }
-            // A failed request for blocks that are needed later is no failure yet.
+            // A failed request for blocks that are needed later is not a failure yet.
             Err(_) if cids[0] != wanted => Ok(()),
             Err(error) => Err(error.into()),
         }

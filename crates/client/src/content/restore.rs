@@ -28,7 +28,7 @@ use std::{
 const FILE_BYTES: u64 = 1 << 50;
 /// The deepest directory.
 const DEPTH: usize = 1_000;
-/// The most remarks that are printed.
+/// The maximum number of remarks that are printed.
 const REMARKS: usize = 10;
 /// The prefix of the names of unfinished files.
 const PART: &str = ".polity-part-";
@@ -48,7 +48,7 @@ pub struct RestoreStats {
 
 /// Receives the progress of a restore, to show it to a person. `()` shows nothing.
 pub trait Observer {
-    /// So many more bytes are in place.
+    /// This many more bytes have been written.
     fn written(&self, bytes: u64);
     /// Something that the person should know.
     fn message(&self, text: &str);
@@ -211,11 +211,7 @@ impl<'a, N: NodeApi> Restore<'a, N> {
                 return Ok(());
             }
             if !self.force || !found.is_file() {
-                return Err(Failure::usage(format!(
-                    "{} already exists and differs",
-                    text::path(path)
-                ))
-                .next("write to another place with -o, or replace existing files with --force"));
+                return Err(already_exists(path));
             }
         }
         let bytes = match cid.codec() {
@@ -341,10 +337,7 @@ impl<'a, N: NodeApi> Restore<'a, N> {
                 self.written.files += 1;
                 Ok(())
             }
-            Some(_) => {
-                Err(Failure::usage(format!("{} already exists and differs", text::path(path)))
-                    .next("write to another place with -o, or replace existing files with --force"))
-            }
+            Some(_) => Err(already_exists(path)),
         }
     }
 
@@ -368,11 +361,12 @@ impl<'a, N: NodeApi> Restore<'a, N> {
 
 /// The metadata at `path` itself, without following a link.
 fn metadata(path: &Path) -> io::Result<Option<fs::Metadata>> {
-    match fs::symlink_metadata(path) {
-        Ok(found) => Ok(Some(found)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+    disk::if_present(fs::symlink_metadata(path))
+}
+
+fn already_exists(path: &Path) -> Failure {
+    Failure::usage(format!("{} already exists and differs", text::path(path)))
+        .next("write to another place with -o, or replace existing files with --force")
 }
 
 /// Creates a directory unless it exists. A symbolic link to a directory is refused, because it
@@ -389,8 +383,9 @@ fn make_directory(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Sets the permissions and the time of a file, a directory or a link, as far as they are known. The
-/// bits that let a program run as another user are left out, because the content can be anybody's.
+/// Sets the permissions and the time of a file, a directory or a link, as far as they are known.
+/// The bits that let a program run as another user are left out, because the content can be
+/// anybody's.
 fn set_attributes(path: &Path, attributes: Attributes) -> io::Result<()> {
     use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
     if let Some(mode) = attributes.mode {
@@ -422,8 +417,8 @@ fn resumable(part: &Path) -> io::Result<u64> {
     })
 }
 
-/// Opens an unfinished file at the offset `from`. A file that gets a mode at the end is private until
-/// then.
+/// Opens an unfinished file at the offset `from`. A file that gets a mode at the end is private
+/// until then.
 fn open_part(part: &Path, from: u64, attributes: Attributes) -> io::Result<File> {
     let mode = if attributes.mode.is_some() { 0o600 } else { 0o666 };
     let mut file = options().create(true).mode(mode).open(part)?;

@@ -1,4 +1,4 @@
-//! The invitations that a node has made, without their secrets: one file each.
+//! The invitations that a node has created, without their secrets: one file each.
 
 use super::{DataDir, Error};
 use crate::whole_file::read_bounded;

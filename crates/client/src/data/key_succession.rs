@@ -38,13 +38,14 @@ impl DataDir {
         key_file::keep(&path, "owner", KeyFile { key: SecretKey::from_seed(entropy), inherited })
     }
 
-    /// Whether a schedule made the next key. Only such a key inherits the authority.
+    /// Whether a schedule created the next key. Only such a key inherits the authority.
     pub(crate) fn has_scheduled_next_owner_key(&self) -> Result<bool, Error> {
         let next = key_file::read_whole(&self.root.join(NEXT_OWNER_KEY), "owner")?;
         Ok(next.is_some_and(|next| next.inherited.is_some()))
     }
 
-    /// Whether the next key would bring back an authority that was replaced since it was made.
+    /// Whether the next key would bring back an authority that was replaced since the key was
+    /// created.
     pub(crate) fn has_stale_next_owner_key(&self) -> Result<bool, Error> {
         let next = key_file::read_whole(&self.root.join(NEXT_OWNER_KEY), "owner")?;
         let Some(inherited) = next.and_then(|next| next.inherited) else { return Ok(false) };

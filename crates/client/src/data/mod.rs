@@ -11,7 +11,7 @@
 //! orders/                jobs ordered from here, to find them again while they run
 //! reruns/                which jobs run failed tasks of which others
 //! collected/             which files `--collect` wrote, so that it replaces no others
-//! invitations/           the invitations that the node has made, without their secrets
+//! invitations/           the invitations that the node has created, without their secrets
 //! revocations/           grants that the node refuses before the ledger does
 //! secrets/         0700  passwords that flows name, one file each (`polity secret set`)
 //! api.token        0600  the token of the API, created at the first start
@@ -89,7 +89,8 @@ pub enum DirOrigin {
 #[derive(Clone, Debug)]
 pub struct ApiEndpoint {
     pub addr: SocketAddr,
-    /// The name of somebody else's machine. It counts in the place of the IP address, which can change.
+    /// The name of somebody else's machine. It takes precedence over the IP address, which can
+    /// change.
     pub host: Option<String>,
     pub token: Zeroizing<String>,
     /// The node's process, if the node wrote it to the file.
@@ -384,10 +385,7 @@ impl DataDir {
     /// An error of the file system.
     pub fn remove_api(&self) -> Result<(), Error> {
         let path = self.root.join(API);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::io(&path, error)),
-            _ => Ok(()),
-        }
+        disk::if_present(fs::remove_file(&path)).map(drop).map_err(|error| Error::io(&path, error))
     }
 
     /// The node's API; `None` if no node runs here. The node may have died without removing the
@@ -432,7 +430,7 @@ impl DataDir {
     /// The token of the API; `None` before the first start.
     ///
     /// # Errors
-    /// If others can read the token, or it is no text.
+    /// If others can read the token, or it is not text.
     pub fn token(&self) -> Result<Option<Zeroizing<String>>, Error> {
         let path = self.root.join("api.token");
         if !exists(&path)? {
@@ -448,18 +446,13 @@ impl DataDir {
 
 /// The user's XDG data home.
 pub(crate) fn data_home() -> Result<PathBuf, Error> {
-    let absolute = |name| {
-        std::env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute())
-    };
-    absolute("XDG_DATA_HOME")
-        .or_else(|| absolute("HOME").map(|home| home.join(".local/share")))
-        .ok_or(Error::NoHome)
+    machine::xdg_dir("XDG_DATA_HOME", ".local/share").ok_or(Error::NoHome)
 }
 
 /// Reads a genesis document from a file.
 ///
 /// # Errors
-/// If the file cannot be read, or is no genesis.
+/// If the file cannot be read, or is not a genesis.
 pub fn read_genesis(path: &Path) -> Result<Genesis, Error> {
     let limit_bytes = protocol::limits::GENESIS_BYTES as u64;
     let bytes = read_bounded(path, limit_bytes).map_err(|error| Error::io(path, error))?;
@@ -468,11 +461,7 @@ pub fn read_genesis(path: &Path) -> Result<Genesis, Error> {
 }
 
 fn read_small(path: &Path) -> Result<Option<Vec<u8>>, Error> {
-    match read_bounded(path, SMALL_BYTES) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Error::io(path, error)),
-    }
+    disk::if_present(read_bounded(path, SMALL_BYTES)).map_err(|error| Error::io(path, error))
 }
 
 fn exists(path: &Path) -> Result<bool, Error> {

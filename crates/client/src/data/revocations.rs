@@ -1,4 +1,5 @@
-//! The revocations that the node of a data directory has accepted and the ledger lacks: one file each.
+//! The revocations that the node of a data directory has accepted and the ledger lacks: one file
+//! each.
 
 use super::{DataDir, Error};
 use disk::if_present;

@@ -15,7 +15,7 @@ impl DataDir {
     /// The value of a secret; `None` if nobody has set it.
     ///
     /// # Errors
-    /// If the name is invalid, others can read the file, or it is no text.
+    /// If the name is invalid, others can read the file, or it is not text.
     pub fn secret(&self, name: &str) -> Result<Option<Zeroizing<String>>, Error> {
         let path = self.secret_path(name)?;
         if !exists(&path)? {

@@ -88,7 +88,8 @@ pub fn check_release(
     on_read: OnRead<'_>,
 ) -> Result<ProofCheck, Failure> {
     let commitment = ProofCheck::read_commitment(commitment_file)?;
-    // Answering a random challenge of one's own is as sure as committing again, and much faster.
+    // Answering a random challenge of one's own is as reliable as committing again, and much
+    // faster.
     let response = respond(data, commitment_file, &commitment, machine::nonce()?, on_read)?;
     Ok(ProofCheck::of_release(commitment_file, &commitment, data, response.map(drop)))
 }

@@ -1,8 +1,9 @@
-//! The bytes that a commitment covers: a file, or a directory with all its names. They never change.
+//! The bytes that a commitment covers: a file, or a directory with all its names. They never
+//! change.
 //!
-//! Each item has a byte for its kind, which is never zero, the index of its parent, its name and its
-//! content. Numbers have 8 bytes, big-endian, and name and content follow their lengths. The root has
-//! the empty name. Zeros at the end hide the exact size.
+//! Each item has a byte for its kind, which is never zero, the index of its parent, its name and
+//! its content. Numbers have 8 bytes, big-endian, and name and content follow their lengths. The
+//! root has the empty name. Zeros at the end hide the exact size.
 
 use super::OnRead;
 use crate::{

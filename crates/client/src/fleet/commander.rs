@@ -106,16 +106,16 @@ impl<N: NodeApi> Commander<N> {
             || self.grants_for(device).any(|(_, status)| status.refusal.is_none())
     }
 
-    /// The user, if a command came from another submitter through another owner's node. The user can
-    /// then roll it back only on its own devices.
+    /// The user, if a command came from another submitter through another owner's node. The user
+    /// can then roll it back only on its own devices.
     pub fn restricted_owner(&self, order: &Signed<Job>) -> Option<PublicKey> {
         let me = self.signer.principal;
         let home = self.devices.iter().find(|it| it.device == order.payload.home)?;
         (Job::submitter(order) != me && home.owner != me).then_some(me)
     }
 
-    /// The wanted devices that the user may command. Those that are online come first, so that the first
-    /// wave shows something, and the node that opens the waves is the last of them.
+    /// The wanted devices that the user may command. Those that are online come first, so that the
+    /// first wave shows something, and the node that opens the waves is the last of them.
     ///
     /// # Errors
     /// If there is none.

@@ -101,8 +101,8 @@ impl Family {
         failed.collect::<BTreeSet<_>>().difference(&self.completed(false)).count()
     }
 
-    /// The devices that have completed the command and not undone it, the latest first. Devices that
-    /// are running it come before all others; they undo it only if they complete it.
+    /// The devices that have completed the command and not undone it, the latest first. Devices
+    /// that are running it come before all others; they undo it only if they complete it.
     pub fn to_undo(&self) -> Vec<PublicKey> {
         let mut seen = self.completed(true);
         let mut devices: Vec<_> = self.devices(false).map(|(_, device)| device).collect();

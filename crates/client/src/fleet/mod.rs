@@ -1,4 +1,4 @@
-//! Gives commands to devices, follows them, and stores what came of them.
+//! Sends commands to devices, follows them, and stores their results.
 
 mod commander;
 mod conflicts;
@@ -23,7 +23,8 @@ use api::{
 use identity::PublicKey;
 use protocol::{JobId, fleet::Labels};
 
-/// How long the node waits for a transaction before it answers. Devices also come and go without one.
+/// How long the node waits for a transaction before it answers. Devices also come and go without
+/// one.
 const WAIT_MS: u64 = 500;
 
 /// The command with this id; `None` for any other job.

@@ -5,23 +5,19 @@
 use crate::{
     exit::Exit,
     failure::Failure,
-    job::{content::Content, fetch, layout::RECEIPT},
+    job::{content::Content, fetch, layout::RECEIPT, upload},
     text, whole_file,
 };
-use api::{NodeApi, path};
+use api::NodeApi;
 use identity::PublicKey;
-use objects::{Cid, Codec};
+use objects::Codec;
 use offline::devices::files_of;
 use protocol::{
     Genesis, JobId,
     fleet::{CommandReceipt, CommandReport, ProvenDevice},
     limits,
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs, io,
-    path::Path,
-};
+use std::{collections::BTreeMap, fs, io, path::Path};
 
 /// Small files that are fetched together.
 const GROUP_FILES: usize = 64;
@@ -57,8 +53,8 @@ pub async fn fetch_receipt(
     if report.job == job { Ok((bytes, report)) } else { Err(wrong("it is another job's".into())) }
 }
 
-/// Writes the receipt, and the outputs that are not there yet. Returns the devices whose outputs are
-/// incomplete, with the reasons.
+/// Writes the receipt, and the outputs that are not there yet. Returns the devices whose outputs
+/// are incomplete, with the reasons.
 pub async fn store(
     node: &impl NodeApi,
     genesis: &Genesis,
@@ -81,8 +77,8 @@ pub async fn store(
         let found = Content::File(dir.join(&file.path)).compute_cids();
         !found.is_ok_and(|found| found.root.cid == file.cid)
     });
-    let stored = stored_of(node, files.iter().map(|file| file.cid).collect()).await?;
-    let (files, absent): (Vec<_>, Vec<_>) = files.iter().partition(|it| stored.contains(&it.cid));
+    let missing = upload::missing_of(files.iter().map(|file| file.cid).collect(), node).await?;
+    let (files, absent): (Vec<_>, Vec<_>) = files.iter().partition(|it| !missing.contains(&it.cid));
     incomplete.extend(absent.iter().map(|file| (file.device, away())));
     for group in files.chunks(GROUP_FILES) {
         let small = group.iter().map(|file| file.cid).filter(|cid| cid.codec() == Codec::Raw);
@@ -103,17 +99,7 @@ pub async fn store(
     Ok(incomplete)
 }
 
-/// Those of these blocks that the node has.
-async fn stored_of(node: &impl NodeApi, cids: Vec<Cid>) -> Result<BTreeSet<Cid>, Failure> {
-    let mut stored = BTreeSet::new();
-    for cids in cids.chunks(path::CIDS) {
-        let is_here = node.has(cids.to_vec()).await?;
-        stored.extend(cids.iter().zip(is_here).filter(|(_, here)| *here).map(|(cid, _)| *cid));
-    }
-    Ok(stored)
-}
-
-/// A file that is there already has been changed by the user, and stays.
+/// An existing file has been changed by the user, so it is kept.
 fn write(path: &Path, content: &[u8]) -> Result<(), Failure> {
     let made = fs::create_dir_all(disk::parent_dir(path));
     made.and_then(|()| whole_file::write_new(path, content))

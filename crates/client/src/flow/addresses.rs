@@ -21,7 +21,7 @@ const SECRET: &str = "secret:";
 /// The characters that make a path a pattern.
 const WILDCARDS: [char; 3] = ['*', '?', '['];
 /// The region that stores without regions expect.
-const USUAL_REGION: &str = "us-east-1";
+const DEFAULT_REGION: &str = "us-east-1";
 
 /// The address of a source, and whether it is stdin. Relative paths start in `dir`.
 pub(super) fn source(
@@ -67,7 +67,7 @@ pub(super) fn sink(
     let address = match scheme(&url) {
         None if is_stdout || url == API => SinkAddress::Api {},
         None if url == HTTP => {
-            return Err(to.failure("this is no whole URL").next(
+            return Err(to.failure("this is not a complete URL").next(
                 "write the URL to which the sink posts its lines, or \"api\" if a client fetches them",
             ));
         }
@@ -145,7 +145,7 @@ fn files(from: &Field<'_>, follow: bool, dir: &Path) -> Result<SourceAddress, Fa
     Ok(SourceAddress::Files { path: path_text(from, &path)?, follow })
 }
 
-/// The text of an address that is no URL, unless it was meant to name a server.
+/// The text of an address that is not a URL, unless it was meant to name a server.
 fn path_of(address: &Field<'_>) -> Result<String, Failure> {
     const SCHEMES: [&str; 7] = ["http", "https", "mqtt", "mqtts", "postgres", "postgresql", "s3"];
     let typed = address.text()?;
@@ -163,7 +163,7 @@ fn path_of(address: &Field<'_>) -> Result<String, Failure> {
 fn sink_path(to: &Field<'_>, dir: &Path) -> Result<String, Failure> {
     let typed = path_of(to)?;
     if typed.replace("{date}", "").replace("{hour}", "").contains(['{', '}']) {
-        return Err(to.failure("only {date} and {hour} can stand in braces"));
+        return Err(to.failure("only {date} and {hour} can be in braces"));
     }
     let path = absolute(&typed, dir);
     if typed.ends_with('/') {
@@ -182,7 +182,7 @@ fn path_text(field: &Field<'_>, path: &Path) -> Result<String, Failure> {
     path.to_str().map(String::from).ok_or_else(not_text)
 }
 
-/// The URL of a broker with the part's files for TLS, which stand between the port and the topic.
+/// The URL of a broker with the part's files for TLS, which go between the port and the topic.
 fn with_tls_files(section: &mut Section<'_>, url: &str, dir: &Path) -> Result<String, Failure> {
     let topic_at = url.match_indices('/').nth(2).map_or(url.len(), |(at, _)| at);
     let mut server = url[..topic_at].to_string();
@@ -200,7 +200,7 @@ fn with_tls_files(section: &mut Section<'_>, url: &str, dir: &Path) -> Result<St
 
 fn s3(section: &mut Section<'_>, url: String) -> Result<S3Address, Failure> {
     let endpoint = section.require("endpoint", "https://s3.example.org")?.text()?;
-    let region = section.get("region", Field::text)?.unwrap_or_else(|| USUAL_REGION.into());
+    let region = section.get("region", Field::text)?.unwrap_or_else(|| DEFAULT_REGION.into());
     let access_key = section.get("access_key", |field| match field.text()? {
         key if key.starts_with(SECRET) => {
             Err(field.failure("write the key itself here; only secret_key names a secret"))

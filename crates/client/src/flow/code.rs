@@ -142,8 +142,8 @@ impl<'a> CodeBuilder<'a> {
         Ok(code)
     }
 
-    /// Reads a file of rules for a stage with this code. The ready-made stages get it as UTF-8, however
-    /// it was saved; other programs get its bytes.
+    /// Reads a file of rules for a stage with this code. The ready-made stages get it as UTF-8,
+    /// however it was saved; other programs get its bytes.
     ///
     /// # Errors
     /// If it cannot be read.

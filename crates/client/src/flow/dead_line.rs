@@ -10,7 +10,7 @@ pub struct DeadLine {
     pub reason: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<String>,
-    /// In place of a line that is no text.
+    /// In place of a line that is not text.
     #[serde(skip_serializing_if = "Option::is_none")]
     base64: Option<String>,
     /// Whether only the start of the line is kept.
@@ -26,7 +26,7 @@ impl DeadLine {
         parsed.unwrap_or_else(|| Self { line: Some(record.into()), ..Self::default() })
     }
 
-    /// The line for people, with U+FFFD in place of bytes that are no UTF-8.
+    /// The line for people, with U+FFFD in place of bytes that are not UTF-8.
     pub fn text(&self) -> String {
         let decode = |base64: &String| match BASE64.decode(base64.as_bytes()) {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),

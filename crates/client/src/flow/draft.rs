@@ -1,4 +1,5 @@
-//! A flow whose code is still in local files, and the step from there to its description for a node.
+//! A flow whose code is still in local files, and the step from there to its description for a
+//! node.
 
 use super::code::{CodeBuilder, CodeDraft, OpenProgram};
 use crate::{failure::Failure, job::order::NamedContent};
@@ -36,7 +37,8 @@ pub struct PreparedFlow {
     pub contents: Vec<NamedContent>,
 }
 
-/// The output limit of a step. The state is one of its outputs, so it comes on top of the usual limit.
+/// The output limit of a step. The state is one of its outputs, so it comes on top of the default
+/// limit.
 pub fn default_output_bytes(state_bytes: u64) -> u64 {
     Limits::default().output_bytes.saturating_add(state_bytes).min(TASK_OUTPUT_BYTES)
 }

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 /// Bytes of one read: what a pipe holds.
 const PIECE_BYTES: usize = 64 << 10;
-/// A request takes no more pieces once it has so many bytes.
+/// A request takes no more pieces once it has this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 /// The longest text that fits into a request even if JSON needs six bytes for each of its own.
 const TEXT_BYTES: usize = path::LINES_BYTES / 7;

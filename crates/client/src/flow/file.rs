@@ -174,8 +174,8 @@ pub fn parse_format(text: &str) -> Result<Format, String> {
     }
 }
 
-/// The stem of the file, or for `flow.toml` the name of its directory, with `-` for characters that a
-/// name cannot have.
+/// The stem of the file, or for `flow.toml` the name of its directory, with `-` for characters that
+/// a name cannot have.
 fn name_of_path(path: &Path, dir: &Path) -> Option<String> {
     let stem = path.file_stem()?;
     let stem = if stem.eq_ignore_ascii_case("flow") { dir.file_name()? } else { stem };

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub struct FlowHandle<'a, N> {
     pub node: &'a N,
     pub name: &'a str,
-    /// Learns why a request is repeated, once for each request.
+    /// Called once for each request that is retried, with the reason.
     pub on_repeat: &'a dyn Fn(&ApiError),
 }
 
@@ -33,8 +33,8 @@ impl<N: NodeApi> FlowHandle<'_, N> {
         self.repeat(GetFlow { flow: self.name.into() }).await
     }
 
-    /// Tells a sink of the kind `api` that its reader has had so many lines, up to a page with this number of
-    /// corrections.
+    /// Tells a sink of the kind `api` that its reader has read this many lines, up to a page with
+    /// this number of corrections.
     ///
     /// # Errors
     /// As for [`Self::info`].
@@ -49,8 +49,8 @@ impl<N: NodeApi> FlowHandle<'_, N> {
         self.repeat(ChangeFlow { flow: self.name.into(), change }).await
     }
 
-    /// Sends a request that may arrive twice, until the node answers it. A busy node is asked for as
-    /// long as the caller waits, because that is how a full buffer slows its writer.
+    /// Sends a request that may arrive twice, until the node answers it. A busy node is asked for
+    /// as long as the caller waits, because that is how a full buffer slows its writer.
     pub(super) async fn repeat<R: Request>(&self, request: R) -> Result<R::Answer, Failure> {
         let (mut away_since, mut is_reported) = (None, false);
         loop {

@@ -1,5 +1,5 @@
-//! Everything between local files and a flow: reading its description, sending its code, feeding its
-//! sources, and reading its streams.
+//! Everything between local files and a flow: reading its description, sending its code, feeding
+//! its sources, and reading its streams.
 
 mod addresses;
 mod code;

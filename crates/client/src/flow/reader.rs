@@ -11,8 +11,8 @@ pub struct StreamReader<'a, N> {
 }
 
 impl<'a, N: NodeApi> StreamReader<'a, N> {
-    /// A reader whose first page is the answer to `request`, whatever flow that names. With `follow`
-    /// the node waits for a line before it answers with an empty page.
+    /// A reader whose first page is the answer to `request`, whatever flow that names. With
+    /// `follow` the node waits for a line before it answers with an empty page.
     pub fn new(flow: &'a FlowHandle<'a, N>, request: ReadStream, follow: bool) -> Self {
         let wait_ms = follow.then_some(STREAM_WAIT_MS);
         Self { flow, request: ReadStream { flow: flow.name.into(), wait_ms, ..request } }

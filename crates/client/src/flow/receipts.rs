@@ -15,8 +15,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Verifies the receipt of an order, and writes it to `dir` under the order's id. `None` if the order
-/// has no receipt yet.
+/// Verifies the receipt of an order, and writes it to `dir` under the order's id. `None` if the
+/// order has no receipt yet.
 ///
 /// # Errors
 /// If the receipt cannot be fetched or written, or does not verify.

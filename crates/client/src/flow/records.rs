@@ -2,7 +2,7 @@
 
 use protocol::flow::{Format, LINE_BYTES};
 
-/// What can stand between the cells of a table. In a tie the last one counts, as in a source.
+/// The possible cell delimiters. In a tie the last one counts, as in a source.
 const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
 
 /// Bytes that wait to be sent.
@@ -39,8 +39,8 @@ impl Records {
     }
 
     /// Adds bytes. The start of a record that is longer than a line may be counts as whole, so that
-    /// the node refuses it with a reason, and the rest of its line is left out. Take it before the next
-    /// push, because it has no newline.
+    /// the node refuses it with a reason, and the rest of its line is left out. Take it before the
+    /// next push, because it has no newline.
     pub(super) fn push(&mut self, mut piece: &[u8]) {
         if self.state == State::Skipping {
             let Some(end) = piece.iter().position(|byte| *byte == b'\n') else { return };
@@ -59,8 +59,8 @@ impl Records {
         }
     }
 
-    /// After a stray quote, or with carriage returns as line breaks, the record is really many rows. The
-    /// node reads those, so the cut must not fall into one.
+    /// After a stray quote, or with carriage returns as line breaks, the record is really many
+    /// rows. The node reads those, so the cut must not fall into one.
     fn cut_long_record(&mut self) {
         let is_break = |byte: &u8| self.format == Format::Csv && matches!(byte, b'\n' | b'\r');
         let Some(last) = self.bytes[self.whole..].iter().rposition(is_break) else {
@@ -83,7 +83,8 @@ impl Records {
         std::mem::replace(&mut self.bytes, rest)
     }
 
-    /// The last newline outside of quotes. As in RFC 4180, a quote counts only at the start of a cell.
+    /// The last newline outside of quotes. As in RFC 4180, a quote counts only at the start of a
+    /// cell.
     fn last_row_end(&mut self, piece: &[u8]) -> Option<usize> {
         let mut last_end = None;
         for (at, byte) in piece.iter().enumerate() {

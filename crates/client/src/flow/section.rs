@@ -1,5 +1,5 @@
-//! Reads the values of a TOML table, with errors that name the file and the line. No error repeats a
-//! line of the file, because somebody may have written a password there.
+//! Reads the values of a TOML table, with errors that name the file and the line. No error repeats
+//! a line of the file, because somebody may have written a password there.
 
 use crate::{failure::Failure, text, text_file};
 use std::{fmt::Display, path::Path};
@@ -70,7 +70,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// A text, a number, a time or a truth value, as a text.
+    /// A string, number, time or boolean, as text.
     pub(super) fn scalar(&self) -> Result<String, Failure> {
         Ok(match &self.value {
             DeValue::String(text) => text.to_string(),

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-/// Runs its first argument. `-c` puts the working directory on the module path as an empty text, and
-/// only Python 3.11 and later know `PYTHONSAFEPATH`.
+/// Runs its first argument. `-c` puts the working directory on the module path as an empty text,
+/// and only Python 3.11 and later know `PYTHONSAFEPATH`.
 const START: &str = "import sys; sys.path[:] = filter(None, sys.path); exec(sys.argv.pop(1))";
 
 /// A command that runs a source, and imports nothing from its working directory.

@@ -1,5 +1,5 @@
-//! Acquires a lock, and renews its lease. The lease is counted from when its request was sent, so the
-//! clocks of holder and node need not agree.
+//! Acquires a lock, and renews its lease. The lease is counted from when its request was sent, so
+//! the clocks of holder and node need not agree.
 
 use super::{RETRY_PAUSE, is_temporary};
 use crate::text;
@@ -24,7 +24,7 @@ pub struct LockOptions {
     /// A name for the holder, which others see.
     pub holder: Option<String>,
     pub lease: Duration,
-    /// How long to wait while somebody else has the lock. `None` waits for ever.
+    /// How long to wait while somebody else has the lock. `None` waits forever.
     pub patience: Option<Duration>,
 }
 
@@ -98,7 +98,8 @@ impl HeldLock {
         &self.info
     }
 
-    /// Until then nobody else can have the lock. The last tenth of the lease is a margin for clocks.
+    /// Until then nobody else can have the lock. The last tenth of the lease is a margin for
+    /// clocks.
     pub fn safe_until(&self) -> Instant {
         let span = self.lease * 9 / 10;
         let left = span.saturating_sub(self.renewed_wall.elapsed().unwrap_or_default());
@@ -106,7 +107,8 @@ impl HeldLock {
     }
 
     /// Renews the lease whenever a quarter has passed. Returns only if the lock is lost, or three
-    /// quarters have passed without a renewal. The guarded work must then end by [`Self::safe_until`].
+    /// quarters have passed without a renewal. The guarded work must then end by
+    /// [`Self::safe_until`].
     pub async fn keep(&mut self, node: &dyn RequestHandler) -> ApiError {
         loop {
             let overslept = sleep_until_wall(self.renewed_wall + self.lease * 4 / 5);

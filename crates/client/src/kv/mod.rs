@@ -1,5 +1,6 @@
 //! Uses shared keys over several requests: a whole listing, a [`Watch`] that resumes, and a
-//! [`HeldLock`] that renews its lease. Single reads and writes are requests of [`api::request::list`].
+//! [`HeldLock`] that renews its lease. Single reads and writes are requests of
+//! [`api::request::list`].
 
 mod held_lock;
 #[cfg(test)]

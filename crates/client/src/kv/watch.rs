@@ -27,10 +27,12 @@ impl Watch {
         Self { key: key.into(), cursor: None, is_expired: false, present: BTreeMap::new() }
     }
 
-    /// Returns the present keys at first, and then waits for changes. A removed key has the version 0.
-    /// If the node has not kept all changes, the watch reports the present keys again, and the removals.
+    /// Returns the present keys at first, and then waits for changes. A removed key has
+    /// version 0. If the node has not kept all changes, the watch reports the present keys again,
+    /// and the removals.
     ///
-    /// Once the node has answered, the watch outlasts its absence, and calls `on_outage` at the start.
+    /// Once the node has answered, the watch outlasts its absence, and calls `on_outage` at the
+    /// start.
     pub async fn changes(
         &mut self,
         node: &dyn RequestHandler,

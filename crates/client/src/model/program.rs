@@ -1,4 +1,4 @@
-//! The two programs that run models. They are ordinary guests with pinned CIDs, and are installed
+//! The two programs that run models. They are ordinary programs with pinned CIDs, and are installed
 //! beside the interpreters.
 
 use crate::{
@@ -27,11 +27,6 @@ pub struct ModelProgram {
     /// Also the name of its files.
     pub name: &'static str,
     pin: &'static str,
-}
-
-/// The CID of the program for an architecture.
-pub fn cid(architecture: &Architecture) -> Cid {
-    ModelProgram::of(architecture).cid()
 }
 
 /// The file of the program for an architecture, if it is installed.

@@ -36,8 +36,8 @@ pub struct HttpCall {
     pub body: Bytes,
 }
 
-/// Sends a request over a connection to a slot, and gives the body of the response to `take`. Returns the
-/// response without it.
+/// Sends a request over a connection to a slot, and gives the body of the response to `take`.
+/// Returns the response without it.
 ///
 /// # Errors
 /// If the request is malformed, or the connection breaks.
@@ -51,9 +51,12 @@ pub async fn send(
         call.headers.iter().fold(request, |request, (name, value)| request.header(name, value));
     let request = request
         .body(Full::new(call.body))
-        .map_err(|error| Failure::usage(format!("this is no request of HTTP: {error}")))?;
+        .map_err(|error| Failure::usage(format!("this is not a valid HTTP request: {error}")))?;
     let broken = |error: hyper::Error| {
-        Failure::new(Exit::Stopped, format!("the service gave no whole answer of HTTP: {error}"))
+        Failure::new(
+            Exit::Stopped,
+            format!("the service did not send a complete HTTP response: {error}"),
+        )
     };
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream.compat()))

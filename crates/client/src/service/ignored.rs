@@ -57,7 +57,8 @@ impl Ignored {
         let relative = relative.to_string_lossy();
         let mut if_ignored = Selection::Skip;
         for rule in self.rules.iter().rev() {
-            // For `globset` a `?` is one byte, so a character that only a wildcard can match becomes one.
+            // For `globset` a `?` is one byte, so a character that only a wildcard can match
+            // becomes one.
             let path =
                 relative.replace(|it: char| !it.is_ascii() && !rule.pattern.contains(it), "\x1a");
             if rule.paths.is_match(&path) {

@@ -1,5 +1,5 @@
-//! Reads what other tools make: image layouts of OCI, the archives of `docker save`, root file systems as
-//! tar files or directories, and Dockerfiles.
+//! Reads images that other tools build: OCI image layouts, the archives of `docker save`, root file
+//! systems as tar files or directories, and Dockerfiles.
 
 use super::{
     ignored::Selection,
@@ -22,12 +22,12 @@ use std::{
 };
 
 const JSON_BYTES: u64 = 16 << 20;
-/// How deep indexes may lie within each other.
+/// The maximum nesting depth of indexes.
 const INDEXES: usize = 4;
 const LAYOUT_MARK: &str = "oci-layout";
 const DOCKER_MANIFEST: &str = "manifest.json";
 
-/// How an image says that it is to be run.
+/// The configuration of an image.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ImageConfig {
@@ -166,7 +166,7 @@ fn is_image_archive(path: &Path) -> io::Result<bool> {
     let mut count = 0;
     for entry in tar_layer::open(path)?.entries()? {
         let entry = entry.map_err(|error| match count {
-            0 => io::Error::other("it is no tar file"),
+            0 => io::Error::other("it is not a tar file"),
             _ => io::Error::other(format!("it is cut off or damaged ({error})")),
         })?;
         let name =

@@ -39,11 +39,11 @@ pub async fn find(node: &impl NodeApi, name: &ContentName) -> Result<(Cid, Servi
 }
 
 /// # Errors
-/// If the object is out of reach, or is no service.
+/// If the object is out of reach, or is not a service.
 pub async fn read(node: &impl NodeApi, cid: Cid) -> Result<Service, Failure> {
     let wrong = |error| {
-        Failure::usage(format!("{cid} is no service: {error}"))
-            .next("make one with: polity service pack PATH")
+        Failure::usage(format!("{cid} is not a service: {error}"))
+            .next("create one with: polity service pack PATH")
     };
     Service::decode(&call(node, GetBlock { cid }).await?).map_err(wrong)
 }
@@ -72,10 +72,5 @@ pub async fn read_file(
 }
 
 async fn read_whole(node: &impl NodeApi, root: Cid) -> Result<Bytes, Failure> {
-    let mut pieces = Vec::new();
-    let keep = |piece| {
-        pieces.push(piece);
-        Ok(())
-    };
-    read_file(node, root, keep).await.map(|()| pieces.concat().into())
+    crate::job::fetch::to_memory(node, root, u64::MAX).await.map(Bytes::from)
 }

@@ -30,7 +30,7 @@ use std::{
 
 /// Where the files of a directory go if it names an image.
 const APP_DIR: &str = "/app";
-/// How deep children may lie below each other. A service that is its own child ends here too.
+/// The maximum nesting depth of children. A service that is its own child ends here too.
 const DEPTH: usize = 8;
 /// An image that exposes one of these is taken to speak HTTP there.
 const HTTP_PORTS: [u16; 5] = [80, 3000, 5000, 8000, 8080];
@@ -59,10 +59,11 @@ pub struct Packed {
 }
 
 impl<N: NodeApi> Packer<'_, N> {
-    /// Packs a directory, a `service.toml`, an image, a Dockerfile, a program in WebAssembly or a script.
+    /// Packs a directory, a `service.toml`, an image, a Dockerfile, a program in WebAssembly or a
+    /// script.
     ///
     /// # Errors
-    /// What cannot be read, or does not make a service.
+    /// What cannot be read, or is not a valid service.
     pub async fn pack(&self, path: &Path) -> Result<Packed, Failure> {
         self.pack_at(path, 0).await
     }
@@ -71,7 +72,7 @@ impl<N: NodeApi> Packer<'_, N> {
         let wrong = |reason: String| Failure::usage(format!("{}: {reason}", text::path(path)));
         if depth > DEPTH {
             return Err(wrong(format!(
-                "children lie more than {DEPTH} deep; is it its own child?"
+                "children are nested more than {DEPTH} deep; is it its own child?"
             )));
         }
         let (dir, mut file, mut skipped) =
@@ -198,8 +199,8 @@ impl<N: NodeApi> Packer<'_, N> {
     }
 }
 
-/// The directory to which the paths of a description are relative, the description, and what is not part of
-/// the box although it lies in that directory.
+/// The directory to which the paths of a description are relative, the description, and the paths
+/// in that directory that are not part of the box.
 fn describe(path: &Path) -> Result<(PathBuf, ServiceFile, Vec<PathBuf>), Failure> {
     let parent = disk::parent_dir(path).to_path_buf();
     let has_ending = |ending: &str| path.extension().is_some_and(|it| it == ending);
@@ -227,7 +228,7 @@ fn describe(path: &Path) -> Result<(PathBuf, ServiceFile, Vec<PathBuf>), Failure
                     "{} has neither a {FILE_NAME} nor a Dockerfile",
                     text::path(path)
                 ))
-                .next("see what such a file says with: polity service pack --help"));
+                .next("see the format of such a file with: polity service pack --help"));
             }
         }
         _ => {}
@@ -431,7 +432,8 @@ fn signal_of_image(written: &str, notes: &mut Vec<String>) -> Option<String> {
     name
 }
 
-/// An entry without a slash is looked for only when the box starts, because its variables decide where.
+/// An entry without a slash is looked for only when the box starts, because its variables decide
+/// where.
 fn check_entry(tree: &Tree<'_>, directory: &str, entry: &[String]) -> Result<(), Failure> {
     let Some(program) = entry.first().filter(|it| it.contains('/')) else { return Ok(()) };
     let path =

@@ -80,8 +80,9 @@ impl Platform {
         self.is_linux() && self.arch().is_none_or(|own| own == arch)
     }
 
-    /// The processor of a box with these files. Its programs count more than the image's label, because a
-    /// cross-compiled program often lies in an image with the label of the machine that built it.
+    /// The processor of a box with these files. Its programs count more than the image's label,
+    /// because a cross-compiled program is often in an image with the label of the machine that
+    /// built it.
     pub(super) fn arch_of_box(
         &self,
         wanted: Option<&str>,

@@ -8,7 +8,8 @@ use objects::{Block, Cid, Codec};
 use protocol::service::{Program, Service};
 use std::sync::Arc;
 
-/// Stores a copy of a service that runs with these arguments. In a box they replace the default ones.
+/// Stores a copy of a service that runs with these arguments. In a box they replace the default
+/// ones.
 ///
 /// # Errors
 /// If the service cannot be read, or would be too large.
@@ -29,8 +30,8 @@ pub async fn with_run_args(
     store_block(node, Block::of(Codec::DagCbor, canonical::encode(&service))).await
 }
 
-/// Whether two services and their children differ at most in which arguments are defaults. That matters
-/// only to jobs, and older versions did not record it.
+/// Whether two services and their children differ at most in which arguments are defaults. That
+/// matters only to jobs, and older versions did not record it.
 ///
 /// # Errors
 /// If one of them is out of reach.

@@ -21,7 +21,7 @@ pub(super) fn open(path: &Path) -> io::Result<Archive<Box<dyn Read>>> {
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(zstd::Decoder::with_buffer(file)?),
         [0xfd, b'7', b'z', ..] | [b'B', b'Z', b'h', b'1'..=b'9', ..] | [b'P', b'K', 3, 4, ..] => {
             return Err(io::Error::other(
-                "it is compressed in another way than gzip or zstd; uncompress it first",
+                "its compression is neither gzip nor zstd; uncompress it first",
             ));
         }
         _ => Box::new(file),
@@ -48,8 +48,8 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
         }
         let mut extensions = entry.pax_extensions().map_err(failed)?.into_iter().flatten();
         if extensions.any(|it| it.is_ok_and(|it| it.key_bytes().starts_with(b"GNU.sparse."))) {
-            return Err(wrong(&name, "is a sparse file of the format pax")
-                .next("make the tar file without --sparse"));
+            return Err(wrong(&name, "is a sparse file in the pax format")
+                .next("create the tar file without --sparse"));
         }
         let (parent, last) =
             name.trim_end_matches('/').rsplit_once('/').unwrap_or(("", name.trim_end_matches('/')));
@@ -75,7 +75,7 @@ pub(super) fn apply(tree: &mut Tree<'_>, path: &Path) -> Result<(), Failure> {
                     .filter(|it| it.content != ItemContent::Directory);
                 let first = first
                     .cloned()
-                    .ok_or_else(|| wrong(&name, "is a hard link to no file of the image"))?;
+                    .ok_or_else(|| wrong(&name, "is a hard link to a file that the image lacks"))?;
                 tree.insert(&name, first)?;
                 continue;
             }

@@ -1,4 +1,4 @@
-//! The root file system of a box while it is packed. Nothing in it depends on who packs it, or when.
+//! The root file system of a box while it is packed. Nothing in it depends on the user or the time.
 
 use super::ignored::Selection;
 use crate::{
@@ -21,10 +21,10 @@ use std::{
 
 /// As many links as Linux follows in one path.
 const LINKS: usize = 40;
-/// The most that is read of the lists of users and groups.
+/// The maximum number of bytes read from `/etc/passwd` and `/etc/group`.
 const ACCOUNTS_BYTES: u64 = 4 << 20;
 
-/// The header of ELF up to the end of the field `e_machine`.
+/// The ELF header up to the end of the field `e_machine`.
 const ELF_START_BYTES: u64 = 20;
 
 /// The names of a path. Sorted by them, a directory comes right before its content.
@@ -43,7 +43,7 @@ pub(super) struct Tree<'a> {
     changes: BTreeMap<&'static str, BTreeSet<String>>,
 }
 
-/// An item of root with the usual mode.
+/// An item that root owns, with the default mode.
 pub(super) fn plain_item(content: ItemContent, is_executable: bool) -> ImageItem {
     let mode = match content {
         ItemContent::File(..) if !is_executable => 0o644,
@@ -53,7 +53,7 @@ pub(super) fn plain_item(content: ItemContent, is_executable: bool) -> ImageItem
     ImageItem { path: String::new(), content, mode, uid: 0, gid: 0, modified: 0 }
 }
 
-/// The processor of a file in the format ELF, as Rust names it.
+/// The processor of an ELF file, as Rust names it.
 fn processor_of(start: &[u8]) -> Option<&'static str> {
     match start.strip_prefix(b"\x7fELF")?.get(14..16)? {
         [62, 0] => Some("x86_64"),
@@ -122,7 +122,7 @@ impl<'a> Tree<'a> {
                 links += 1;
                 if links > LINKS {
                     return Err(Failure::usage(format!(
-                        "{}: its links lead in a circle",
+                        "{}: its links form a loop",
                         text::escape(path)
                     )));
                 }
@@ -231,8 +231,8 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Adds a file or a directory of this machine. Only whether a file is executable counts of its mode.
-    /// A directory that the image has keeps its owner and mode.
+    /// Adds a file or a directory of this machine. Of a file's mode, only the executable bit is
+    /// kept. A directory that the image has keeps its owner and mode.
     pub(super) fn add_path(
         &mut self,
         source: &Path,
@@ -305,7 +305,8 @@ impl<'a> Tree<'a> {
             .find(|fields| fields[0] == wanted || fields[2] == wanted)
     }
 
-    /// The groups that list `USER` as a member. `USER:GROUP` has none, as the OCI image configuration says.
+    /// The groups that list `USER` as a member. `USER:GROUP` has none, as the OCI image
+    /// configuration says.
     pub(super) fn groups(&self, user: &str) -> BTreeSet<u32> {
         let Some(account) = self.account("/etc/passwd", user) else { return BTreeSet::new() };
         let has_user = |members: &&str| members.split(',').any(|name| name.trim() == account[0]);

@@ -81,7 +81,8 @@ impl Approvals {
         }
     }
 
-    /// Records a round durably. Returns false if this round, or a later one of its fit, began before.
+    /// Records a round durably. Returns false if this round, or a later one of its fit, began
+    /// before.
     pub fn begin(&self, round: &Round) -> Result<bool, Failure> {
         let path = self.dir.join(ROUNDS);
         let bytes = if_present(fs::read(&path)).map_err(|error| Failure::file(&path, &error))?;

@@ -7,6 +7,6 @@ mod sandbox;
 pub use approvals::{Approval, Approvals};
 pub use sandbox::{Sandbox, Script, ScriptRun};
 
-/// If a demonstration node's data directory has this subdirectory, the node saves each message about
-/// datasets there, as `SENDER.DIGEST`.
+/// If a demonstration node's data directory has this subdirectory, the node saves each message
+/// about datasets there, as `SENDER.DIGEST`.
 pub const CAPTURED_MESSAGES: &str = "captured-messages";

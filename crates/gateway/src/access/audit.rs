@@ -1,5 +1,5 @@
-//! The audit log: a line in the node's log for each request that is refused or privileged. No line has
-//! a token, a query or a body.
+//! The audit log: a line in the node's log for each request that is refused or privileged. No line
+//! has a token, a query or a body.
 
 use super::PeerAddr;
 use api::{
@@ -76,7 +76,7 @@ pub(super) struct AuditedRequest<'a> {
     method: Method,
     path: String,
     peer: Option<PeerAddr>,
-    /// Whom a proxy such as `polity web` names as its client. Nothing proves it.
+    /// The client that a proxy such as `polity web` reports. Nothing proves it.
     forwarded: Option<String>,
     is_privileged: bool,
     pub(super) status: Option<StatusCode>,

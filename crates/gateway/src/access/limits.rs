@@ -1,6 +1,6 @@
-//! Limits for each holder of a grant, so that one of them cannot occupy the node. The owner has none.
-//! Grants that a holder passes on share its limits.
-//! The rate follows the generic cell rate algorithm (GCRA).
+//! Limits for each holder of a grant, so that one of them cannot occupy the node. The owner has
+//! none. Grants that a holder passes on share its limits. The rate follows the generic cell rate
+//! algorithm (GCRA).
 
 use api::{ApiError, Code};
 use concurrency::lock;
@@ -36,7 +36,8 @@ struct Usage {
 }
 
 impl CallerLimits {
-    /// Counts a request for the first grant of its chain. It is under way until the permit is dropped.
+    /// Counts a request for the first grant of its chain. It is under way until the permit is
+    /// dropped.
     pub(super) fn admit(&self, grant: Digest, rate: u32) -> Result<OwnedSemaphorePermit, ApiError> {
         let cost = Duration::from_secs(1) / rate;
         let now = Instant::now();
@@ -51,7 +52,7 @@ impl CallerLimits {
         if usage.due >= now + BURST {
             return Err(ApiError::new(
                 Code::Busy,
-                format!("you send more than {rate} requests in a second"),
+                format!("you are sending more than {rate} requests per second"),
             )
             .next("wait a moment, and send fewer"));
         }

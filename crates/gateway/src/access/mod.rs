@@ -1,5 +1,5 @@
-//! What happens around every request to the API: it is authorized, counted against the limits of its
-//! caller, and logged if it is refused or privileged.
+//! What happens around every request to the API: it is authorized, counted against the limits of
+//! its caller, and logged if it is refused or privileged.
 
 mod audit;
 mod lease;
@@ -37,7 +37,7 @@ pub(crate) struct Access {
     audit: AuditLog,
 }
 
-/// A gRPC call whose token holds. Its REST requests share its lease, so it counts once.
+/// A gRPC call with a valid token. Its REST requests share its lease, so it counts once.
 pub(crate) struct Admitted {
     pub(crate) caller: Caller,
     /// `None` for the owner.
@@ -49,8 +49,8 @@ impl Access {
         Arc::new(Self { auth, limits: CallerLimits::default(), audit: AuditLog::new() })
     }
 
-    /// Authenticates and counts a gRPC call before any of its messages is read; `None` if it needs no
-    /// token. The REST requests that it becomes pass [`guard`] like all others.
+    /// Authenticates and counts a gRPC call before any of its messages is read; `None` if it needs
+    /// no token. The REST requests that it becomes pass [`guard`] like all others.
     pub(crate) fn admit_call(&self, request: &Request) -> Result<Option<Admitted>, ApiError> {
         let refuse = |error: ApiError, caller: Option<&Caller>| {
             let mut audited = AuditedRequest::of(&self.audit, request, caller);

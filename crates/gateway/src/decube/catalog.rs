@@ -57,7 +57,8 @@ struct CatalogQuery {
     /// `snapshots`, `images`, or another type of the catalog. Default: all.
     #[serde(rename = "type")]
     entry_type: Option<String>,
-    /// Conditions on the metadata that all hold, with spaces between them: `cluster=a size>1G`.
+    /// Conditions on the metadata that must all hold, with spaces between them:
+    /// `cluster=a size>1G`.
     q: Option<String>,
     /// Default: 100, and at most 1000.
     limit: Option<u32>,
@@ -195,8 +196,8 @@ async fn query(call: Call) -> HandlerResult {
     answer(&found)
 }
 
-/// Makes every condition one on the metadata, where `version` or `name` are fields like any other. A
-/// word without an operator is the beginning of a name.
+/// Makes every condition one on the metadata, where `version` or `name` are fields like any other.
+/// A word without an operator is the beginning of a name.
 fn about_metadata(conditions: &str) -> String {
     let mut is_quoted = false;
     let words = conditions.split(|character: char| {

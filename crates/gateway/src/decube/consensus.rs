@@ -89,8 +89,8 @@ struct CommitProof {
     /// What each validator signed with Ed25519, in Base64. It ends with the block's hash.
     message: String,
     signatures: Vec<ValidatorSignature>,
-    /// How many signatures are needed. Null if the validators have changed since. Verifiers take the
-    /// validators from the genesis, and never from a proof.
+    /// How many signatures are needed. Null if the validators have changed since. Verifiers take
+    /// the validators from the genesis, and never from a proof.
     threshold: Option<u32>,
 }
 
@@ -179,7 +179,7 @@ fn describe(tx: &Tx) -> Result<Transaction, ApiError> {
         return Ok(Transaction {
             tx_hash,
             tx_type: request.request_type.to_string(),
-            // Validators do not read the payload, so another owner's may be no JSON.
+            // Validators do not read the payload, so another owner's may not be JSON.
             payload: serde_json::from_str(&request.payload)
                 .unwrap_or_else(|_| request.payload.as_str().into()),
             signature: Some(format!("0x{}", HEXLOWER.encode(&request.signature))),

@@ -189,7 +189,7 @@ async fn write(node: &Node, delta: Delta) -> Result<bool, ApiError> {
         return Err(ApiError::new(Code::BadSignature, message));
     }
     if timestamp / 1_000_000 > node.ask(GetStatus {}).await?.clock.after_ms(CLOCK_DRIFT_MS).0 {
-        return Err(ApiError::new(Code::Expired, "the timestamp of the delta lies in the future")
+        return Err(ApiError::new(Code::Expired, "the timestamp of the delta is in the future")
             .next("count it in nanoseconds since 1970"));
     }
     let parts =

@@ -124,7 +124,7 @@ impl Call {
         self.node.caller.check(Scope::Command)?;
         let bytes = read_whole(self.request, limit_bytes, self.node.state.idle_timeout).await?;
         if !bytes.trim_ascii_start().starts_with(b"{") {
-            return Err(malformed("the body is no JSON object").into());
+            return Err(malformed("the body is not a JSON object").into());
         }
         Ok((self.node, read_json(&bytes)?))
     }

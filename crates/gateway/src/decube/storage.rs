@@ -168,7 +168,7 @@ async fn put_object(mut call: Call) -> HandlerResult {
     if (is_hash && !id.eq_ignore_ascii_case(&hash))
         || id.parse().is_ok_and(|cid: Cid| cid != file.cid)
     {
-        let message = format!("the id is another hash than the content's: {hash}, or {}", file.cid);
+        let message = format!("the id does not match the content's hash: {hash}, or {}", file.cid);
         return Err(ApiError::new(Code::ContentMismatch, message).into());
     }
     let (request, stored) = node.naming(&name, file, hash).await?;

@@ -105,8 +105,8 @@ struct CarStream {
     pieces: VecDeque<Bytes>,
     /// Blocks of the path that are not sent yet.
     path: VecDeque<LinkCid>,
-    /// The block at the end of the path, which was already read for the response head. None if it is
-    /// in its own CID: such blocks are never sent.
+    /// The block at the end of the path, which was already read for the response head. None if it
+    /// is in its own CID: such blocks are never sent.
     end: Option<(LinkCid, Bytes)>,
     traversal: Traversal,
     prefetcher: Prefetcher,

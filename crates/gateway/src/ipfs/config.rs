@@ -32,8 +32,8 @@ pub struct Config {
     /// How long a response may take to begin, in milliseconds. For a path this includes fetching
     /// all blocks along it. Default: 60000.
     pub begin_ms: u64,
-    /// How long a client may read nothing of what is sent to it, in milliseconds. A slow client that
-    /// goes on reading is not cut off. Default: 60000.
+    /// How long a client may read nothing of what is sent to it, in milliseconds. A slow client
+    /// that goes on reading is not cut off. Default: 60000.
     pub silence_ms: u64,
     /// Blocks of one CAR stream; a longer stream is cut off. The gateway has to remember their
     /// CIDs. Default: 262144, which is about 256 GiB in chunks of 1 MiB.

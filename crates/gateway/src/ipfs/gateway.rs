@@ -115,7 +115,7 @@ impl IpfsGateway {
         let response =
             tokio::time::timeout(self.response_timeout, self.respond_to(&request, permit)).await;
         let mut response = response.unwrap_or_else(|_| {
-            Err(HttpError::timeout("what is asked for did not arrive in time"))
+            Err(HttpError::timeout("the requested content did not arrive in time"))
         })?;
         let location = request.location.as_deref().map(HeaderValue::from_str);
         if let Some(Ok(location)) = location {
@@ -154,7 +154,7 @@ impl IpfsGateway {
                 let (status, wanted) = (response.status(), request.format.media_type());
                 let is_other = media_type.map(HeaderValue::as_bytes) != wanted.map(str::as_bytes);
                 if is_other && (status.is_success() || status == StatusCode::MOVED_PERMANENTLY) {
-                    let message = format!("{cid} has no form in {name}");
+                    let message = format!("{cid} is not available as {name}");
                     return Err(HttpError::new(StatusCode::NOT_ACCEPTABLE, message));
                 }
                 Ok(response)

@@ -105,7 +105,7 @@ impl Page {
             self.read().await.map_err(|error| abort_body("listing", cid, &error))?;
         }
         if !self.begun && self.walker.wanted().is_some() {
-            let note = "<p>There are very many names here: only the first are sorted.</p>\n";
+            let note = "<p>This directory is very large: only the first names are sorted.</p>\n";
             self.text.push_str(note);
         }
         if !self.begun {

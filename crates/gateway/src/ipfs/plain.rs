@@ -44,7 +44,7 @@ pub(super) async fn respond(
             None => listing::respond(request, resolved, source, permit).await,
         },
         Some(_) if request.slash => {
-            let message = format!("{} is no directory", resolved.cid());
+            let message = format!("{} is not a directory", resolved.cid());
             Err(HttpError::new(StatusCode::NOT_FOUND, message))
         }
         Some(Node::Symlink(target)) => {
@@ -87,8 +87,8 @@ async fn index_page(
         Ok(ResolvedPath { end, .. }) => {
             Ok(matches!(end.node, Some(Node::Raw(_) | Node::File(_))).then_some(end))
         }
-        // The directory has no such file. If it has one that cannot be fetched now, a listing in its
-        // place would stay in the caches of clients.
+        // The directory has no such file. If it has one that cannot be fetched now, a listing in
+        // its place would stay in the caches of clients.
         Err(error) if error.status == StatusCode::NOT_FOUND && !error.came_from_node() => Ok(None),
         Err(error) => Err(error),
     }

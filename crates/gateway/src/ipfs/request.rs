@@ -100,7 +100,7 @@ impl ContentRequest {
         let query_format = parse_format(value(&query, "format"))?;
         let Some(format) = query_format.or(accepted.format) else {
             let message = "raw blocks, CAR streams (version 1, order dfs), files and listings are \
-                           given here; nothing else";
+                           served here; nothing else";
             return Err(HttpError::new(StatusCode::NOT_ACCEPTABLE, message));
         };
         let cache = text(headers, header::CACHE_CONTROL.as_str()).unwrap_or_default();
@@ -184,7 +184,7 @@ fn parse_format(query_format: Option<&str>) -> Result<Option<Format>, HttpError>
             Err(HttpError::new(StatusCode::NOT_ACCEPTABLE, message))
         }
         Some(other) => Err(HttpError::bad_request(format!(
-            "format={other}: only raw, car, dag-cbor, cbor and json are given here"
+            "format={other}: only raw, car, dag-cbor, cbor and json are served here"
         ))),
     }
 }

@@ -1,7 +1,7 @@
 //! Describes the API: as an OpenAPI document, and as a page for people.
 //!
-//! The document follows from the list of requests and the types of their answers. Only the routes
-//! with streams are described by hand, in [`streams`].
+//! The document is generated from the list of requests and the types of their answers. Only the
+//! routes with streams are described by hand, in [`streams`].
 
 mod decube;
 mod key_pattern;
@@ -133,12 +133,7 @@ impl RequestVisitor for Operations {
             None => json!({ media: {} }),
         };
         let about = request["description"].as_str().unwrap_or_default();
-        let mut operation = json!({
-            "operationId": R::NAME,
-            "summary": text::first_sentence(about),
-            "description": about,
-            "responses": { "200": { "description": "The answer.", "content": content } },
-        });
+        let mut operation = streams::operation(R::NAME, about, content);
         if R::METHOD == "POST" {
             let in_path = R::FIELDS.iter().filter(|field| path.contains(&format!("{{{field}}}")));
             let in_path: Vec<_> = in_path.copied().collect();

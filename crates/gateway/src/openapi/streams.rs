@@ -42,8 +42,8 @@ fn jobs(operations: &mut Operations) {
 
 fn changes(operations: &mut Operations) {
     let event = operations.schema::<api::Changes>();
-    let about = "Tells what changes in the node, one JSON object per line, so that a view knows when \
-                 to ask again. The stream ends only with the node.";
+    let about = "Reports changes in the node, one JSON object per line, so that a view knows when \
+                 to refresh. The stream ends only with the node.";
     let follow = operation("FollowChanges", about, json!({ path::NDJSON: lines(&event) }));
     operations.add("GET", path::EVENTS_PATH, follow);
 }
@@ -95,7 +95,7 @@ fn storage(operations: &mut Operations) {
     put["requestBody"] = json!({ "required": true, "content": { path::CAR: binary() } });
     operations.add("POST", path::PUT_PATH, put);
     let progress = lines(&operations.schema::<Progress>());
-    let about = "Starts a maintenance task of the store, and tells its progress, one JSON object \
+    let about = "Starts a maintenance task of the store, and reports its progress, one JSON object \
                  per line.";
     let mut maintain = operation("Maintain", about, json!({ path::NDJSON: progress }));
     let task = json!({ path::JSON: { "schema": operations.schema::<MaintenanceTask>() } });

@@ -4,7 +4,7 @@ use api::path;
 use serde_json::Value;
 
 /// Limits and names that comments refer to.
-const CONSTANTS: [(&str, &dyn Fn() -> String); 10] = [
+const CONSTANTS: [(&str, &dyn Fn() -> String); 15] = [
     ("path::JOBS", &|| path::JOBS.to_string()),
     ("path::TASKS", &|| path::TASKS.to_string()),
     ("path::DISPUTES", &|| path::DISPUTES.to_string()),
@@ -13,6 +13,11 @@ const CONSTANTS: [(&str, &dyn Fn() -> String); 10] = [
     ("path::PINS", &|| path::PINS.to_string()),
     ("path::CIDS", &|| path::CIDS.to_string()),
     ("path::KEYS", &|| path::KEYS.to_string()),
+    ("path::ENTRIES", &|| path::ENTRIES.to_string()),
+    ("path::FLEET_ITEMS", &|| path::FLEET_ITEMS.to_string()),
+    ("path::FROM", &|| path::FROM.to_string()),
+    ("path::DAMAGED", &|| path::DAMAGED.to_string()),
+    ("path::STREAM_WAIT_MS", &|| format!("{} ms", path::STREAM_WAIT_MS)),
     ("path::BLOBS_BYTES", &|| format!("{} bytes", path::BLOBS_BYTES)),
     ("path::FRAMES", &|| format!("`{}`", path::FRAMES)),
 ];
@@ -64,6 +69,7 @@ fn plain(text: &str) -> String {
 
 /// What a name in the code means to somebody who does not see the code.
 fn named(name: &str) -> String {
+    let name = name.trim_start_matches("crate::");
     if let Some((_, value)) = CONSTANTS.iter().find(|(constant, _)| *constant == name) {
         return value();
     }
@@ -90,6 +96,7 @@ mod tests {
     fn links_into_the_code_become_words_of_the_api() {
         for (comment, text) in [
             ("At most [`path::JOBS`]\njobs.", "At most 1000 jobs."),
+            ("[`crate::path::FROM`], [`path::STREAM_WAIT_MS`]", "16, 20000 ms"),
             ("[`Code::NotFound`] if [`crate::JobDetail`]", "`not_found` if `JobDetail`"),
             ("one\n\ntwo [`open", "one\n\ntwo [`open"),
         ] {

@@ -1,7 +1,7 @@
-//! The server of `polity web`: the files of the view, and a way from them to the API of a node.
+//! The server of `polity web`: the files of the view, and a proxy to the API of a node.
 //!
 //! It is a process beside the node, so the view keeps its address while the node restarts. Callers
-//! prove themselves with a header and never with a cookie, so a page of another site has no rights.
+//! authenticate with a header and never with a cookie, so a page of another site has no rights.
 
 mod files;
 mod proxy;
@@ -34,10 +34,10 @@ use zeroize::Zeroizing;
 const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
                       img-src 'self' data:; connect-src 'self'; worker-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
-/// Half of what the node's API takes, so that the owner's commands always get through.
+/// Half of the node's connection limit, so that the owner's commands always get through.
 const CONNECTIONS: usize = 128;
 
-/// The way to a node's API.
+/// The connection to a node's API.
 pub struct Upstream {
     pub connect: Box<dyn Connect>,
     /// The token with the owner's rights, as it is now.
@@ -92,7 +92,7 @@ async fn guard(State(has_tls): State<bool>, request: Request, next: Next) -> Res
         .is_some_and(|addr: SocketAddr| addr.ip().is_loopback());
     if !has_tls && !is_loopback && !host_is_one_of(request.headers(), &LOOPBACK_HOSTS) {
         let error = ApiError::new(Code::WrongHost, "this view answers to loopback names only");
-        return ErrorResponse(error.next("ask for 127.0.0.1")).into_response();
+        return ErrorResponse(error.next("use the host name 127.0.0.1")).into_response();
     }
     let mut response = next.run(request).await;
     let headers = response.headers_mut();

@@ -1,4 +1,4 @@
-//! Lets the owner's browsers in: a code that holds once becomes a session token. A browser never sees
+//! Lets the owner's browsers in: a one-time code becomes a session token. A browser never sees
 //! the node's own token, and a session ends with the server.
 
 use crate::auth::digest;
@@ -13,10 +13,11 @@ use std::{
 use tokio::time::Instant;
 
 const CODE_LIFETIME: Duration = Duration::from_secs(3_600);
-/// The most codes, and the most sessions. A further one replaces the oldest.
+/// The maximum number of codes, and of sessions. A further one replaces the oldest.
 const MAX_SECRETS: usize = 64;
 
-/// The entry codes and session tokens, as digests, so that the time of a comparison reveals nothing.
+/// The entry codes and session tokens, as digests, so that the time of a comparison reveals
+/// nothing.
 #[derive(Debug, Default)]
 pub struct Sessions(Mutex<Secrets>);
 
@@ -37,7 +38,7 @@ impl Sessions {
         Ok(code)
     }
 
-    /// Uses up a code, and returns the token of a new session. `None` if the code does not hold.
+    /// Uses up a code, and returns the token of a new session. `None` if the code is not valid.
     pub(super) fn open(&self, code: &str) -> io::Result<Option<String>> {
         let token = new_secret()?;
         let mut secrets = self.secrets();
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_code_holds_once_and_for_an_hour() {
+    async fn a_code_works_once_and_for_an_hour() {
         let sessions = Sessions::default();
         let code = sessions.new_code().unwrap();
         let late = sessions.new_code().unwrap();

@@ -71,7 +71,8 @@ async fn a_missing_block_of_a_file_breaks_the_connection() {
     let bytes = content(3 * CHUNK_BYTES);
     let file = server.node.file(&bytes);
     let second = Cid::of(Codec::Raw, &bytes[CHUNK_BYTES..2 * CHUNK_BYTES]);
-    // The server drops unwritten bytes when it breaks a connection, so the fault waits for the reader.
+    // The server drops unwritten bytes when it breaks a connection, so the fault waits for the
+    // reader.
     let release = Arc::new(Notify::new());
     server.node.set_fault(second, BlockFault::WrongAfter(release.clone()));
     let mut stream = server.send("GET", &format!("/ipfs/{file}"), &[]).await;
@@ -191,7 +192,7 @@ async fn a_sharded_directory_is_resolved_by_name_and_listed_completely() {
     assert!(rows[..20_000].is_sorted());
     rows.sort_unstable();
     assert_eq!(rows, names);
-    assert!(page.text().contains("only the first are sorted"));
+    assert!(page.text().contains("only the first names are sorted"));
 }
 
 #[tokio::test]

@@ -172,7 +172,7 @@ async fn requests_for_something_else_than_a_file_say_what_to_request() {
     let (server, root) = filled().await;
     for (names, status, code, received) in [
         ("sub", 404, Code::NotFound, "a slash at its end lists it"),
-        ("empty/", 404, Code::NotFound, "no directory"),
+        ("empty/", 404, Code::NotFound, "not a directory"),
         ("empty/x", 404, Code::NotFound, "nothing called"),
         ("none", 404, Code::NotFound, "nothing called"),
         ("link", 404, Code::NotFound, "a link to"),

@@ -33,7 +33,7 @@ pub(super) fn has_unproven_signers(valid: &ValidReceipt) -> bool {
 }
 
 pub(super) fn not_proven(report: &Report) -> Option<String> {
-    let line = "that the nodes of the agreed tasks were chosen by lot: the ledger checks that, and \
-                lets other nodes audit, only for the tasks that it has accepted";
+    let line = "that the nodes of the agreed tasks were drawn at random: the ledger checks that, \
+                and lets other nodes audit, only for the tasks that it has accepted";
     (!report.agreed.is_empty()).then(|| line.into())
 }

@@ -126,7 +126,7 @@ impl ValidEvidence {
             // A contradiction proves itself. A verdict is only as reliable as the validators.
             let word = if accused.claimed.is_some() { "REFUTED" } else { "PROVEN" };
             lines.push(format!("{word:<10}{owner}"));
-            lines.push(row("", &self.deed(accused)));
+            lines.push(row("", &self.offence(accused)));
             if let Some(claimed) = &accused.claimed {
                 lines.push(format!("          its result: {claimed}"));
             }
@@ -150,7 +150,7 @@ impl ValidEvidence {
     }
 
     /// What an accused node did, with the task's name if the file contains it.
-    fn deed(&self, accused: &Accused) -> String {
+    fn offence(&self, accused: &Accused) -> String {
         match &accused.cause {
             Cause::Refuted { task, .. } => {
                 format!("gave a wrong result of {}, as the validators found", self.task_name(*task))
@@ -200,7 +200,7 @@ impl ValidEvidence {
             .map(|accused| {
                 let mut value = who(&accused.node, &accused.owner);
                 value["cause"] = json!(accused.cause);
-                value["did"] = json!(self.deed(accused));
+                value["did"] = json!(self.offence(accused));
                 value["claimed"] = json!(accused.claimed);
                 value
             })

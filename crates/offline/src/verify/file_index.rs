@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most files that are indexed.
+/// The maximum number of files that are indexed.
 const FILES: usize = 100_000;
 /// The deepest directory.
 const DEPTH: usize = 32;
@@ -42,8 +42,8 @@ impl FileIndex {
         Ok(Self { files })
     }
 
-    /// Adds the installed interpreter with this CID, so that users need not name it. Does nothing if the
-    /// program is another one.
+    /// Adds the installed interpreter with this CID, so that users need not name it. Does nothing
+    /// if the program is another one.
     pub(super) fn add_interpreter(&mut self, program: &Cid, installed: &[PathBuf]) {
         if self.files.contains_key(program) {
             return;

@@ -15,7 +15,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most directory entries that are searched for unknown files.
+/// The maximum number of directory entries that are searched for unknown files.
 const ENTRIES: usize = 100_000;
 
 /// How a file differs from the signed one.

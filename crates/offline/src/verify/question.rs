@@ -1,4 +1,5 @@
-//! Checks the receipt of a question about a dataset and the table beside it, and reports what they prove.
+//! Checks the receipt of a question about a dataset and the table beside it, and reports what they
+//! prove.
 //!
 //! The caller checks the sum itself, which keeps its libraries out of `verify.html`.
 
@@ -9,7 +10,13 @@ use super::{
     owners::{self, OwnerNames},
     query_text, row,
 };
-use crate::{exit::Exit, failure::Failure, layout::RECEIPT, read::read_bounded, text};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    layout::RECEIPT,
+    read::{magic_of, read_bounded},
+    text,
+};
 use identity::PublicKey;
 use protocol::{
     Warning,
@@ -20,8 +27,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use std::{
-    fs::File,
-    io::{ErrorKind, Read},
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
@@ -65,15 +71,11 @@ impl QuestionCheck {
     /// The receipt at `place` or in it, if that is the receipt of a question.
     pub fn find(place: &Path) -> Option<PathBuf> {
         let path = if place.is_dir() { place.join(RECEIPT) } else { place.into() };
-        let mut magic = [0; 8];
-        // Reading from a pipe would take its first bytes away from the other checks, which also
-        // report a file that cannot be read.
-        let is_read = path.is_file()
-            && File::open(&path).and_then(|mut it| it.read_exact(&mut magic)).is_ok();
-        (is_read && QuestionReceipt::has_magic(&magic)).then_some(path)
+        magic_of(&path).is_some_and(|magic| QuestionReceipt::has_magic(&magic)).then_some(path)
     }
 
-    /// Checks a receipt. `outputs` must have the table; without it, the table may be beside the receipt.
+    /// Checks a receipt. `outputs` must have the table; without it, the table may be beside the
+    /// receipt.
     pub fn new(
         path: &Path,
         outputs: Option<&Path>,

@@ -18,9 +18,9 @@ use std::{
     path::PathBuf,
 };
 
-/// The most names and files of a printed list.
+/// The maximum number of names and files of a printed list.
 const LISTED: usize = 20;
-/// The most task names that are listed for one node.
+/// The maximum number of task names that are listed for one node.
 const NAMED: usize = 3;
 
 pub(super) const UNAUDITED: &str =
@@ -38,9 +38,9 @@ impl ValidReceipt {
         lines.push(row("", &format!("{tasks} of {submitter}, {verification}, signed {issued}")));
         lines.extend(self.what_ran());
         lines.push(match self.report.placement {
-            Placement::Fast => "nodes     chosen by lot when the job was submitted".into(),
+            Placement::Fast => "nodes     drawn at random when the job was submitted".into(),
             Placement::Sealed => {
-                "nodes     chosen by lot after the ledger had recorded the job".into()
+                "nodes     drawn at random after the ledger had recorded the job".into()
             }
         });
         lines.extend(self.chosen_by_home());
@@ -262,7 +262,7 @@ impl ValidReceipt {
         lines.extend(agreed_steps::not_proven(&self.report));
         if self.receipt.body.order.payload.kind.accepts_tasks() {
             let line = "that the node which took the job did not choose who runs which task: it \
-                        added the tasks after the lot was drawn";
+                        added the tasks after the random draw";
             lines.push(line.into());
             lines.push(
                 "that these are all tasks which were added: it can leave out the last ones".into(),
@@ -275,8 +275,8 @@ impl ValidReceipt {
         let k = self.receipt.body.order.payload.verification.k;
         if k > 1 && self.chosen_by_home().is_some() {
             let others = match k - 1 {
-                1 => "the other one was chosen by lot".into(),
-                others => format!("the other {others} were chosen by lot"),
+                1 => "the other one was drawn at random".into(),
+                others => format!("the other {others} were drawn at random"),
             };
             lines.push(format!(
                 "that the node which took the job and the node that it chose are independent: \
@@ -288,8 +288,8 @@ impl ValidReceipt {
         if skipped > 0 {
             let times = text::plural(skipped, "time");
             lines.push(format!(
-                "why nodes that were chosen by lot did not run their task ({times}): only the node \
-                 that took the job says so"
+                "why nodes that were drawn at random did not run their task ({times}): only the \
+                 node that took the job says so"
             ));
         }
         lines.push("that the program is right".into());
@@ -417,8 +417,8 @@ impl ValidReceipt {
     }
 }
 
-/// A note if the network may count fewer parties than `owners`. A receipt has no endorsements, so it
-/// cannot give their number.
+/// A note if the network may count fewer parties than `owners`. A receipt has no endorsements, so
+/// it cannot give their number.
 fn invited_note(owners: &BTreeSet<PublicKey>, founders: &BTreeSet<PublicKey>) -> Option<String> {
     let invited = owners.difference(founders).count();
     (invited > 0 && owners.len() > 1).then(|| {

@@ -22,7 +22,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most items of a printed list.
+/// The maximum number of items of a printed list.
 const LISTED: usize = 20;
 /// Up to this many receipts are reported in full. Of more, only the first of each group and the
 /// unusual ones are, and the others take one line each.
@@ -120,7 +120,7 @@ impl ReceiptPart {
         let check = |result| ReceiptCheck { path: path.into(), result };
         let result = super::verify_receipt(&bytes, pins).and_then(|result| match known {
             Some(known) if known.job != result.1.job => {
-                Err(ReceiptError::Damaged("it belongs to another job than the file beside it says"))
+                Err(ReceiptError::Damaged("its job is not the one that the file beside it names"))
             }
             _ => Ok(result),
         });

@@ -15,7 +15,7 @@ use protocol::{
 use serde_json::{Value, json};
 use std::{borrow::Cow, path::PathBuf};
 
-/// The most items of a printed list.
+/// The maximum number of items of a printed list.
 const LISTED: usize = 20;
 
 /// The local files that a rerun may need, and the tasks to run.
@@ -49,7 +49,7 @@ pub enum Comparison {
     },
     /// The outcome that this node claimed, although the verdict refutes it.
     Claimed(PublicKey),
-    /// Not comparable: the job requires another engine than this machine has.
+    /// Not comparable: the job requires an engine that this machine does not have.
     OtherEngine {
         /// The engine of the job.
         theirs: Digest,
@@ -79,8 +79,8 @@ pub struct RerunOrder {
     pub task: TaskIndex,
 }
 
-/// Runs a task on this machine without node or network, and returns its outcome under this machine's
-/// engine, or why there is none that can be compared.
+/// Runs a task on this machine without node or network, and returns its outcome under this
+/// machine's engine, or why there is none that can be compared.
 pub type RunTask<'a> = &'a dyn Fn(RerunOrder) -> Result<Outcome, String>;
 
 /// Called before each task with the number of finished tasks and of all tasks.
@@ -380,7 +380,7 @@ pub(super) fn evidence(
         return Err(Failure::usage(
             "there is nothing to run again: the node contradicted itself, whatever the result is",
         )
-        .next("type the command without --rerun"));
+        .next("run the command without --rerun"));
     };
     let dispute = decided.disputes.first();
     let dispute =
@@ -392,7 +392,7 @@ pub(super) fn evidence(
     if !named.contains(&task) {
         let name = valid.task_name(task);
         return Err(Failure::usage(format!("the evidence is only about the task {name}"))
-            .next("type the command without --task"));
+            .next("run the command without --task"));
     }
     let ids = StatementIds::new(job, &job.id(), addition);
     let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
@@ -412,7 +412,7 @@ pub(super) fn evidence(
     Ok(Rerun(vec![RerunTask { task, name, expected, here, found, others }]))
 }
 
-/// What to type instead of a name that no task has.
+/// A hint for a name that no task has.
 pub(super) fn task_names_hint(example: &str) -> String {
     format!("tasks have the names of their files or parameters, such as {example}")
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 const MAX_LINES: usize = 20;
 
-/// Lists the skips that were the home's own choice, and refusals, which a low price can provoke. Both
-/// steer the draw.
+/// Lists the skips that were the home's own choice, and refusals, which a low price can provoke.
+/// Both steer the draw.
 pub(super) fn lines(receipt: &ValidReceipt) -> Vec<String> {
     let mut chosen = counts(receipt);
     let price = receipt.receipt.body.order.payload.terms.price;

@@ -5,7 +5,7 @@ use crate::text::{self, reason_text};
 use protocol::{End, NotAgreed};
 use std::collections::BTreeMap;
 
-/// The most reasons, and the most names for one reason, in a printed list.
+/// The maximum number of reasons, and of names for one reason, in a printed list.
 const LISTED: usize = 20;
 
 /// The tasks that did not succeed, each by its name and with the reason.

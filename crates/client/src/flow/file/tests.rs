@@ -145,7 +145,7 @@ fn a_mistake_is_named_with_its_line_and_a_remedy() {
         ("memory = \"8G\"", "line 6: memory: at most 4G"),
         ("keep = 7", "line 6: keep: '7' is not a duration, because a unit is missing"),
         ("early = \"yes\"", "line 6: early: write true or false"),
-        ("key = “id”", "is no plain quote"),
+        ("key = “id”", "is not a plain quote"),
         ("key = { c = 1 }", "line 6: c: the stage does not read this stream"),
         ("shards = 2", "stage b: several shards need a 'key'"),
         ("rules = \"gone\"", "gone: No such file"),

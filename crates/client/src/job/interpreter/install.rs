@@ -1,5 +1,5 @@
-//! Installs a version of an interpreter, with files that the user's own pip fetches from PyPI. Every
-//! step leaves a state from which the next attempt goes on.
+//! Installs a version of an interpreter, with files that the user's own pip fetches from PyPI.
+//! Every step leaves a state from which the next attempt can continue.
 
 use super::{INTERPRETERS, Interpreter, Version, directories, trust::Writers};
 use crate::{
@@ -20,7 +20,7 @@ use std::{
 /// Runs pip. It gets the package, a directory, and the names of the files.
 const FETCH: &str = include_str!("../../../../../python/tools/fetch_interpreter.py");
 
-/// Makes the interpreter for Python of the files in a directory.
+/// Builds the Python interpreter from the files in a directory.
 pub type MakePython<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, String>;
 
 /// Installs one version of an interpreter.
@@ -88,7 +88,7 @@ impl Installer<'_> {
     /// Fetches and installs the program, unless it is there. That takes some minutes for Python.
     ///
     /// # Errors
-    /// What pip refused, or why the program cannot be made or written.
+    /// What pip refused, or why the program cannot be built or written.
     pub fn install(&self, make_python: MakePython<'_>) -> Result<InstalledProgram, Failure> {
         self.install_with(&|parts| {
             self.interpreter.fetch(parts)?;
@@ -175,7 +175,7 @@ impl Installer<'_> {
         Ok(InstalledProgram { path, kept })
     }
 
-    /// Renames a program and its compiled code, because receipts name that program for ever.
+    /// Renames a program and its compiled code, because receipts name that program forever.
     fn keep_for_reruns(&self, path: &Path) -> Result<PathBuf, Failure> {
         let cid = cid_of(path)?.to_string();
         let name = match self.interpreter.versions().find(|version| version.cid == cid) {
@@ -243,11 +243,11 @@ fn cid_of(path: &Path) -> Result<Cid, Failure> {
 }
 
 impl Interpreter {
-    /// Fetches and installs the current version unless it is there, and returns its path. That takes
-    /// some minutes for Python.
+    /// Fetches and installs the current version unless it is there, and returns its path. That
+    /// takes some minutes for Python.
     ///
     /// # Errors
-    /// What pip refused, or why the program cannot be made or written.
+    /// What pip refused, or why the program cannot be built or written.
     pub fn install(&self, make_python: MakePython<'_>) -> Result<PathBuf, Failure> {
         let installer =
             Installer { interpreter: self, version: &self.current, directories: directories() };

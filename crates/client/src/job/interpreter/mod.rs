@@ -1,5 +1,5 @@
-//! The interpreters that run scripts: ordinary programs, which are installed beside `polity` or for the
-//! user. New jobs use the current version of each; earlier ones stay for reruns.
+//! The interpreters that run scripts: ordinary programs, which are installed beside `polity` or for
+//! the user. New jobs use the current version of each; earlier ones stay for reruns.
 
 mod install;
 mod trust;
@@ -180,16 +180,14 @@ impl Interpreter {
         let name = self.name;
         if let Some(path) = self.named_file() {
             let path = text::path(&path);
-            return Failure::usage(format!("{} names {path}, which is no file", self.variable));
+            return Failure::usage(format!("{} names {path}, which is not a file", self.variable));
         }
         if let Some(reason) = self.passed_over_in(&directories()) {
             return Failure::usage(reason).next(format!("run: polity install {name}"));
         }
         match self.is_outdated() {
             true => Failure::usage(format!("the installed interpreter {name} is outdated")).next(
-                format!(
-                    "run: polity install {name}; the old one stays for reruns of its receipts"
-                ),
+                format!("run: polity install {name}; the old one stays for reruns of its receipts"),
             ),
             false => Failure::usage(format!("the interpreter {name} is not installed here"))
                 .next(format!("run: polity install {name}; or install the package polity-python")),

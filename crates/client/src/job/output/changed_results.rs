@@ -12,16 +12,16 @@ use std::{
 /// The results in one output directory that are in the way of new ones.
 #[derive(Debug, Default)]
 pub(super) struct ChangedResults {
-    /// Files that the user added or changed, sorted. Finding them reads the whole directory, so that
-    /// happens only when a result differs from what it should be.
+    /// Files that the user added or changed, sorted. Finding them reads the whole directory, so
+    /// that happens only when a result differs from what it should be.
     users: OnceLock<Vec<PathBuf>>,
     /// The new paths of those that were kept.
     kept: Mutex<Vec<PathBuf>>,
 }
 
 impl ChangedResults {
-    /// Gives the file at `below` in `dir` a name that no other file has, such as `a.csv.before`, if its
-    /// content is the user's.
+    /// Gives the file at `below` in `dir` a name that no other file has, such as `a.csv.before`, if
+    /// its content is the user's.
     pub(super) fn keep(&self, dir: &Path, below: &Path) -> Result<(), Failure> {
         let path = dir.join(below);
         if !path.is_file() {

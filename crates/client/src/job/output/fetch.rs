@@ -29,7 +29,8 @@ impl<N: NodeApi> BlockSource for N {
     }
 }
 
-/// The files of a job. The node would search the network for a private one that is asked for like others.
+/// The files of a job. The node would search the network for a private one that is asked for like
+/// others.
 pub struct JobFiles<'a, N> {
     pub node: &'a N,
     /// The job, if it is private.

@@ -1,8 +1,8 @@
 //! Lets the results of a new run take the place of those of an earlier run in the same directory.
 //!
-//! Until the new results are complete they are in a directory beside it: `out.new` for `out`. Then the
-//! two directories exchange their names in one step, and the earlier results are removed. Files that
-//! the user added or changed are never removed.
+//! Until the new results are complete they are in a directory beside it: `out.new` for `out`. Then
+//! the two directories exchange their names in one step, and the earlier results are removed. Files
+//! that the user added or changed are never removed.
 
 use super::{
     dir_lock::DirLock,
@@ -65,7 +65,7 @@ impl EarlierRun {
         Ok(Self { requested: requested.into(), dir, lock })
     }
 
-    /// Makes the directory for the new results until they are complete. Results of other runs are
+    /// Creates the directory for the new results until they are complete. Results of other runs are
     /// removed from it, because they did not become complete or all their tasks failed.
     pub(super) fn make_new_dir(
         &self,
@@ -160,7 +160,7 @@ fn check(requested: &Path, dir: &Path) -> Result<DirContent, Failure> {
     let real = dir.canonicalize().map_err(failed)?;
     let parent = real.parent().unwrap_or(&real);
     if env::current_dir().is_ok_and(|here| here.starts_with(&real)) {
-        return refused("it is the working directory".into(), "type the command elsewhere");
+        return refused("it is the working directory".into(), "run the command elsewhere");
     }
     if real.metadata().map_err(failed)?.dev() != parent.metadata().map_err(failed)?.dev() {
         return refused("it is a file system of its own".into(), "empty it");

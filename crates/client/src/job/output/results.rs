@@ -31,7 +31,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// The least free disk space to start a run with.
+/// The minimum free disk space for starting a run.
 const FREE_BYTES: u64 = 4 << 20;
 /// The directory below [`OWN_DIR`] for files that are not complete yet.
 const DRAFTS: &str = "draft";
@@ -40,11 +40,12 @@ const DRAFTS: &str = "draft";
 #[derive(Debug)]
 pub struct ResultsDir {
     dir: PathBuf,
-    /// The directory that the user named. It differs from `dir` while that has results of an earlier run.
+    /// The directory that the user named. It differs from `dir` while that has results of an
+    /// earlier run.
     requested: PathBuf,
     earlier: Option<EarlierRun>,
     manifest: Manifest,
-    /// The most bytes that one task may write.
+    /// The maximum number of bytes that one task may write.
     limit_bytes: u64,
     /// Whether this command created the directory's content.
     new: bool,
@@ -75,7 +76,8 @@ pub fn check(dir: &Path, run: &Digest) -> Result<(), Failure> {
     }
 }
 
-/// Checks that a run reads nothing from the directory of its results, which may replace what is there.
+/// Checks that a run reads nothing from the directory of its results, which may replace what is
+/// there.
 pub fn check_inputs_are_elsewhere<'a>(
     dir: &Path,
     mut read: impl Iterator<Item = &'a Path>,
@@ -159,8 +161,8 @@ impl ResultsDir {
         Self::prepare(dir, manifest, limit_bytes)
     }
 
-    /// As [`Self::open`], but the directory may have results of another run. Then the new ones are in a
-    /// directory beside it until [`Self::replace_earlier`].
+    /// As [`Self::open`], but the directory may have results of another run. Then the new ones are
+    /// in a directory beside it until [`Self::replace_earlier`].
     pub fn open_or_replace(
         requested: PathBuf,
         manifest: Manifest,
@@ -223,7 +225,8 @@ impl ResultsDir {
         if self.earlier.is_some() { &self.requested } else { &self.dir }
     }
 
-    /// Results that the user had changed, under the names that they have since these were written again.
+    /// Results that the user had changed, under the names that they have since these were written
+    /// again.
     pub fn kept_files(&self) -> Vec<PathBuf> {
         self.changed.kept().iter().map(|below| self.dir.join(below)).collect()
     }
@@ -239,7 +242,8 @@ impl ResultsDir {
         self.earlier.as_ref().map_or(Ok(false), EarlierRun::has_success)
     }
 
-    /// Lets the complete results take the place of those of an earlier run. `None` if there are none.
+    /// Lets the complete results take the place of those of an earlier run. `None` if there are
+    /// none.
     pub fn replace_earlier(&mut self) -> Result<Option<Replacement>, Failure> {
         let Some(earlier) = self.earlier.take() else { return Ok(None) };
         let replacement = match earlier.give_way(&self.dir) {
@@ -310,8 +314,8 @@ impl ResultsDir {
             || tasks.any(|done| self.files(done).iter().any(|file| file.path == below))
     }
 
-    /// Removes what an earlier outcome of a task left apart from the results, and moves files that an
-    /// earlier version wrote among them although they may be cut off.
+    /// Removes what an earlier outcome of a task left apart from the results, and moves files that
+    /// an earlier version wrote among them although they may be cut off.
     fn clear_earlier(&self, done: &TaskResult, files: &[ResultFile]) -> Result<(), Failure> {
         if self.new {
             return Ok(());
@@ -422,8 +426,8 @@ impl ResultsDir {
         }
     }
 
-    /// Whether a result is missing or wrong. A wrong one that the user changed is kept under another
-    /// name.
+    /// Whether a result is missing or wrong. A wrong one that the user changed is kept under
+    /// another name.
     fn needs_writing(&self, file: &ResultFile) -> Result<bool, Failure> {
         if self.is_complete(&file.path, file.cid)? {
             return Ok(false);
@@ -506,10 +510,7 @@ fn choose_dir(
 
 /// The error of removing a file or directory, unless there was none.
 pub(super) fn check_unless_missing(removed: io::Result<()>, path: &Path) -> Result<(), Failure> {
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Failure::file(path, &error)),
-        _ => Ok(()),
-    }
+    disk::if_present(removed).map(drop).map_err(|error| Failure::file(path, &error))
 }
 
 fn make_dir(dir: &Path) -> Result<(), Failure> {

@@ -35,7 +35,8 @@ pub(super) fn record<'a>(
 ) -> Result<(), Failure> {
     let mut lines = String::new();
     for file in files {
-        // The line break comes first, because the last line may be incomplete after a power failure.
+        // The line break comes first, because the last line may be incomplete after a power
+        // failure.
         lines.push('\n');
         lines.push_str(&serde_json::to_string(&file).map_err(Failure::internal)?);
     }
@@ -128,8 +129,8 @@ impl DirContent {
         Ok(Self { written, users, directories })
     }
 
-    /// Removes the listed content of a directory, and the directory itself if it is empty then. A file
-    /// that has changed since it was listed stays.
+    /// Removes the listed content of a directory, and the directory itself if it is empty then. A
+    /// file that has changed since it was listed stays.
     pub(super) fn remove(mut self, dir: &Path) -> io::Result<()> {
         // The receipt goes last: after an interruption it still tells whose the other files are.
         self.written.sort_by_cached_key(|(below, _)| {
@@ -159,7 +160,7 @@ pub(super) fn has_receipt(dir: &Path) -> bool {
     dir.join(RECEIPT).exists() || dir.join(OWN_DIR).join(RECEIPTS).exists()
 }
 
-/// Whether a file is the receipt or below [`OWN_DIR`], but no output of a task.
+/// Whether a file is the receipt or below [`OWN_DIR`], but not an output of a task.
 fn is_about_results(below: &Path) -> bool {
     let mut parts = below.components().map(|part| part.as_os_str());
     match parts.next() {

@@ -110,8 +110,8 @@ fn values(columns: &[String], mut fields: Vec<Field>) -> Result<Vec<String>, Tab
     Ok(values)
 }
 
-/// Whether a text is a number apart from its commas and separators of thousands. Programs read `1,5`
-/// as 1, as 15, or not at all.
+/// Whether a text is a number apart from its commas and separators of thousands. Programs read
+/// `1,5` as 1, as 15, or not at all.
 pub(super) fn has_odd_comma(text: &str) -> bool {
     let digits = text.replace([',', '\u{a0}', '\u{202f}', '\'', '\u{2019}'], "");
     text.contains(',') && digits.parse::<f64>().is_ok()

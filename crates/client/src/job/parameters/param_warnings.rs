@@ -1,5 +1,5 @@
-//! Warnings about values of parameters that are valid, but probably mean something else than the
-//! program will read.
+//! Warnings about values of parameters that are valid, but probably do not mean what the program
+//! will read.
 
 use super::{
     grid::{self, EACH},
@@ -9,9 +9,9 @@ use crate::{spelling, text, text_file};
 use protocol::{Step, TaskTable};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most warnings about one table.
+/// The maximum number of warnings about one table.
 const WARNINGS: usize = 5;
-/// The most characters of a value that a warning shows.
+/// The maximum number of characters of a value that a warning shows.
 const SHOWN_CHARS: usize = 40;
 /// Warnings about values of `--param`: ranges in the notation of other programs, and a comma at the
 /// end.
@@ -74,8 +74,8 @@ fn distinct_values(table: &TaskTable) -> BTreeMap<&str, BTreeSet<&str>> {
     columns
 }
 
-/// A value that may be a number with a decimal comma. Quotes around it do not prove that the comma is
-/// intended, because spreadsheets add them.
+/// A value that may be a number with a decimal comma. Quotes around it do not prove that the comma
+/// is intended, because spreadsheets add them.
 fn decimal_comma(name: &str, values: &BTreeSet<&str>) -> Option<String> {
     let is_odd =
         |value: &&&str| value.matches(',').count() == 1 && param_file::has_odd_comma(value);
@@ -87,8 +87,8 @@ fn decimal_comma(name: &str, values: &BTreeSet<&str>) -> Option<String> {
     ))
 }
 
-/// The only value that is no number, such as a unit below the name, a remark, or a minus sign from a
-/// word processor.
+/// The only value that is not a number, such as a unit below the name, a remark, or a minus sign
+/// from a word processor.
 fn only_text(name: &str, values: &BTreeSet<&str>) -> Option<String> {
     let (numbers, texts): (Vec<&str>, Vec<&str>) =
         values.iter().partition(|value| value.parse::<f64>().is_ok());

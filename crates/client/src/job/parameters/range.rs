@@ -3,7 +3,7 @@
 
 use protocol::Range;
 
-/// The most digits of a number, before and after its point together.
+/// The maximum number of digits of a number, before and after its point together.
 const DIGITS: usize = 18;
 
 const HOW: &str = "write a range as 1..10 (from 1 to 10), 0..100:5 (in steps of 5) or 0.1..0.5:0.1";
@@ -61,8 +61,8 @@ pub(super) fn parse(text: &str) -> Option<Result<Range, String>> {
     }))
 }
 
-/// Whether a text begins like a number. Other texts may have two dots between them, too, such as two
-/// commits: those are long, have letters, and only hexadecimal digits.
+/// Whether a text begins like a number. Other texts may have two dots between them, too, such as
+/// two commits: those are long, have letters, and only hexadecimal digits.
 fn is_like_number(text: &str) -> bool {
     let is_commit = text.len() >= 6
         && text.chars().all(|c| c.is_ascii_hexdigit())
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_values_are_no_ranges_and_invalid_ranges_are_refused() {
+    fn plain_values_are_not_ranges_and_invalid_ranges_are_refused() {
         for text in ["a", "1.5", "../data", "v1..v2", "a/../b", "1a2b3c..4d5e6f", ""] {
             assert_eq!(parse(text), None, "{text}");
         }

@@ -1,4 +1,4 @@
-//! Tells a waiting user that nodes are compiling a program, and how far they are.
+//! Tells a waiting user that nodes are compiling a program, and how far along they are.
 
 use crate::text;
 use api::{
@@ -24,7 +24,7 @@ pub fn percent(permille: u16) -> u16 {
 }
 
 /// Says where the program of a job is being compiled; without a job, whether the node compiles any.
-/// `None` if nothing is known, which is no error: a node of an earlier version cannot tell.
+/// `None` if nothing is known, which is not an error: a node of an earlier version cannot tell.
 pub async fn describe(node: &impl NodeApi, job: Option<JobId>) -> Option<String> {
     let listed = timeout(ANSWER_TIMEOUT, call(node, ListCompilations { job })).await;
     progress_text(&listed.ok()?.ok()?)

@@ -147,8 +147,8 @@ pub trait Observer {
 impl Observer for () {}
 
 /// Follows a job until it has reached the stage that `wait_options` asks for, or `stop` resolves.
-/// Writes the already known results in the meantime, and the results of a task when the task reaches
-/// that stage. A first outcome is an exception: it has no files yet.
+/// Writes the already known results in the meantime, and the results of a task when the task
+/// reaches that stage. A first outcome is an exception: it has no files yet.
 pub async fn follow<N: NodeApi>(
     node: &N,
     followed: Option<FollowedJob>,

@@ -34,7 +34,7 @@ fn check_against_events(
             _ => settled.is_none(),
         };
         if !same {
-            return Err(format!("about task {task} it says something else than the node did"));
+            return Err(format!("it contradicts what the node reported about task {task}"));
         }
     }
     Ok(())

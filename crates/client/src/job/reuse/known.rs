@@ -20,11 +20,12 @@ use std::{
     time::Duration,
 };
 
-/// The most receipts that are checked for one run. Those with the most tasks come first.
+/// The maximum number of receipts that are checked for one run. Those with the most tasks come
+/// first.
 const RECEIPTS: usize = 256;
-/// The most bytes of all these receipts.
+/// The maximum total size of these receipts.
 const RECEIPTS_BYTES: usize = 256 << 20;
-/// The most unusable receipts that are named in messages.
+/// The maximum number of unusable receipts that are named in messages.
 pub const REFUSALS: usize = 3;
 /// Receipts that are fetched at the same time.
 const FETCHES: usize = 4;
@@ -34,7 +35,7 @@ const FETCHES: usize = 4;
 pub struct ResultQuery<'a> {
     /// For each task of the run, the key of everything that determines its result.
     pub keys: &'a [TaskKey],
-    /// The least number of replicas that agreed.
+    /// The minimum number of replicas that agreed.
     pub k: u16,
     /// How the replicas must have been drawn.
     pub placement: Placement,

@@ -1,5 +1,5 @@
-//! Remembers which job had the failed tasks that a later job runs again. So the failed tasks of both
-//! together can run once more.
+//! Remembers which job had the failed tasks that a later job runs again. So the failed tasks of
+//! both together can run once more.
 
 use super::duplicate_order::RecentOrders;
 use crate::{data::DataDir, failure::Failure};

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use protocol::{Genesis, Job, JobId, Receipt, Report, TaskIndex, TaskTable};
 use std::collections::HashMap;
 
-/// The most jobs of one run.
+/// The maximum number of jobs of one run.
 const JOBS: usize = 64;
 
 /// A job with its verified receipt.
@@ -87,8 +87,8 @@ impl RunHistory {
         Ok(Self(vec![PastJob::load(node, job, genesis).await?]))
     }
 
-    /// This job, and the earlier ones whose failed tasks it has. A message names an earlier job whose
-    /// receipt cannot be used.
+    /// This job, and the earlier ones whose failed tasks it has. A message names an earlier job
+    /// whose receipt cannot be used.
     pub async fn of_run(
         node: &impl NodeApi,
         job: JobId,

@@ -50,7 +50,8 @@ pub struct Modules {
 }
 
 impl Script {
-    /// The script at `path`; `None` if that is no script, or if its interpreter is not installed.
+    /// The script at `path`; `None` if that is not a script, or if its interpreter is not
+    /// installed.
     ///
     /// # Errors
     /// What cannot be read or sent.
@@ -188,8 +189,8 @@ pub fn modules_of(path: &Path, notebook: &Notebook) -> Result<Modules, Failure> 
     collect(&script, modules::of_notebook(&script, &notebook.code())?)
 }
 
-/// The files in `next`, the modules in the script's directory that they import, and those that these
-/// import, by their paths from there.
+/// The files in `next`, the modules in the script's directory that they import, and those that
+/// these import, by their paths from there.
 fn collect(script: &Path, mut next: Vec<(String, PathBuf)>) -> Result<Modules, Failure> {
     let is_python = script.extension().is_some_and(|ending| ending == "py");
     let Modules { mut files, mut withheld } = Modules::default();

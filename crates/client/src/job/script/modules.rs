@@ -10,8 +10,8 @@ use std::{
 /// How deep in a package its first source can be: `from src.models.net import X`.
 const DEPTH: usize = 4;
 
-/// The files that a source imports from the directory of the script, by their paths from there. `name`
-/// is the path of the source. A text that looks like an import is taken for one.
+/// The files that a source imports from the directory of the script, by their paths from there.
+/// `name` is the path of the source. A text that looks like an import is taken for one.
 pub(super) fn of(
     script: &Path,
     name: &str,
@@ -57,8 +57,8 @@ fn python_imports(source: &str) -> Vec<&str> {
     modules.iter().map(|module| &module[..first(module)]).filter(|name| !name.is_empty()).collect()
 }
 
-/// The files of a module: one source, or all files of a package. None if the module is not beside the
-/// script, so that it comes with the interpreter.
+/// The files of a module: one source, or all files of a package. None if the module is not beside
+/// the script, so that it comes with the interpreter.
 fn python_module(script: &Path, module: &str) -> Result<Vec<(String, PathBuf)>, Failure> {
     let package = script.with_file_name(module);
     let name = format!("{module}.py");

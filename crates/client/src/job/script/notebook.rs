@@ -1,4 +1,4 @@
-//! Makes a script of a Jupyter notebook: a runner in Python, followed by the code cells. Outputs,
+//! Turns a Jupyter notebook into a script: a runner in Python, followed by the code cells. Outputs,
 //! texts and metadata are not part of it, so they neither travel nor change the job.
 
 use crate::{failure::Failure, private_dir, text, text_file};
@@ -9,8 +9,8 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// The runner of new jobs, and after it those of earlier releases. `polity verify --rerun` must make
-/// the script of an old job again, byte for byte, so never edit a released runner: add one.
+/// The runner of new jobs, and after it those of earlier releases. `polity verify --rerun` must
+/// rebuild the script of an old job, byte for byte, so never edit a released runner: add one.
 const RUNNERS: [&str; 1] = [include_str!("../../../../../python/tools/run_notebook.py")];
 const ENDING: &str = "ipynb";
 /// The largest notebook. Stored pictures make up most of it.
@@ -142,7 +142,7 @@ impl Notebook {
     }
 
     fn script_with(&self, runner: &str) -> String {
-        // A string of JSON is one of Python, too.
+        // A JSON string is also a valid Python string.
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
         let line = |CodeCell { number, source, may_fail }: &CodeCell| {
             let may_fail = if *may_fail { "True" } else { "False" };

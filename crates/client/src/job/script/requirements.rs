@@ -10,8 +10,8 @@ use std::{
     process::Stdio,
 };
 
-/// Runs pip, and keeps what it fetched. It gets the interpreter, the requirements and the cache, and
-/// prints the directory with the wheels. Its notes for the user go to stderr.
+/// Runs pip, and keeps what it fetched. It gets the interpreter, the requirements and the cache,
+/// and prints the directory with the wheels. Its notes for the user go to stderr.
 const FETCH: &str = include_str!("../../../../../python/tools/fetch_packages.py");
 /// The largest file of requirements.
 const FILE_BYTES: u64 = 1 << 20;
@@ -19,8 +19,8 @@ const FILE_BYTES: u64 = 1 << 20;
 /// A wheel: its file name and its content.
 pub type Wheel = (String, Bytes);
 
-/// The wheels of all packages that `requirements` name and that the interpreter lacks. They stay in the
-/// user's cache, so that the same file gives the same packages the next time.
+/// The wheels of all packages that `requirements` name and that the interpreter lacks. They stay in
+/// the user's cache, so that the same file gives the same packages the next time.
 ///
 /// # Errors
 /// What is missing here, or what pip refused.

@@ -33,8 +33,8 @@ except SyntaxError as error:
     sys.exit(1)
 ";
 
-/// Checks sources in Python. Without a recent `python3` on this machine the interpreter finds the errors
-/// later.
+/// Checks sources in Python. Without a recent `python3` on this machine the interpreter finds the
+/// errors later.
 ///
 /// # Errors
 /// The first syntax error.

@@ -1,6 +1,7 @@
 //! Parses deadlines: a duration from now, or a time.
 
 use crate::text;
+use chrono::NaiveDate;
 use protocol::Time;
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -45,8 +46,8 @@ impl fmt::Display for Deadline {
     }
 }
 
-/// Parses `2026-11-22`, `2026-11-22 08:00`, `2026-11-22T08:00:30Z` or `2026-11-22T08:00+01:00`. A time
-/// without a zone is in UTC.
+/// Parses `2026-11-22`, `2026-11-22 08:00`, `2026-11-22T08:00:30Z` or `2026-11-22T08:00+01:00`. A
+/// time without a zone is in UTC.
 fn parse_time(text: &str) -> Option<Time> {
     let (text, offset_minutes) = split_zone(text.trim())?;
     let (day, clock) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
@@ -97,19 +98,9 @@ fn split_zone(text: &str) -> Option<(&str, i64)> {
 
 /// Days from 1970-01-01 to a day of the Gregorian calendar. `None` if there is no such day.
 fn days(year: u64, month: u64, day: u64) -> Option<u64> {
-    let leap = |year: u64| {
-        year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
-    };
-    let of_month = |month: u64| match month {
-        2 => 28 + u64::from(leap(year)),
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    };
-    if !(1..=12).contains(&month) || !(1..=of_month(month)).contains(&day) {
-        return None;
-    }
-    let years: u64 = (1970..year).map(|year| 365 + u64::from(leap(year))).sum();
-    Some(years + (1..month).map(of_month).sum::<u64>() + day - 1)
+    let (month, day) = (u32::try_from(month).ok()?, u32::try_from(day).ok()?);
+    let date = NaiveDate::from_ymd_opt(i32::try_from(year).ok()?, month, day)?;
+    u64::try_from((date - NaiveDate::from_ymd_opt(1970, 1, 1)?).num_days()).ok()
 }
 
 #[cfg(test)]

@@ -186,8 +186,8 @@ impl Plan {
         Ok(Self { table, table_block, ..self })
     }
 
-    /// The same plan with only these tasks, and without any content. `indexes` are ascending indexes
-    /// into the table.
+    /// The same plan with only these tasks, and without any content. `indexes` are ascending
+    /// indexes into the table.
     pub fn with_tasks(&self, indexes: &[usize]) -> Result<Self, Failure> {
         let part = Self::of_table(self.program, self.table.only(indexes), self.limits, self.seed)?;
         Ok(Self { engine: self.engine, box_arch: self.box_arch.clone(), ..part })
@@ -287,7 +287,8 @@ pub fn read_program(path: &Path) -> Result<Bytes, Failure> {
 pub struct Home {
     pub status: Status,
     pub genesis: Genesis,
-    /// The present key of the owner. A guest has a random one, because the node signs its orders again.
+    /// The present key of the owner. A guest has a random one, because the node signs its orders
+    /// again.
     key: SecretKey,
     present_key: PublicKey,
 }

@@ -9,8 +9,8 @@ use protocol::{Class, Job, NodeRequirements, PrivateTerms, TaskTable, Verificati
 use std::collections::BTreeSet;
 
 impl Plan {
-    /// Turns this into the plan of a private job. Files that the plan takes from the node's store stay
-    /// public, and so does the program if `has_public_program`.
+    /// Turns this into the plan of a private job. Files that the plan takes from the node's store
+    /// stay public, and so does the program if `has_public_program`.
     ///
     /// # Errors
     /// If the program is a box.
@@ -44,7 +44,8 @@ impl Plan {
         upload::store(public.collect(), node).await
     }
 
-    /// The blocks that travel with a private order, whatever the node has. `None` for an ordinary plan.
+    /// The blocks that travel with a private order, whatever the node has. `None` for an ordinary
+    /// plan.
     pub(super) fn private_blocks(&self) -> Option<BTreeSet<Cid>> {
         let terms = self.table.private()?;
         let files = self.contents.iter().filter(|item| !terms.public.contains(&item.cids.root.cid));
@@ -57,8 +58,8 @@ impl Plan {
     }
 }
 
-/// The order with program, table and seed as the user gave them, by which a repeated command finds its
-/// job and its results. It must not leave this machine.
+/// The order with program, table and seed as the user gave them, by which a repeated command finds
+/// its job and its results. It must not leave this machine.
 pub fn unsalted(job: &Job, table: &TaskTable) -> Job {
     let Some(terms) = table.private() else { return job.clone() };
     let table = table.clone().with_private(None).cid();
@@ -70,8 +71,9 @@ pub fn includes(needs: &NodeRequirements, submitter: &PublicKey, owner: &PublicK
     owner == submitter || (needs.class != Class::Restricted && needs.owners.contains(owner))
 }
 
-/// Chooses how many replicas must agree if the job is open to that many parties, and describes that. It
-/// does not depend on who is online: a job waits for a named owner instead of comparing nothing.
+/// Chooses how many replicas must agree if the job is open to that many parties, and describes
+/// that. It does not depend on who is online: a job waits for a named owner instead of comparing
+/// nothing.
 ///
 /// # Errors
 /// If there are too few parties for `asked`.

@@ -100,8 +100,8 @@ struct Record {
 }
 
 impl ProgramRecords {
-    /// The records of this user for an engine with this fingerprint. `None` if the user has no cache
-    /// directory.
+    /// The records of this user for an engine with this fingerprint. `None` if the user has no
+    /// cache directory.
     pub fn of_user(engine: Digest) -> Option<Self> {
         Some(Self { directory: machine::cache_dir()?.join("programs"), engine })
     }

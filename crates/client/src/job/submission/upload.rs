@@ -50,7 +50,10 @@ fn blocks_of(contents: &[NamedContent]) -> impl Iterator<Item = Cid> {
     contents.iter().flat_map(|item| item.cids.blocks.iter().copied())
 }
 
-async fn missing_of(all: BTreeSet<Cid>, node: &impl NodeApi) -> Result<BTreeSet<Cid>, Failure> {
+pub(crate) async fn missing_of(
+    all: BTreeSet<Cid>,
+    node: &impl NodeApi,
+) -> Result<BTreeSet<Cid>, Failure> {
     let all: Vec<_> = all.into_iter().collect();
     let mut missing = BTreeSet::new();
     for cids in all.chunks(path::CIDS) {

@@ -1,5 +1,6 @@
 //! Lists the files in a directory that a program finds as a whole.
 
+use super::files::invalid_name;
 use crate::{failure::Failure, text};
 use protocol::limits;
 use std::{
@@ -10,8 +11,8 @@ use std::{
 /// The deepest directory below the first one. Links can lead in circles.
 const DEPTH: usize = 32;
 
-/// All files at and below `directory`, sorted, with their paths from its parent: `lib/a/b.py`. Links
-/// are followed. `is_wanted` can leave out files and directories by their own names.
+/// All files at and below `directory`, sorted, with their paths from its parent: `lib/a/b.py`.
+/// Links are followed. `is_wanted` can leave out files and directories by their own names.
 ///
 /// # Errors
 /// A directory that cannot be read, has no name, or has more files than a program can have.
@@ -34,7 +35,7 @@ pub(in crate::job) fn files(
     while let Some((name, path, depth)) = next.pop() {
         if depth > DEPTH {
             return Err(Failure::usage(format!(
-                "{}: more than {DEPTH} directories, one in the other",
+                "{}: more than {DEPTH} directories deep",
                 text::path(&path)
             )));
         }
@@ -61,7 +62,7 @@ pub(in crate::job) fn files(
             if found.len() > limits::INPUTS {
                 let most = text::format_number(limits::INPUTS as u64);
                 return Err(Failure::usage(format!(
-                    "{}: more than {most} files, which is the most for one task",
+                    "{}: more than {most} files, the maximum for one task",
                     text::path(directory)
                 ))
                 .next("name only the parts that the program reads, or pack them into one file"));
@@ -70,13 +71,6 @@ pub(in crate::job) fn files(
     }
     found.sort();
     Ok(found)
-}
-
-fn invalid_name(path: &Path) -> Failure {
-    Failure::usage(format!(
-        "{}: the name of an input file must be UTF-8 without control characters; rename it",
-        text::path(path)
-    ))
 }
 
 #[cfg(test)]

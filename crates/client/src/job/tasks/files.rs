@@ -185,7 +185,7 @@ fn refuse_pipe(path: &Path) -> Result<(), Failure> {
     }
 }
 
-fn invalid_name(path: &Path) -> Failure {
+pub(super) fn invalid_name(path: &Path) -> Failure {
     Failure::usage(format!(
         "{}: the name of an input file must be UTF-8 without control characters; rename it",
         text::path(path)

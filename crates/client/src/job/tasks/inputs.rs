@@ -16,11 +16,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most bytes that are read from stdin.
+/// The maximum number of bytes that are read from stdin.
 const STDIN_BYTES: u64 = 64 << 20;
 
-/// The most tasks that parameters may add as rows of the task table. If there are more, the table
-/// stores the parameter axes instead.
+/// The maximum number of tasks that parameters may add as rows of the task table. If there are
+/// more, the table stores the parameter axes instead.
 const ROWS: usize = 10_000;
 
 /// A task whose files have no CIDs yet. They are given as indexes into [`Inputs::contents`].
@@ -49,7 +49,7 @@ pub struct Inputs {
     pub env: Vec<(String, String)>,
 }
 
-/// Makes one task for each file, in the order of the files.
+/// Creates one task for each file, in the order of the files.
 pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<Inputs, Failure> {
     let files = files::with_distinct_names(files::all(patterns, from)?)?;
     check_count(files.len())?;
@@ -67,7 +67,7 @@ pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<In
     Ok(inputs)
 }
 
-/// Makes one task with all these files, and those in these directories. `-` is the stdin of this
+/// Creates one task with all these files, and those in these directories. `-` is the stdin of this
 /// command, and becomes that of the program.
 pub fn single(paths: &[PathBuf]) -> Result<Inputs, Failure> {
     let (directories, files): (Vec<_>, Vec<_>) =
@@ -105,8 +105,8 @@ fn is_stdin(path: &Path) -> bool {
 }
 
 impl Inputs {
-    /// Gives these files and directories to every task besides its own file. `-` is the stdin of this
-    /// command, and becomes that of every task.
+    /// Gives these files and directories to every task besides its own file. `-` is the stdin of
+    /// this command, and becomes that of every task.
     pub fn with_common(mut self, paths: &[PathBuf]) -> Result<Self, Failure> {
         let Self { mut contents, common, tasks, .. } = single(paths)?;
         let first = self.contents.len();
@@ -136,9 +136,9 @@ impl Inputs {
             // A test run or a commit must not change the job.
             let files = directory::files(path, |name| name != "__pycache__" && name != ".git")?;
             if files.is_empty() {
-                let message = format!("{}: no file is in this directory", text::path(path));
+                let message = format!("{}: this directory has no files", text::path(path));
                 return Err(
-                    Failure::usage(message).next("programs find only files, no empty directories")
+                    Failure::usage(message).next("programs see only files, not empty directories")
                 );
             }
             files.into_iter().for_each(|(name, path)| self.add_common(name, Content::File(path)));

@@ -166,7 +166,7 @@ fn or_current(dir: &Path) -> &Path {
     if dir.as_os_str().is_empty() { Path::new(".") } else { dir }
 }
 
-/// The names in a directory. Empty if `dir` is no directory.
+/// The names in a directory. Empty if `dir` is not a directory.
 fn entry_names(dir: &Path) -> Result<Vec<OsString>, Failure> {
     let failed = |error| Failure::file(or_current(dir), &error);
     let leads_nowhere = |error: &io::Error| {

@@ -1,5 +1,5 @@
-//! Finds input files in buckets and below names. A job gets them by their CIDs, so their content does
-//! not pass through this machine.
+//! Finds input files in buckets and below names. A job gets them by their CIDs, so their content
+//! does not pass through this machine.
 
 use super::{
     files,

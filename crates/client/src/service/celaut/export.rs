@@ -21,10 +21,11 @@ use prost::Message;
 use protocol::service::{Image, ImageItem, ItemContent, Service, Slot, Transport, check_items};
 use serde::de::DeserializeOwned;
 
-/// Gives the bytes of the package to `take`. Those of an imported service are the ones that were imported.
+/// Gives the bytes of the package to `take`. Those of an imported service are the ones that were
+/// imported.
 ///
 /// # Errors
-/// If the service has something that a package cannot say.
+/// If the service has something that a package cannot express.
 pub async fn export(
     node: &impl NodeApi,
     service: &Service,
@@ -46,8 +47,11 @@ pub async fn export(
             && it.entry[0].starts_with('/')
     });
     let program = program.ok_or_else(|| {
-        Failure::usage("a package of CEL-AUT is a box of root without children and lasting directories, whose entry is one absolute path")
-            .next("export it with all its content as: polity export CID")
+        Failure::usage(
+            "a CEL-AUT package needs a box that runs as root, has no children or state \
+             directories, and whose entry is one absolute path",
+        )
+        .next("export it with all its content as: polity export CID")
     })?;
     let tags = |tag: &str| Tags { tags: vec![tag.into()] };
     let slot = |slot: &Slot| messages::Slot {
@@ -94,7 +98,7 @@ async fn filesystem(node: &impl NodeApi, image: Cid) -> Result<Filesystem, Failu
     let Image { pages, size_bytes } = read_value(node, image).await?;
     let mut items = Vec::new();
     if size_bytes >= PACKAGE_BYTES {
-        return Err(Failure::usage("a package of CEL-AUT has less than 2 GiB"));
+        return Err(Failure::usage("a CEL-AUT package must be smaller than 2 GiB"));
     }
     for page in pages {
         items.extend(read_value::<Vec<ImageItem>>(node, page).await?);

@@ -1,5 +1,5 @@
-//! The records of a package: each is a length of four bytes, big-endian, and a message. They form two parts,
-//! the metadata and the service.
+//! The records of a package: each is a length of four bytes, big-endian, and a message. They form
+//! two parts, the metadata and the service.
 
 use super::messages::{Buffer, Hash, Hashes, Head, Metadata};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 const METADATA: i32 = 1;
 const SERVICE: i32 = 2;
 const CHUNK_BYTES: usize = 1 << 20;
-/// How deep blocks may lie within each other.
+/// The maximum nesting depth of blocks.
 const DEPTH: usize = 32;
 
 pub(super) struct Package {
@@ -24,7 +24,7 @@ fn hash_of(bytes: &[u8]) -> Hash {
     Hash { function: Sha3_256::digest([]).to_vec(), value: Sha3_256::digest(bytes).to_vec() }
 }
 
-/// Whether a list has another SHA3-256 than this one.
+/// Whether a list has a SHA3-256 that differs from this one.
 fn contradicts(Hashes { hashes }: &Hashes, found: &Hash) -> bool {
     hashes.iter().any(|it| it.function == found.function && it != found)
 }
@@ -66,7 +66,7 @@ pub(super) fn read(mut bytes: &[u8]) -> Result<Package, String> {
         .map_err(|error| error.to_string())?;
     let found = hash_of(&service);
     if metadata.ids.is_some_and(|ids| contradicts(&ids, &found)) {
-        return Err("its service has another id than its metadata say".into());
+        return Err("the id of its service does not match its metadata".into());
     }
     Ok(Package { service: service.into(), id: found.value, blocks })
 }

@@ -14,7 +14,7 @@ pub(super) struct Buffer {
     /// Begins a part.
     #[prost(message, tag = 4)]
     pub(super) head: Option<Head>,
-    /// Stands before and after the content of a block.
+    /// Comes before and after the content of a block.
     #[prost(message, tag = 5)]
     pub(super) block: Option<Hashes>,
 }
@@ -33,7 +33,7 @@ pub(super) struct Hashes {
 
 #[derive(PartialEq, Message)]
 pub(super) struct Hash {
-    /// The hash of nothing.
+    /// The hash of empty input, which identifies the function.
     #[prost(bytes = "vec", tag = 1)]
     pub(super) function: Vec<u8>,
     #[prost(bytes = "vec", tag = 2)]

@@ -1,5 +1,5 @@
-//! The packages of CEL-AUT, `.celaut.bee`. Their schema changes often and their id is a hash of their bytes,
-//! so an imported package is kept as it was, and exported from that.
+//! CEL-AUT packages, `.celaut.bee`. Their schema changes often and their id is a hash of their
+//! bytes, so an imported package is kept as it was, and exported from that.
 
 mod export;
 mod framing;
@@ -28,11 +28,12 @@ use protocol::service::{
 };
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-/// A message of Protocol Buffers has no more.
+/// Protobuf limits a message to 2 GiB.
 const PACKAGE_BYTES: u64 = 2 << 30;
 const PERIOD_US: u64 = 100_000;
 
-/// Stores a package as a service. Also returns the ids of its blocks, in the order in which they end.
+/// Stores a package as a service. Also returns the ids of its blocks, in the order in which they
+/// end.
 ///
 /// # Errors
 /// If it is damaged, or has a schema that this does not know.
@@ -43,7 +44,7 @@ pub async fn import(
     let path = path.to_path_buf();
     let produce = move |take: &crate::content::blocks::Take<'_>| {
         let wrong = |reason: String| {
-            Failure::usage(format!("{} is no package of CEL-AUT: {reason}", text::path(&path)))
+            Failure::usage(format!("{} is not a CEL-AUT package: {reason}", text::path(&path)))
         };
         let bytes = whole_file::read_bounded(&path, PACKAGE_BYTES)
             .map_err(|error| Failure::file(&path, &error))?;

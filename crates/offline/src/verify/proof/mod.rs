@@ -4,13 +4,17 @@ mod data;
 mod signed;
 
 use super::{NetworkPins, failure_json, failure_text, item, row};
-use crate::{exit::Exit, failure::Failure, read::read_bounded, text};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    read::{magic_of, read_bounded},
+    text,
+};
 use identity::Digest;
 use protocol::proofs::{DataCommitment, InvalidProof, MAX_PROOF_BYTES, ProofFile};
 use serde_json::{Value, json};
 use std::{
-    fs::File,
-    io::{ErrorKind, Read},
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
@@ -43,12 +47,7 @@ struct ProofReport {
 impl ProofCheck {
     /// Whether `path` is a file of `polity proof`.
     pub fn is_proof(path: &Path) -> bool {
-        let mut magic = [0; 8];
-        // Reading from a pipe would take its first bytes away from the other checks, which also
-        // report a file that cannot be read.
-        path.is_file()
-            && File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok()
-            && ProofFile::has_magic(&magic)
+        magic_of(path).is_some_and(|magic| ProofFile::has_magic(&magic))
     }
 
     /// Checks the file at `path`.

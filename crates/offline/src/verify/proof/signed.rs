@@ -43,7 +43,8 @@ pub(super) fn check_key(
     let signers = text::plural(certificate.signatures.len(), "validator");
     rows.extend([
         row("Version", &version.to_string()),
-        // A proof of absence holds for any bytes as the owner, also for some with the same short form.
+        // A proof of absence holds for any bytes as the owner, also for some with the same short
+        // form.
         row("Owner", &path.owner.to_string()),
         row("Proven", &format!("this {consistency} key {state} after block {}", header.height.0)),
         row("Word of", &format!("a quorum: {signers} signed that block")),

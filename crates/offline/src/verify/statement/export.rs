@@ -62,7 +62,8 @@ impl ValidStatement {
         csv
     }
 
-    /// The opening balance is an assignment, which adds nothing after the previous period's journal.
+    /// The opening balance is an assignment, which adds nothing after the previous period's
+    /// journal.
     fn journal(&self, rows: &[Row<'_>]) -> String {
         let (head, opening) = (&self.statement.head, self.statement.opening);
         let name = self.names.name(&head.other).unwrap_or_default();

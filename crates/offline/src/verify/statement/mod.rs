@@ -12,17 +12,13 @@ use super::{
     owners::OwnerNames,
     row,
 };
-use crate::{exit::Exit, failure::Failure, text, thread_pool::ThreadPool};
+use crate::{exit::Exit, failure::Failure, read::magic_of, text, thread_pool::ThreadPool};
 use protocol::{
     Warning,
     accounts::{Posting, Statement, Subject, Sum, Turnover},
 };
 use serde_json::{Value, json};
-use std::{
-    fs::File,
-    io::Read,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 /// The name of the signed file in a statement's directory.
 pub const STATEMENT: &str = "statement.polity";
@@ -49,12 +45,7 @@ impl StatementCheck {
     pub fn find(place: &Path) -> Option<PathBuf> {
         let is_directory = place.is_dir() && !place.join(crate::layout::RECEIPT).exists();
         let path = if is_directory { place.join(STATEMENT) } else { place.into() };
-        let has_magic = || {
-            let mut magic = [0; 8];
-            // The check of receipts reports a file that cannot be read.
-            File::open(&path).and_then(|mut file| file.read_exact(&mut magic)).is_ok()
-                && Statement::has_magic(&magic)
-        };
+        let has_magic = || magic_of(&path).is_some_and(|magic| Statement::has_magic(&magic));
         (path.is_file() && (is_directory || has_magic())).then_some(path)
     }
 
