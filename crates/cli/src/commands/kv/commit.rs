@@ -167,7 +167,7 @@ mod tests {
             ("[{\"key\": \"a/a\", \"add\": 1},\n]", "trailing comma at line 2"),
             ("[\n// note\n]", "no comments"),
             ("[{'key': 1}]", "double quotes"),
-            ("[{“key”: 1}]", "no plain quote"),
+            ("[{“key”: 1}]", "not a plain quote"),
             (r#"[{"key": "a/a", "ifversion": 1}]"#, "unknown field `ifversion`"),
             (r#"[{"key": "a/a", "value": null}]"#, "null is not a value"),
             (r#"[{"key": "a/a", "add": 1, "if_version": null}]"#, "line 1"),
