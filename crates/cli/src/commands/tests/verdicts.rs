@@ -74,7 +74,7 @@ fn a_receipt_names_refuted_nodes_and_decided_tasks() {
     assert_contains_in_order(
         &check.text(),
         &[
-            "chosen by lot when the job was submitted",
+            "drawn at random when the job was submitted",
             "REFUTED   …",
             "of owner 4 (…",
             "wrong results in 2 tasks, as the validators found: lie.csv verdict.csv",
