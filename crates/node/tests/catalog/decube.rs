@@ -110,7 +110,7 @@ fn bad_requests_get_their_status_and_change_nothing() {
     let tx = |request_type, payload| signed(node, request_type, payload).to_string();
     for (line, body, expected, says) in [
         ("POST /catalog/snapshots", "{".into(), 400, "EOF"),
-        ("POST /catalog/snapshots", r#"["b"]"#.into(), 400, "no JSON object"),
+        ("POST /catalog/snapshots", r#"["b"]"#.into(), 400, "not a JSON object"),
         ("POST /catalog/snapshots", r#"{"id":7}"#.into(), 400, "expected a string"),
         ("POST /catalog/snapshots", r#"{"id":"../b"}"#.into(), 400, "one of dots"),
         ("POST /catalog/snapshots", r#"{"id":".signers/me"}"#.into(), 400, "begins with a dot"),
@@ -165,7 +165,7 @@ fn bad_requests_get_their_status_and_change_nothing() {
         ("GET /consensus/blocks/-1", String::new(), 400, "u64"),
         ("GET /consensus/transactions/00", String::new(), 400, "digest"),
         ("GET /storage/objects/b", String::new(), 404, "objects/b"),
-        (&format!("PUT /storage/objects/{}", "0".repeat(64)), "a".into(), 400, "another hash"),
+        (&format!("PUT /storage/objects/{}", "0".repeat(64)), "a".into(), 400, "not match"),
         ("POST /storage/chunks", chunk("YQ=="), 400, "SHA-256 of the data is ca978112"),
         ("POST /storage/chunks", chunk("<base64>"), 400, "Base64"),
     ] {
