@@ -59,7 +59,7 @@ fn an_image_keeps_neither_devices_nor_set_id_bits_and_leads_nowhere_else() {
         ("cut.tar", "is cut off"),
         ("damaged.tgz", "checksum"),
         ("sparse.tar", "without --sparse"),
-        ("file", "no tar file"),
+        ("file", "not a tar file"),
     ] {
         assert!(describe(image).err.contains(reason), "{image}");
     }
