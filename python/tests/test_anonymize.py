@@ -69,7 +69,7 @@ def test_no_file_is_lost() -> None:
     for options, cause in [
         ("-o ./patients.csv --force", "is the input"),
         ("-o link.csv --force", "is the input"),
-        ("-o old.csv", "exists already"),
+        ("-o old.csv", "already exists"),
         ("-o old.csv --force --k 500", "fewer rows"),
     ]:
         assert cause in anonymize(f"--quasi age {options}", succeeds=False).stderr

@@ -1,4 +1,4 @@
-//! Writes the commands that an advice names, with `--data DIR` when the user gave `--data` too.
+//! Writes the commands that advice names, with `--data DIR` when the user gave `--data` too.
 
 use client::{
     data::{DataDir, DirOrigin},
@@ -61,7 +61,7 @@ const FOR_OTHERS: &[&str] = &[
     "owner can use: ",
     "owner sees why with: ",
     "owner to run: ",
-    "who types: ",
+    "who runs: ",
 ];
 
 /// Adds `--data DIR` to the commands in `advice` if the user named this directory.
@@ -95,13 +95,13 @@ pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
     output + rest
 }
 
-/// A command that the user can paste into a shell: `polity`, these words, and then `args`, which may
-/// have any characters.
+/// A command that the user can paste into a shell: `polity`, these words, and then `args`, which
+/// may have any characters.
 pub(crate) fn command_line(data: &DataDir, words: &str, args: &[String]) -> String {
     for_data_dir(data, &format!("polity {words}")) + &text::shell_args(args)
 }
 
-/// A path as an argument that is no option.
+/// A path as an argument that is not an option.
 pub(crate) fn path_arg(path: &Path) -> String {
     let shown = text::path(path);
     if shown.starts_with('-') { format!("./{shown}") } else { shown }
@@ -124,7 +124,7 @@ mod tests {
         for same in [
             "ask their owner to run: polity grant KEY --may run",
             "ask that owner to run: polity account settle KEY 1 --reference='Y'",
-            "type on their machines: polity doctor",
+            "run on their machines: polity doctor",
             "look for the problem on their machines with: polity doctor",
             "the owner of a device can end it there with: polity job cancel",
             "ask an owner of this network to run: polity invite",

@@ -17,7 +17,7 @@ pub(crate) fn node(data: &DataDir) -> Result<Client<Tcp>, Failure> {
     Ok(connect::client(data, &api, Some(start_node)))
 }
 
-/// What opens connections to the same node as [`node`].
+/// A connector for the same node as [`node`].
 pub(crate) fn connector(data: &DataDir) -> Result<Tcp, Failure> {
     node(data)?;
     Ok(Tcp::new(data, (data.origin() == DirOrigin::Embedded).then_some(start_node)))

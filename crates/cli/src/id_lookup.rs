@@ -5,7 +5,7 @@ use crate::pasted;
 use client::failure::Failure;
 use std::fmt::Display;
 
-/// The least characters that identify something.
+/// The minimum number of characters that identify something.
 const SHORTEST: usize = 4;
 
 /// The words for the things that an id is looked up in.

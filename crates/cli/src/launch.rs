@@ -24,7 +24,7 @@ pub struct UpOptions {
     pub node: NodeOptions,
     /// Whether the node ends when its stdin closes, so that it cannot outlive its parent.
     pub exit_with_stdin: bool,
-    /// What a node has that was started in the background.
+    /// Set if a command started the node in the background.
     pub background: Option<Background>,
 }
 
@@ -54,7 +54,7 @@ pub trait Launch: Sync {
     /// The reason: it is not Wasm, or it imports something that does not exist.
     fn inspect(&self, program: &[u8]) -> Result<(), String>;
 
-    /// Makes a version of the interpreter for Python of the files in a directory. `on_progress` gets
+    /// Builds a version of the Python interpreter from the files in a directory. `on_progress` gets
     /// the thousandths of them that are compiled; after that, the interpreter still has to start.
     ///
     /// # Errors
@@ -89,7 +89,8 @@ pub trait Launch: Sync {
     /// Why they do not, for instance that other users can write there.
     fn check_compiled_directory(&self, directory: &Path) -> std::io::Result<()>;
 
-    /// Compiles the program of a task, so that [`Self::rerun`] need not. `on_progress` gets thousandths.
+    /// Compiles the program of a task, so that [`Self::rerun`] need not. `on_progress` gets
+    /// thousandths.
     ///
     /// # Errors
     /// Why this machine cannot run the program.
@@ -104,7 +105,7 @@ pub trait Launch: Sync {
         None
     }
 
-    /// Runs a task on this machine without node or network, and returns its outcome under this
+    /// Runs a task on this machine without a node or a network, and returns its outcome under this
     /// machine's engine. Nothing is stored.
     ///
     /// # Errors

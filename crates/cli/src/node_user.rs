@@ -26,7 +26,7 @@ pub(crate) fn refuse_root(data: &DataDir) -> Result<(), Failure> {
 
 /// `writer` is the user who would own new files.
 fn check(dir: &Path, writer: u32) -> Result<(), Failure> {
-    // Each start writes the token. Root may have always run the node with keys that a user made.
+    // Each start writes the token. Root may have always run the node with keys that a user created.
     if writer != ROOT || owner(&dir.join("api.token")) == Some(ROOT) {
         return Ok(());
     }

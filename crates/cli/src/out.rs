@@ -15,7 +15,7 @@ use std::{
 
 /// Spaces between two columns.
 const GAP: usize = 2;
-/// The least width of a table's last column, if its cells are that wide.
+/// The minimum width of a table's last column, if its cells are that wide.
 const LAST: usize = 24;
 
 /// How a command prints: as text or JSON, with or without colours.
@@ -78,7 +78,8 @@ impl Out {
         self.print_lines(&if self.terminal { text::wrap_message(text) } else { text.into() });
     }
 
-    /// Prints a message from another thread, in place of a progress bar. The bar draws itself again.
+    /// Prints a message from another thread, in place of a progress bar. The bar draws itself
+    /// again.
     pub(crate) fn interject(&self, text: &str) {
         let mut stderr = std::io::stderr().lock();
         if self.terminal {
@@ -121,8 +122,8 @@ impl Out {
         self.bytes(&bytes)
     }
 
-    /// As [`Self::data`], for a line with a secret that exists nowhere else. A file that receives it
-    /// is for its owner only.
+    /// As [`Self::data`], for a line with a secret that exists nowhere else. A file that receives
+    /// it is for its owner only.
     pub(crate) fn secret_data(&self, value: &serde_json::Value, line: &str) -> Result<(), Failure> {
         if let Some(warning) = secret_line::protect_stdout() {
             self.print_message(warning);
@@ -144,7 +145,7 @@ impl Out {
         if self.terminal_data { text::escape_controls(&text).into_owned() } else { text }
     }
 
-    /// Prints bytes unchanged. A reader that closed the pipe is no failure.
+    /// Prints bytes unchanged. A reader that closed the pipe is not a failure.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut stdout = std::io::stdout().lock();
         match stdout.write_all(bytes).and_then(|()| stdout.flush()) {

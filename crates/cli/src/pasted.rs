@@ -9,15 +9,11 @@ use api::LineError;
 use std::str::FromStr;
 use zeroize::Zeroizing;
 
-/// The prefix of a founding line.
 pub(crate) const FOUNDING: &str = "polityfound1";
-/// The prefix of a join line.
 pub(crate) const JOIN: &str = "polityjoin1";
-/// The prefix of a recovery line.
 pub(crate) const RECOVERY: &str = "polityrecover1";
-/// The prefix of a grant.
 pub(crate) const GRANT: &str = "politygrant1";
-/// The most pieces that one line may be broken into.
+/// The maximum number of pieces that one line may be broken into.
 const PIECES: usize = 1024;
 
 /// One row of a text. Rows are counted from 1.

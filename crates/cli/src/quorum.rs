@@ -96,7 +96,7 @@ mod tests {
         let one_away = cluster(3, 3, &[1]);
         assert!(queue_stops(&one_away, 0).unwrap().ends_with("and without this one only 1 is"));
         assert_eq!(queue_stops(&one_away, 1), None, "it is away already");
-        assert_eq!(queue_stops(&cluster(3, 3, &[1, 2]), 0), None, "it stands already");
+        assert_eq!(queue_stops(&cluster(3, 3, &[1, 2]), 0), None, "it has already stalled");
     }
 
     #[test]
@@ -116,7 +116,11 @@ mod tests {
             "a new block needs 3 of 4 validators, and without this one only 2 are connected";
         assert_eq!(why_ledger_stops_without(&status, &nodes, &last).unwrap(), expected);
         nodes[1].connected = false;
-        assert_eq!(why_ledger_stops_without(&status, &nodes, &last), None, "it stands already");
+        assert_eq!(
+            why_ledger_stops_without(&status, &nodes, &last),
+            None,
+            "it has already stalled"
+        );
 
         nodes.iter_mut().skip(1).for_each(|info| info.validator = false);
         status.validators = 1;

@@ -11,8 +11,8 @@ use zeroize::Zeroizing;
 
 const LINE_BYTES: usize = 4 << 20;
 
-/// Reads the text around a line that begins with `prefix`: from stdin for `-`, else from the file with
-/// this name, which may follow an `@`.
+/// Reads the text around a line that begins with `prefix`: from stdin for `-`, else from the file
+/// with this name, which may follow an `@`.
 pub(crate) fn read(source: &str, prefix: &str) -> Result<Zeroizing<String>, Failure> {
     let (name, bytes) = match source.strip_prefix('@').unwrap_or(source) {
         _ if source == "-" => ("stdin", read_stdin(prefix)),
@@ -23,8 +23,8 @@ pub(crate) fn read(source: &str, prefix: &str) -> Result<Zeroizing<String>, Fail
     Ok(pasted::text(&bytes.map_err(|error| Failure::file(name.as_ref(), &error))?))
 }
 
-/// If stdout is a file, takes away the rights of other users that the shell gave it. Returns a warning
-/// if that fails, as on some memory sticks.
+/// If stdout is a file, takes away the rights of other users that the shell gave it. Returns a
+/// warning if that fails, as on some memory sticks.
 pub(crate) fn protect_stdout() -> Option<String> {
     let protect = || match stdout_file()? {
         Some(file) => file.set_permissions(Permissions::from_mode(0o600)),

@@ -361,7 +361,7 @@ fn a_waiting_command_restarts_a_killed_node_but_not_a_stopped_one() {
     assert_eq!(refused.code, Some(121), "{refused:?}");
     assert!(refused.err.contains("1 job"), "{}", refused.err);
     let down = machine.polity(&["down", "--force"]).ok();
-    assert!(down.err.contains("1 job goes on when it starts again"), "{}", down.err);
+    assert!(down.err.contains("1 job continues when it starts again"), "{}", down.err);
     assert_eq!(machine.pid(), None);
     waiting.kill().unwrap();
     waiting.wait().unwrap();

@@ -9,7 +9,7 @@ use std::{
     os::fd::{AsFd, RawFd},
 };
 
-/// What a background node has that other nodes lack.
+/// The resources that only a background node has.
 #[derive(Debug)]
 pub struct Background {
     /// Reports that the node is ready.

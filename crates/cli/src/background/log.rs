@@ -1,4 +1,4 @@
-//! The log file of a background node: it starts anew when it is full, and the previous part is
+//! The log file of a background node: it is rotated when it is full, and the previous part is
 //! kept.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Size after which the log starts anew. One previous part is kept.
+/// Size after which the log is rotated. One previous part is kept.
 const LOG_BYTES: u64 = 1 << 20;
 
 /// Appends to the log file.
@@ -30,7 +30,7 @@ impl BoundedLog {
         Ok(Self { path: path.into(), file, size_bytes })
     }
 
-    /// Starts the log anew and redirects stderr to it.
+    /// Rotates the log and redirects stderr to it.
     fn rotate(&mut self) -> io::Result<()> {
         let mut before = self.path.clone().into_os_string();
         before.push(".1");

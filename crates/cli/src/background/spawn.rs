@@ -98,7 +98,7 @@ fn failure(data: &DataDir, before: u64, what: &str) -> Failure {
 fn tail(path: &Path, before: u64) -> io::Result<String> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
-    // A shorter log was started anew in between.
+    // A shorter log was rotated in the meantime.
     let from = if before > size { 0 } else { before };
     file.seek(SeekFrom::Start(from.max(size.saturating_sub(TAIL_BYTES))))?;
     let mut bytes = Vec::new();

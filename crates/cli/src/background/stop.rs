@@ -44,7 +44,7 @@ pub(crate) fn stop(process: &Process) -> Result<(), Failure> {
         .next(format!("end it with 'kill -9 {pid}'; no data is lost")))
 }
 
-/// Work that would wait if a node stopped.
+/// Work that would stall if a node stopped.
 #[derive(Debug, Default)]
 pub(crate) struct PendingWork {
     /// Unfinished jobs that no other member of the cluster would continue.

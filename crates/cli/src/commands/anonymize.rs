@@ -50,10 +50,11 @@ pub(super) struct Args {
     /// The minimum number of those values. Default: 2
     #[arg(short, long, requires = "sensitive", value_parser = at_least_two)]
     l: Option<u32>,
-    /// Columns whose values are replaced by pseudonyms
+    /// Columns whose values are replaced with pseudonyms
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     pseudonym: Vec<String>,
-    /// The name of the secret for the pseudonyms. Default: pseudonyms, which is created on first use
+    /// The name of the secret for the pseudonyms. Default: pseudonyms, which is created on first
+    /// use
     #[arg(long, value_name = "NAME", requires = "pseudonym")]
     secret: Option<String>,
     /// Columns to leave out, such as names and free text
@@ -122,7 +123,7 @@ fn check_output(args: &Args, input: &File) -> Result<(), Failure> {
             ("is the input, whose values would be lost", "name another file with -o")
         }
         _ if is_special => ("is not a regular file", "name a file, such as -o shared.csv"),
-        Some(_) if !args.force => ("exists already", "name another file, or add --force"),
+        Some(_) if !args.force => ("already exists", "name another file, or add --force"),
         _ => return Ok(()),
     };
     Err(Failure::usage(format!("{} {problem}", text::path(&args.output))).next(next))

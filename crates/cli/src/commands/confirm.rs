@@ -4,7 +4,7 @@ use super::Context;
 use client::failure::Failure;
 use std::io::{self, BufRead, IsTerminal, Read};
 
-/// The most bytes of an answer that are read.
+/// The maximum number of bytes of an answer that are read.
 const ANSWER_BYTES: u64 = 64;
 
 /// Whether the user confirms: with `--yes`, or by answering the question.

@@ -10,9 +10,10 @@ use client::{
 };
 
 const AFTER: &str = "\
-Jobs are not lost: they go on when the node starts again. The next command that
-needs the node in the background starts it. A node that you started yourself
-stops there (Ctrl-C, systemctl stop polity), or if you name it with --data.
+Jobs are not lost: they continue when the node starts again. The next command
+that needs the node in the background starts it. A node that you started
+yourself stops where you started it (Ctrl-C, systemctl stop polity), or if you
+name it with --data.
 
 Exit codes:
   0    the node has stopped
@@ -71,13 +72,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&whole, String::new)?;
     context.out.print_message(format!("The node (pid {pid}) has stopped."));
     if jobs > 0 {
-        let go = if jobs == 1 { "goes" } else { "go" };
-        context.out.print_message(format!("{running} {go} on when it starts again."));
+        let verb = if jobs == 1 { "continues" } else { "continue" };
+        context.out.print_message(format!("{running} {verb} when it starts again."));
     }
     if flows > 0 {
-        let (stand, flows) =
-            (if flows == 1 { "stands" } else { "stand" }, text::plural(flows, "flow"));
-        context.out.print_message(format!("{flows} {stand} still until it starts again."));
+        let (verb, flows) = (if flows == 1 { "is" } else { "are" }, text::plural(flows, "flow"));
+        context.out.print_message(format!("{flows} {verb} stalled until it starts again."));
     }
     if let Some(why) = ledger {
         context.out.print_message(format!(

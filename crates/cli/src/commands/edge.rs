@@ -36,7 +36,7 @@ pub(super) enum Command {
         /// The public keys of the devices
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<PublicKey>,
-        /// A label by which commands choose the devices. Tables show the label 'name'
+        /// A label that commands can select the devices by. Tables show the label 'name'
         #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
         label: Vec<(String, String)>,
     },
@@ -44,7 +44,7 @@ pub(super) enum Command {
     List,
     /// Remove an edge device of yours
     Remove {
-        /// Its name, its key, or the beginning or end of that
+        /// Its name, its key, or either end of the key
         #[arg(value_name = "KEY")]
         key: String,
     },

@@ -25,9 +25,9 @@ use std::{
     sync::Arc,
 };
 
-/// The most blocks of one export.
+/// The maximum number of blocks of one export.
 const BLOCKS: u64 = 1 << 32;
-/// The most links between the root and the deepest block.
+/// The maximum number of links between the root and the deepest block.
 const DEPTH: u32 = 1 << 16;
 
 const AFTER: &str = "\

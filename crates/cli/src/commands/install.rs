@@ -1,4 +1,4 @@
-//! `polity install`: fetches the interpreters that run scripts, and compiles them ahead.
+//! `polity install`: fetches the interpreters that run scripts, and compiles them ahead of time.
 
 use super::{Context, block_on, confirm::confirmed, model};
 use crate::step_display::StepDisplay;
@@ -21,7 +21,7 @@ pandas, scipy, scikit-learn and matplotlib. 'polity run' asks whether to install
 it when a script needs it.
 
 The command also compiles the interpreter, which takes minutes for Python. It
-does only what is missing, so you can interrupt it and type it again. The files
+does only what is missing, so you can interrupt it and run it again. The files
 go beside the program, or else into ~/.local/share/polity-interpreters.
 
 New jobs use the current interpreter. An earlier one stays, because its receipts
@@ -66,7 +66,7 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-/// Asks whether to install the interpreter that a program needs, if it is missing and if somebody can
+/// Asks whether to install the interpreter that a program needs, if it is missing and somebody can
 /// answer.
 pub(super) fn offer(program: &Path, context: &Context<'_>) -> Result<(), Failure> {
     let interpreter = match program.is_file() {
@@ -93,7 +93,8 @@ fn install(name: &str, context: &Context<'_>) -> Result<PathBuf, Failure> {
     if let Some(reason) = installer.passed_over() {
         context.out.print_message(reason);
     }
-    let InstalledProgram { path, kept } = installer.install(&|parts| make(name, parts, context))?;
+    let InstalledProgram { path, kept } =
+        installer.install(&|parts| build(name, parts, context))?;
     if let Some(kept) = kept {
         let kept = text::path(&kept);
         context.out.print_message(format!("The earlier interpreter stays for reruns: {kept}"));
@@ -115,12 +116,12 @@ fn install(name: &str, context: &Context<'_>) -> Result<PathBuf, Failure> {
     Ok(path)
 }
 
-fn make(name: &str, parts: &Path, context: &Context<'_>) -> Result<Vec<u8>, String> {
-    context.out.print_message("Making the interpreter, then compiling it. Both take minutes.");
+fn build(name: &str, parts: &Path, context: &Context<'_>) -> Result<Vec<u8>, String> {
+    context.out.print_message("Building the interpreter, then compiling it. Both take minutes.");
     let display = StepDisplay::new(context.out);
     let on_progress = |permille| match permille {
-        ..1_000 => display.show("making the interpreter", Some(permille)),
-        _ => display.show("making the interpreter: initialising it", None),
+        ..1_000 => display.show("building the interpreter", Some(permille)),
+        _ => display.show("building the interpreter: initialising it", None),
     };
     context.launch.make_python(name, parts, &on_progress).map_err(|error| format!("{error:#}"))
 }

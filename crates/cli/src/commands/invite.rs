@@ -1,5 +1,5 @@
 //! `polity invite`: prints the line that another owner or machine joins with, and lists and
-//! withdraws such invitations.
+//! revokes such invitations.
 
 use super::Context;
 use crate::{
@@ -22,7 +22,7 @@ const AFTER: &str = "\
 Keep the line secret: anybody who has it can join once, until it expires.
 
 An owner that you invite does not count as independent of you until another
-owner types 'polity vouch'. Until then, your nodes and its nodes never check the
+owner runs 'polity vouch'. Until then, your nodes and its nodes never check the
 same task.
 
 Examples:
@@ -40,14 +40,14 @@ pub(super) struct Args {
     /// Invite one more machine of yours, instead of a new owner
     #[arg(long)]
     mine: bool,
-    /// How long the line can be used: 1h, 7d
+    /// How long the line stays valid: 1h, 7d
     #[arg(long = "for", alias = "lifetime", value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
     lifetime: Duration,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// List the unexpired invitations that this machine made
+    /// List the unexpired invitations that this machine created
     List,
     /// Revoke an invitation that nobody has used
     #[command(alias = "withdraw")]
@@ -90,7 +90,7 @@ async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Resu
         "This line lets {whom} join until {until}.\n\
          Keep it secret. On the other machine, pass it on stdin to:\n  \
          polity up --join -\n\
-         To take it back: polity invite revoke {}",
+         To revoke it: polity invite revoke {}",
         text::short_id(id)
     ));
     Ok(())

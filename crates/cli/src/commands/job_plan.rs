@@ -25,7 +25,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The plan for the program of these options, which is read already.
+/// The plan for the program of these options, which has already been read.
 pub(super) fn plan_of(
     options: &RunOptions,
     program: Program,
@@ -45,9 +45,8 @@ pub(super) fn plan_of(
     }
     if let Some(requirements) = &tasks.requirements {
         let python = script.as_ref().filter(|script| script.is_python());
-        let python = python.ok_or_else(|| {
-            Failure::usage("--requirements names packages for a script in Python")
-        })?;
+        let python = python
+            .ok_or_else(|| Failure::usage("--requirements names packages for a Python script"))?;
         let wheels = requirements::fetch(requirements, &python.interpreter)?;
         Script::add_packages(&mut inputs, wheels);
     }
@@ -75,7 +74,7 @@ pub(super) fn plan_of(
     Ok(plan)
 }
 
-/// Reads and checks a program. That of a script is its interpreter.
+/// Reads and checks a program. A script's program is its interpreter.
 pub(super) fn open_program(
     path: &Path,
     launch: &dyn Launch,
@@ -120,7 +119,7 @@ fn program_file(path: &Path) -> Result<Cow<'_, Path>, Failure> {
     interpreter.installed().map(Cow::Owned).ok_or_else(|| interpreter.missing())
 }
 
-/// What to do about a file that is no program.
+/// What to do about a file that is not a program.
 fn advice_for(path: &Path) -> &'static str {
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("R" | "r" | "jl" | "m" | "sh" | "pl") => {

@@ -27,7 +27,7 @@ pub(super) struct Args {
     /// A directory: its CID or name, or a path below one
     #[arg(value_name = "CID[/PATH]")]
     place: ContentName,
-    /// Print only names, one in each line
+    /// Print only names, one per line
     #[arg(short, long)]
     quiet: bool,
 }

@@ -81,8 +81,8 @@ use std::{
 #[derive(Debug, Parser)]
 #[command(name = "polity", version, help_template = help::template(), after_help = help::EXAMPLES, max_term_width = 80)]
 struct Cli {
-    /// Data directory of the node to use. Default: $POLITY_DATA, else that of your own node
-    /// ($XDG_DATA_HOME/polity), else that of the node in the background
+    /// Data directory of the node to use. Default: $POLITY_DATA, else your own node's
+    /// ($XDG_DATA_HOME/polity), else the background node's
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<PathBuf>,
     /// Work as a guest in this network from 'polity network list'. Default: $POLITY_NETWORK
@@ -97,7 +97,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show on this machine how a lie and a forgery are found
+    /// Show on this machine how a lie and a forgery are caught
     Demo(demo::Args),
     /// Found a network of several owners, by writing its genesis file
     Found(found::Args),
@@ -105,13 +105,13 @@ enum Command {
     Up(up::Args),
     /// Show which node commands use, and its state
     Status(status::Args),
-    /// Stop the node in the background, or the one of --data
+    /// Stop the node in the background, or the one that --data names
     Down(down::Args),
-    /// Look for problems of this machine, its node and its connections
+    /// Look for problems with this machine, its node and its connections
     Doctor(doctor::Args),
-    /// Print a line with which a new owner or machine can join
+    /// Print a line that lets a new owner or machine join
     Invite(invite::Args),
-    /// Confirm that an owner is independent of the one who invited it
+    /// Confirm that an owner is independent of its inviter
     Vouch(vouch::Args),
     /// See how far you trust other owners and why, and block them
     #[command(subcommand)]
@@ -135,10 +135,10 @@ enum Command {
     /// Manage small devices that get commands by MQTT
     #[command(subcommand)]
     Edge(edge::Command),
-    /// Run flows: programs over data that keeps coming
+    /// Run flows: programs over data that keeps arriving
     #[command(subcommand, alias = "flow")]
     Stream(stream::Command),
-    /// Keep programs running that answer calls
+    /// Run services: long-running programs that answer calls
     #[command(subcommand)]
     Service(service::Command),
     /// Add language models and other models, and run them with receipts
@@ -146,7 +146,7 @@ enum Command {
     Model(model::Command),
     /// Generalise a table, so that people are harder to recognise
     Anonymize(anonymize::Args),
-    /// Keep passwords for flows and services
+    /// Store passwords for flows and services
     #[command(subcommand)]
     Secret(secret::Command),
     /// Check results against their receipt, or check evidence of a lie
@@ -226,9 +226,8 @@ impl Cli {
         if is_local || self.data.is_some() {
             let other =
                 if is_local { "this command, which uses your own keys or node" } else { "--data" };
-            return Err(
-                Failure::usage(format!("--network does not go with {other}")).next("leave it out")
-            );
+            return Err(Failure::usage(format!("--network cannot be used with {other}"))
+                .next("leave it out"));
         }
         Ok(Some(DataDir::of_network(name)?.root().into()))
     }
@@ -339,7 +338,7 @@ impl Context<'_> {
 
 /// Advice for a command line in which an option consumed the program as one of its files.
 const PROGRAM_FIRST: &str = "\
---each and --input take all words that follow. Type the program before them:
+--each and --input take all words that follow. Put the program before them:
   polity run sweep.wasm --each 'data/*.csv'";
 
 /// Whether the program is missing because an option probably consumed it.
@@ -540,7 +539,7 @@ fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit
 }
 
 /// For commands that verify much content, which happens on further threads.
-fn block_on_several(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
+fn block_on_several<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.map_err(Failure::internal)?.block_on(command)
 }

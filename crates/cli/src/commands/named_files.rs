@@ -1,8 +1,8 @@
-//! Lets the program and the inputs of `polity run` be names or CIDs: it replaces each by a local copy.
-//! The files of `--each`, and objects of buckets, stay on the node.
+//! Lets the program and the inputs of `polity run` be names or CIDs: it replaces each by a local
+//! copy. The files of `--each`, and objects of buckets, stay on the node.
 
 use super::{
-    Context,
+    Context, block_on_several,
     run_options::{RunOptions, TaskOptions},
 };
 use crate::connect;
@@ -21,7 +21,8 @@ use std::{
     sync::Arc,
 };
 
-/// Returns the texts that stood for content. `dir` is that of the job file, if the options have one.
+/// Returns the texts that stood for content. `dir` is that of the job file, if the options have
+/// one.
 pub(super) fn replace_by_copies(
     options: &mut RunOptions,
     dir: Option<&Path>,
@@ -36,7 +37,8 @@ pub(super) fn replace_by_copies(
             Failure::usage("box: takes the CID or the name of a packed service")
                 .next("get one with: polity service pack PATH")
         };
-        let copy = block_on(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
+        let copy =
+            block_on_several(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
         names.push(std::mem::replace(&mut options.program, copy));
     }
     let program =
@@ -56,7 +58,9 @@ pub(super) fn replace_by_copies(
 
 fn find_stored(tasks: &mut TaskOptions, context: &Context<'_>) -> Result<(), Failure> {
     let find = |text: &str| {
-        block_on(async { stored::find(&Arc::new(connect::node(&context.data()?)?), text).await })
+        block_on_several(async {
+            stored::find(&Arc::new(connect::node(&context.data()?)?), text).await
+        })
     };
     for pattern in &tasks.each {
         if pattern.starts_with(SCHEME) || begins_with_name(pattern, tasks.dir.as_deref(), context)?
@@ -72,7 +76,8 @@ fn find_stored(tasks: &mut TaskOptions, context: &Context<'_>) -> Result<(), Fai
     Ok(())
 }
 
-/// Local files take precedence. A text that is neither is a mistyped file, which the caller reports.
+/// Local files take precedence. A text that is neither is a mistyped file, which the caller
+/// reports.
 fn begins_with_name(
     pattern: &str,
     dir: Option<&Path>,
@@ -83,10 +88,11 @@ fn begins_with_name(
         base == "-" || dir.unwrap_or(Path::new(".")).join(base).symlink_metadata().is_ok();
     let (Ok(name), false) = (base.parse::<ContentName>(), is_local) else { return Ok(false) };
     let data = context.data()?;
-    Ok(data.has_node() && block_on(async { name.locate(&connect::node(&data)?).await }).is_ok())
+    Ok(data.has_node()
+        && block_on_several(async { name.locate(&connect::node(&data)?).await }).is_ok())
 }
 
-/// `None` if the text is no name. It is a mistyped file then, which the caller reports.
+/// `None` if the text is not a name. It is a mistyped file then, which the caller reports.
 fn copy_of(name: &ContentName, context: &Context<'_>) -> Result<Option<PathBuf>, Failure> {
     let data = context.data()?;
     let may_be_file =
@@ -105,22 +111,17 @@ fn copy_of(name: &ContentName, context: &Context<'_>) -> Result<Option<PathBuf>,
             Err(failure) => Err(failure),
         }
     };
-    block_on(copy)
+    block_on_several(copy)
 }
 
 /// A file with the bytes of a service, which is how a job names a box.
 async fn copy_of_box(name: ContentName, data: &DataDir) -> Result<PathBuf, Failure> {
     let node = Arc::new(connect::node(data)?);
     let (cid, service) = service::find(&*node, &name).await?;
-    service.as_box().ok_or_else(|| Failure::usage(format!("the service {cid} is no box")))?;
+    service.as_box().ok_or_else(|| Failure::usage(format!("the service {cid} is not a box")))?;
     let file =
         service::store_block(node.clone(), Block::of(Codec::Raw, canonical::encode(&service)))
             .await?;
     let name: ContentName = file.to_string().parse().map_err(Failure::internal)?;
     name.locate(&*node).await?.local_copy(node).await
-}
-
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(work)
 }

@@ -1,5 +1,5 @@
-//! Turns a plan into results, for `run` and `rerun`. [`client::run`] decides what to order; this file
-//! applies the user's options and shows what happens.
+//! Turns a plan into results, for `run` and `rerun`. [`client::run`] decides what to order; this
+//! file applies the user's options and shows what happens.
 
 use super::{
     conclude::{RunContext, announce, conclude},
@@ -149,7 +149,8 @@ pub(super) async fn order_with_dir(
     Ok((exit, Some(dir)))
 }
 
-/// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job get`.
+/// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job
+/// get`.
 fn open_results(
     run: &Run,
     options: &ResultOptions,
@@ -232,9 +233,7 @@ async fn run_request(
     }
     if after.len() > limits::AFTER {
         let (got, most) = (after.len(), limits::AFTER);
-        return Err(Failure::usage(format!(
-            "--after names {got} jobs; at most {most} are possible"
-        )));
+        return Err(Failure::usage(format!("--after names {got} jobs; the maximum is {most}")));
     }
     let nodes = if execution.needs.has_requirements() { node.nodes().await? } else { Vec::new() };
     let names = match execution.needs.node.is_empty() {

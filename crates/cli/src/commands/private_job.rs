@@ -1,4 +1,5 @@
-//! What `--private` changes about a command: the options that it excludes, and who compares results.
+//! What `--private` changes about a command: the options that it excludes, and who compares
+//! results.
 
 use super::run_options::ExecutionOptions;
 use crate::{device_names::DeviceNames, out::Out};
@@ -51,7 +52,7 @@ pub(super) async fn verification(
     Ok(chosen)
 }
 
-/// Limits are public. Those that were computed from the inputs must not tell their exact sizes.
+/// Limits are public. Those that were computed from the inputs must not reveal their exact sizes.
 pub(super) fn rounded_up(computed: Limits) -> Limits {
     let round =
         |limit: u64, max: u64| limit.checked_next_power_of_two().unwrap_or(max).min(max).max(limit);

@@ -60,7 +60,7 @@ impl Args for ProgramArgs {
             .arg(option(
                 LITERAL,
                 "TEXT",
-                "An argument that the program gets as it is, also if it contains {}",
+                "An argument that the program gets unchanged, even if it contains {}",
             ))
     }
 

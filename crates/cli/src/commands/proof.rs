@@ -1,4 +1,4 @@
-//! `polity proof`: writes files with which others check a key, a name, a log, or that you have data.
+//! `polity proof`: writes files that let others check a key, a name, a log, or that you have data.
 
 use super::{Context, verify};
 use crate::{
@@ -31,8 +31,8 @@ use std::{
 };
 
 const AFTER: &str = "\
-Anybody checks such a file with 'polity verify', without a node. The report says
-what it proves, by whose word, as of when, and what it does not prove.
+Anybody can check such a file with 'polity verify', without a node. The report
+says what it proves, by whose word, as of when, and what it does not prove.
 
 Examples:
   polity proof key run/limit -o limit.proof
@@ -66,7 +66,7 @@ snapshot has replaced cannot be proven.
 
 Examples:
   polity proof log -o log.proof            all entries that the voters have
-  polity proof log 100..200 -o log.proof   both ends count
+  polity proof log 100..200 -o log.proof   both ends included
   polity proof log 100.. -o log.proof      up to the last confirmed entry";
 
 const AFTER_COMMIT: &str = "\
@@ -248,7 +248,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
 pub(super) fn parse_challenge(text: &str) -> Result<Digest, Failure> {
     text.trim_start_matches('\u{feff}').trim().parse().map_err(|_| {
         Failure::usage("--challenge: a challenge has 52 letters and digits")
-            .next("the verifier makes one with: polity proof challenge")
+            .next("the verifier creates one with: polity proof challenge")
     })
 }
 

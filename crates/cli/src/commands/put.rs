@@ -29,7 +29,7 @@ use std::{
 };
 
 const AFTER: &str = "\
-The CID is a name that follows from the content, as in IPFS (UnixFS in the
+The CID is a name derived from the content, as in IPFS (UnixFS in the
 profile unixfs-v1-2025): the same files have the same CID everywhere. The node
 receives only what it does not have yet, so you can repeat the command after an
 interruption. It keeps the content until 'polity unpin'. It stores names and
@@ -40,7 +40,7 @@ Examples:
   polity put data/                     a directory with everything below it
   polity put results.csv --wrap        keeps the name of the file
   tar c src | polity put -             the data on stdin
-  polity put data/ --durability 4+2    on six nodes, of which two can be lost
+  polity put data/ --durability 4+2    on six nodes; survives losing two
   polity put data/ --only-hash         only prints the CID";
 
 /// `polity put`
@@ -56,7 +56,7 @@ pub(super) struct Args {
     /// Store permissions and times, too
     #[arg(long)]
     preserve: bool,
-    /// Leave out what has a name that begins with a dot, as 'ipfs add -r' does
+    /// Leave out files and directories whose names begin with a dot, as 'ipfs add -r' does
     #[arg(long)]
     no_hidden: bool,
     /// A name that only 'polity storage pins' shows. 'polity name set' gives one that all commands
@@ -75,7 +75,6 @@ pub(super) struct Args {
     only_hash: bool,
 }
 
-/// The result of `put`.
 #[derive(Serialize)]
 struct Report {
     root: Cid,

@@ -31,7 +31,7 @@ use std::path::Path;
 #[derive(Debug, clap::Args)]
 #[command(after_help = after())]
 pub(super) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "JOB|last", default_value = "last")]
     job: String,
     /// Run only the tasks that failed: nodes did not agree on the result, or the exit code was not
@@ -55,20 +55,20 @@ pub(super) struct Args {
 fn after() -> String {
     format!(
         "\
-The new job has the program, inputs and arguments of the old one; you need no
-files. Instead of the defaults above, it keeps the old limits, verification,
-placement, priority and requirements for nodes, unless you give other options.
-It does not keep the deadline.
+The new job has the program, inputs and arguments of the old one; you do not
+need the files. Instead of the defaults above, it keeps the old limits,
+verification, placement, priority and requirements for nodes, unless you give
+other options. It does not keep the deadline.
 
 With --failed the command also fetches the results and the receipt of the other
-tasks, so that the directory of -o is complete in the end. You can give the
-directory of the old job. If tasks fail again, type the command without a job
+tasks, so that the directory of -o ends up complete. You can reuse the
+directory of the old job. If tasks fail again, run the command without a job
 id: only those run once more, and all results stay together. A command to
 devices needs a new directory.
 
-A device never runs a command again that it has completed. With --failed the new
-job is for the devices that failed or are away. Without it, it is also for those
-whose wave never opened.
+A device never repeats a command that it has completed. With --failed the new
+job is for the devices that failed or are offline. Without it, it is also for
+those whose wave never opened.
 
 {EXIT_CODES}
 
@@ -112,9 +112,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     if ordered.kind.accepts_tasks() {
         let message = "this job is a standing order, whose tasks were added one by one";
-        return Err(
-            Failure::new(Exit::Refused, message).next("run the program again that added them")
-        );
+        return Err(Failure::new(Exit::Refused, message).next("rerun the program that added them"));
     }
     let limits = execution.limits(ordered.limits);
     limit_options::check(&limits)?;
@@ -137,7 +135,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.print_message(format!("job …{short}: {summary}"));
         if ends.contains(&LastEnd::Failed) && limits == ordered.limits {
             context.out.print_message(
-                "A program that failed by itself fails again. If it met a limit, raise that: \
+                "A program that failed on its own will fail again. If it hit a limit, raise it: \
                  --fuel, --memory, --output-limit",
             );
         }
@@ -164,8 +162,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     order(request, &data, context.out).await
 }
 
-/// Checks that results of this run can be written to a directory. The job may have had only a part of
-/// the tasks whose results are there, because the results of the others were known before.
+/// Checks that results of this run can be written to a directory. The job may have had only a part
+/// of the tasks whose results are there, because the results of the others were known before.
 fn check_directory(dir: &Path, plan: &Plan, job: &JobId) -> Result<(), Failure> {
     results::check_continued(dir, &plan.run()).map_err(|failure| match results::job_in(dir) {
         Some(other) if other == *job => failure.next(

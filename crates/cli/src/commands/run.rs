@@ -55,18 +55,18 @@ fn after() -> String {
 A script gets the name of its task's file as its first argument, unless --arg is
 given. It finds the file in its working directory, where it writes its results.
 
-Of a notebook (.ipynb) the code cells run. Lines that need IPython or a shell
-are left out and named. Stored outputs stay on this machine.
+For a notebook (.ipynb), the code cells run. Lines that need IPython or a shell
+are skipped and reported. Stored outputs stay on this machine.
 
 The command writes results to the directory DIR of -o as they become final:
   DIR/PATH            from a single task: its file PATH
   DIR/TASK            from one of many tasks: TASK, if that is its only file
   DIR/TASK/PATH       from one of many tasks: its file PATH
   DIR/.polity         what tasks printed: stdout/TASK and stderr/TASK
-  DIR/.polity/partial files that may be cut off, because their task was stopped
+  DIR/.polity/partial possibly incomplete files of tasks that were stopped
   DIR/receipt.polity  the receipt; check it with: polity verify DIR
 
-If DIR has results of another run, such as that of an earlier version of your
+If DIR has results of another run, such as an earlier version of your
 script, they stay until the new ones are complete, and for good if no new task
 succeeds. This needs no option, because the command removes only files that it
 wrote itself and that nobody has changed since.
@@ -80,15 +80,15 @@ Ctrl-C leaves the job running. The same command waits for it again.
 
 In --collect FILE=PATH the first = ends FILE. Write a = in its name as ==, such
 as lr==0.1/all.csv. If no task wrote PATH, FILE stays as it was, and the exit
-code is 123. Every text in FILE ends with a line break. If FILE has content of
-yours, the command keeps that in FILE.before, FILE.before-2 and so on.
+code is 123. Every text in FILE ends with a line break. If FILE has your own
+content, the command keeps that in FILE.before, FILE.before-2 and so on.
 
 Paths in a job file are relative to that file. Paths in its lists are relative
 to the 'directory' that the job file names.
 
 With --all-nodes each device runs the program once, and DIR has a directory for
 each. The command does not wait for devices that are offline; they run it when
-they return, until --timeout. Exit code 120 says that some have no result yet.
+they return, until --timeout. Exit code 120 means that some have no result yet.
 
 {EXIT_CODES}
 
@@ -163,7 +163,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
     typed.tasks.names = named_files::replace_by_copies(&mut args.options, dir, context)?;
     for name in typed.tasks.names.iter().filter(|_| args.options.private) {
         context.out.print_message(format!(
-            "{} is stored on the node and stays public, also with --private. Only local \
+            "{} is stored on the node and stays public, even with --private. Only local \
              files are private.",
             text::path(name)
         ));

@@ -50,10 +50,11 @@ pub(super) struct TaskOptions {
     /// name. A pattern can also begin with s3://BUCKET/, a name or a CID
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1..)]
     pub(super) each: Vec<String>,
-    /// The lists of --each end every path with a zero byte, as 'find -print0' does
+    /// Paths in the lists of --each end with a NUL byte, as from 'find -print0'
     #[arg(short = '0', long)]
     pub(super) null: bool,
-    /// Files, directories, names or s3://BUCKET/PATH that every task finds; - is the program's stdin
+    /// Files, directories, names or s3://BUCKET/PATH that every task can read; - is the program's
+    /// stdin
     #[arg(long, value_name = "PATH", num_args = 1..)]
     pub(super) input: Vec<PathBuf>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
@@ -70,15 +71,15 @@ pub(super) struct TaskOptions {
     pub(super) array: Option<String>,
     #[command(flatten)]
     pub(super) args: ProgramArgs,
-    /// A variable for the program's environment. NAME alone takes the value from yours. Everybody who
-    /// runs or verifies the job can read it
+    /// A variable for the program's environment. NAME alone copies the value from your environment.
+    /// Everybody who runs or verifies the job can read it
     #[arg(long, value_name = "NAME=VALUE")]
     pub(super) env: Vec<String>,
-    /// Packages that the script imports, as pip reads them. Your pip fetches those that the
-    /// interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
+    /// A pip requirements file with the packages that the script imports. Your pip fetches those
+    /// that the interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
     #[arg(long, value_name = "FILE")]
     pub(super) requirements: Option<PathBuf>,
-    /// Text from which the program's random numbers follow, together with each task's input.
+    /// Text that seeds the program's random numbers, together with each task's input.
     /// Default: none, so every run gets the same random numbers
     #[arg(long, value_name = "TEXT")]
     pub(super) seed: Option<String>,
@@ -101,26 +102,27 @@ pub(super) struct TaskOptions {
 #[command(next_help_heading = "How they run")]
 pub(super) struct ExecutionOptions {
     /// How many owners must get the same result: 2of3 is 2 of at most 3, single compares nothing.
-    /// Default: 2of3; 2of2 with two owners; 3of3 on your machine alone, which runs each task three times
+    /// Default: 2of3; 2of2 with two owners; 3of3 on your machine alone, which runs each task three
+    /// times
     #[arg(long, value_name = "single|KofN")]
     pub(super) verify: Option<Verification>,
-    /// How nodes are chosen by lot: fast, at once; sealed, one block later, so that you cannot
+    /// When nodes are drawn at random: fast, at once; sealed, one block later, so that you cannot
     /// influence the choice. Default: fast
     #[arg(long, value_name = "fast|sealed")]
     pub(super) placement: Option<Placement>,
-    /// Limit of a task's work, at about one unit for each instruction: 500G, 5T. Default: 1T
+    /// Maximum work per task, at about one unit per instruction: 500G, 5T. Default: 1T
     #[arg(long, value_name = "N", value_parser = text::parse_count)]
     pub(super) fuel: Option<u64>,
-    /// Limit of a task's memory: 64M, 2G. Default: 512M
+    /// Maximum memory per task: 64M, 2G. Default: 512M
     #[arg(long, value_name = "M", value_parser = text::parse_size)]
     pub(super) memory: Option<u64>,
-    /// Limit of everything that a task writes and prints: 64M, 1G. Default: 64M
+    /// Maximum size of everything that a task writes and prints: 64M, 1G. Default: 64M
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     pub(super) output_limit: Option<u64>,
     /// How long a task may run on one node before another node tries it: 30s, 1h. Default: 10m
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     pub(super) wall: Option<Duration>,
-    /// How long the job may take in all: 90s, 10m, 2h. Default: 1d
+    /// How long the whole job may take: 90s, 10m, 2h. Default: 1d
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     pub(super) timeout: Option<Duration>,
     /// Start only after this job has succeeded, which means that every task ended with exit code 0
@@ -135,7 +137,8 @@ pub(super) struct ExecutionOptions {
 #[command(next_help_heading = "Results")]
 pub(super) struct ResultOptions {
     /// Directory for the results: new, empty, or with results of an earlier run, which the new ones
-    /// replace when they are complete (not for --all-nodes). Default: a new one in the working directory
+    /// replace when they are complete (not for --all-nodes). Default: a new one in the working
+    /// directory
     #[arg(short, long, value_name = "DIR")]
     pub(super) output: Option<PathBuf>,
     /// What to wait for. Default: final
@@ -148,7 +151,7 @@ pub(super) struct ResultOptions {
     /// Keep the first line once if all outputs begin with it, as CSV files do
     #[arg(long, requires = "collect")]
     pub(super) collect_header: bool,
-    /// Write verify.html beside the receipt: a page with which anybody can verify it in a browser
+    /// Write verify.html beside the receipt: a page that lets anybody verify it in a browser
     #[arg(long, conflicts_with = "detach")]
     pub(super) with_page: bool,
     /// Submit the job, print its id, and do not wait
@@ -289,8 +292,8 @@ impl ResultOptions {
     }
 }
 
-/// The command line as clap parsed it, from which `--save` takes the words. Must be the first field of
-/// its struct, because clap takes the values out field by field.
+/// The command line as clap parsed it, from which `--save` takes the words. Must be the first field
+/// of its struct, because clap takes the values out field by field.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TypedArgs(pub(super) ArgMatches);
 
@@ -320,16 +323,17 @@ impl Args for TypedArgs {
 pub(super) struct RunOptions {
     #[command(flatten)]
     pub(super) typed: TypedArgs,
-    /// A script in Python (.py) or JavaScript (.js); a notebook (.ipynb); a program, as a WebAssembly
-    /// file for WASI; python or javascript, for the interpreter alone; or a job file that --save wrote
+    /// A script in Python (.py) or JavaScript (.js); a notebook (.ipynb); a program, as a
+    /// WebAssembly file for WASI; python or javascript, for the interpreter alone; or a job file
+    /// that --save wrote
     #[arg(value_name = "PROGRAM|JOB.toml")]
     pub(super) program: PathBuf,
     #[command(flatten)]
     pub(super) tasks: TaskOptions,
     #[command(flatten)]
     pub(super) execution: ExecutionOptions,
-    /// Keep program, data, names and results among your nodes and those of --owner. These compare their
-    /// results, and nobody else audits them
+    /// Keep program, data, names and results among your nodes and those of --owner. These compare
+    /// their results, and nobody else audits them
     #[arg(long, help_heading = "When and where they run")]
     pub(super) private: bool,
     #[command(flatten)]

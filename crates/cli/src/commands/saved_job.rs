@@ -27,7 +27,7 @@ struct GivenOptions(Vec<(String, Vec<OsString>)>);
 impl GivenOptions {
     fn of(options: &RunOptions) -> Self {
         let TypedArgs(matches) = &options.typed;
-        // The order of arguments counts, also between their two options.
+        // The order of arguments matters, even across their two options.
         let args = options.tasks.args.options();
         let args = args.map(|(name, text)| (name.to_string(), vec![text.into()]));
         let given = |option: &Arg| {

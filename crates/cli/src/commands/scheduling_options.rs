@@ -22,8 +22,8 @@ pub(super) struct SchedulingOptions {
     /// Priority: critical, high, normal, low or background. Default: normal
     #[arg(long, value_name = "P")]
     pub(super) priority: Option<Priority>,
-    /// When the job should be done: 30m, 2h, 2026-11-22T08:00+01:00. A time without a zone is in UTC.
-    /// Among jobs of equal priority, the earliest deadline goes first
+    /// When the job should be done: 30m, 2h, 2026-11-22T08:00+01:00. A time without a zone is in
+    /// UTC. Among jobs of equal priority, the earliest deadline goes first
     #[arg(long, value_name = "T")]
     pub(super) deadline: Option<Deadline>,
     /// Use only nodes with this label
@@ -41,17 +41,17 @@ pub(super) struct SchedulingOptions {
     /// Free disk space that a node must have: 512M, 10G
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     pub(super) disk: Option<u64>,
-    /// Use only nodes of this owner, given by name or key
+    /// Use only nodes of this owner, by name or key
     #[arg(long, value_name = "O")]
     pub(super) owner: Vec<String>,
-    /// Use only this node, given by its name, its key, or either end of the key
+    /// Use only this node: its name, its key, or either end of the key
     #[arg(long, value_name = "N")]
     pub(super) node: Vec<String>,
     /// Use only the nodes that are in this group now, such as local-x86_64 or local; see
     /// 'polity node list --groups'
     #[arg(long, value_name = "G")]
     pub(super) group: Vec<String>,
-    /// Use only nodes whose answers take at most so many milliseconds
+    /// Use only nodes with a round trip of at most this many milliseconds
     #[arg(long, value_name = "MS", value_parser = text::parse_ms)]
     pub(super) near: Option<u32>,
     /// Who runs the tasks: public (all owners), internal (you and the owners given with --owner),
@@ -59,8 +59,8 @@ pub(super) struct SchedulingOptions {
     /// know a CID can still read the data; --private prevents that. Default: public
     #[arg(long, value_name = "C")]
     pub(super) class: Option<Class>,
-    /// Use only nodes that you trust at least this much, from 0 to 3. Strangers have 1, and your own
-    /// nodes 3; see 'polity trust list'
+    /// Use only nodes that you trust at least this much, from 0 to 3. Strangers have 1, and your
+    /// own nodes 3; see 'polity trust list'
     #[arg(long, value_name = "N")]
     pub(super) min_trust: Option<Grade>,
     /// Use only nodes whose TPM proves boot values that you pinned

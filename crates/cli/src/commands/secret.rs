@@ -28,7 +28,7 @@ pub(super) enum Command {
         /// The name by which flows refer to it
         #[arg(value_name = "NAME")]
         name: String,
-        /// Exists only so that its refusal does not repeat it.
+        /// Exists only so that the error does not echo the secret.
         #[arg(hide = true)]
         value: Vec<String>,
     },
@@ -50,7 +50,7 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
                 return Err(Failure::usage(
                     "a secret cannot be an argument, because other users can see those",
                 )
-                .next("type this, and then the value: polity secret set NAME"));
+                .next("run this, and then type the value: polity secret set NAME"));
             }
             check_name(&name).map_err(|error| Failure::usage(error.to_string()))?;
             data.set_secret(&name, &read_value(&name, context)?)?;

@@ -8,13 +8,13 @@ pub(super) struct SimulateOptions {
     /// Show a simulated network instead of your node. It needs no setup and stores nothing
     #[arg(long)]
     simulate: bool,
-    /// Its nodes, each with an owner of its own
+    /// The number of nodes, each with its own owner
     #[arg(long, value_name = "N", default_value_t = 50, requires = "simulate", value_parser = clap::value_parser!(u16).range(4..=200))]
     nodes: u16,
     /// Nodes that sign wrong results. Default: 3, or fewer in a small network
     #[arg(long, value_name = "N", requires = "simulate")]
     liars: Option<u16>,
-    /// The same number gives the same run
+    /// The same seed gives the same run
     #[arg(long, value_name = "N", default_value_t = 1, requires = "simulate")]
     seed: u64,
 }

@@ -19,9 +19,9 @@ use std::{
 const DEFAULT_NAME: &str = "default";
 
 const AFTER: &str = "\
-An allocator submits Slurm jobs while tasks of yours wait. Each runs a worker of
-your cluster, which ends when it is idle. Use these commands on a node that has
-your owner.key and can run sbatch, such as one on a login node.
+An allocator submits Slurm jobs while your tasks are waiting. Each runs a worker
+of your cluster, which ends when it is idle. Use these commands on a node that
+has your owner.key and can run sbatch, such as one on a login node.
 
 Examples:
   polity slurm add --max 20 -- --partition short --time 2:00:00
@@ -61,7 +61,7 @@ pub(super) struct AddArgs {
     /// A name for the allocator, if you have several
     #[arg(long, value_name = "NAME", default_value = DEFAULT_NAME)]
     name: String,
-    /// How long a worker stays without tasks
+    /// How long a worker may be idle before it ends
     #[arg(long, value_name = "T", default_value = "5m", value_parser = text::parse_duration)]
     idle: Duration,
     /// A directory that the compute nodes see too. Default: the data directory

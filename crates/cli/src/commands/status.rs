@@ -80,7 +80,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         StatusText { data: &data, run, up, status: &status, stall, running, receipts, disk_bytes };
     context.out.data(&whole, || shown.text())?;
     if status.version != VERSION {
-        context.out.print_message(format!("This command has another version: {VERSION}."));
+        context.out.print_message(format!("This command has a different version: {VERSION}."));
     }
     Ok(Exit::Success)
 }
@@ -114,7 +114,9 @@ impl StatusText<'_> {
         let jobs = match running {
             Ok(running) => format!("{running} running"),
             Err(why) => {
-                format!("unknown: {why}\nsee which machines are away with: polity cluster status")
+                format!(
+                    "unknown: {why}\nsee which machines are offline with: polity cluster status"
+                )
             }
         };
         let mut network = format!("{}\n{}", status.network_name, status.network);

@@ -31,7 +31,7 @@ LINE. Later starts need neither, and remember the first values of --listen,
 --announce, --bootstrap, --mqtt and --name (in settings.json).
 
 A join line contains a secret that works once. Other users of this machine can
-see what you type, so pass the line with --join - (stdin) or --join @FILE.
+see your command line, so pass the line with --join - (stdin) or --join @FILE.
 
 If you lost your last machine, --owner-key lets a new one join in your name. Get
 the genesis file from any member, or use a join line, which contains it. The new
@@ -57,7 +57,7 @@ pub(super) struct Args {
     /// A copy of your owner.key, to return after you lost your last machine
     #[arg(long, value_name = "FILE")]
     owner_key: Option<PathBuf>,
-    /// The whole id of a recovery of the ledger that this node has missed, and follows
+    /// The full id of a ledger recovery that this node missed and should follow
     #[arg(long, value_name = "ID")]
     accept_recovery: Vec<Digest>,
     /// Your name in the network, for --join
@@ -69,10 +69,10 @@ pub(super) struct Args {
     /// Another address at which other nodes reach this one, such as /ip4/192.0.2.7/udp/4870/quic-v1
     #[arg(long, value_name = "ADDR")]
     announce: Vec<String>,
-    /// Address of a node to dial at the start; it ends in /p2p/…
+    /// Address of a node to dial at startup; it ends in /p2p/…
     #[arg(long, value_name = "ADDR")]
     bootstrap: Vec<String>,
-    /// Address of the local API. Default: that in config.toml, else any free port
+    /// Address of the local API. Default: the one in config.toml, else any free port
     #[arg(long, value_name = "IP:PORT")]
     api: Option<SocketAddr>,
     /// MQTT broker of this node's edge devices: mqtt://USER@HOST:PORT, or mqtts:// for TLS

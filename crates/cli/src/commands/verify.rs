@@ -1,4 +1,5 @@
-//! `polity verify`: checks a receipt with its result files, or evidence, without node and network.
+//! `polity verify`: checks a receipt with its result files, or evidence, without a node or a
+//! network.
 
 use super::{Context, model::rerun_files, proof};
 use crate::{
@@ -32,10 +33,10 @@ trusts the networks of your node, of the node in the background and of
 'polity network list', and those whose hashes are in ~/.config/polity/networks.
 This matters because anybody can found a network and write receipts for it.
 
-A receipt can be genuine although tasks failed or have no result. The exit code
-is then still 0, but the last line says how many tasks these are. A receipt
-fails if none of its results is final, or if nothing on the ledger covers one of
-its stream steps.
+A receipt can be genuine even though tasks failed or have no result. The exit
+code is then still 0, but the last line says how many such tasks there are. A
+receipt fails if none of its results is final, or if nothing on the ledger
+covers one of its stream steps.
 
 If some results come from earlier runs, the directory has several receipts. The
 command checks all of them, shows every level of agreement, and fails if they
@@ -51,17 +52,17 @@ again, and compares the CSV file and the journal in its directory.
 For a file from 'polity proof' it says what is proven, by whose word and as of
 when. With --json, a refusal has a stable code.
 
-With --rerun the tasks also run on this machine, so that you need not trust
-anybody. The command finds the program and the inputs by their content; they may
-have other names now. If it lacks the interpreter of a script, it names the
-command that installs that version. For the job of a model, it asks your node
-for the files that you do not name.
+With --rerun the tasks also run on this machine, so you do not have to
+trust anybody. The command finds the program and the inputs by their content;
+they may have been renamed. If it lacks the interpreter of a script, it names
+the command that installs that version. For the job of a model, it asks your
+node for the files that you do not name.
 
 Exit codes:
   0    every check succeeded
   1    the checks succeeded, but no network was named or known
   2    the checks succeeded, but --rerun could not compare the results, because
-       this machine has another version of Polity's engine
+       this machine has a different version of Polity's engine
   123  a check failed; the lines with FAIL say which
   125  the file or the directory cannot be read, or --rerun needs more files
 
@@ -79,7 +80,7 @@ pub(super) struct Args {
     /// A receipt, a directory of results with its receipt, an evidence file, a statement or a proof
     #[arg(value_name = "RECEIPT|EVIDENCE")]
     file: PathBuf,
-    /// Directory of the results. Default: that of the receipt
+    /// Directory of the results. Default: the receipt's directory
     #[arg(long, value_name = "DIR")]
     outputs: Option<PathBuf>,
     /// The network that you trust: the hash of its genesis, or its genesis file
@@ -91,7 +92,7 @@ pub(super) struct Args {
     /// For --rerun: the program
     #[arg(long, value_name = "FILE", requires = "rerun")]
     program: Option<PathBuf>,
-    /// For --rerun: the input files, or directories that have them
+    /// For --rerun: the input files, or directories that contain them
     #[arg(long, value_name = "PATH", num_args = 1.., requires = "rerun")]
     inputs: Vec<PathBuf>,
     /// For --rerun: run only the tasks with these names
@@ -122,7 +123,7 @@ pub(super) fn load_pins(
     genesis: Option<&str>,
     context: &Context<'_>,
 ) -> Result<NetworkPins, Failure> {
-    // A missing data directory is no error here: the directories are only searched for pinned
+    // A missing data directory is not an error here: the directories are only searched for pinned
     // networks.
     let data = match &context.data {
         Some(_) => vec![context.data()?],
@@ -192,7 +193,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let exit = checked.exit();
     if args.with_page {
         match write_page(directory, out) {
-            // A failed check is the more important news.
+            // A failed check is the more important error.
             Err(failure) if exit == Exit::Unverified => out.fail(&failure),
             written => written?,
         }

@@ -15,14 +15,14 @@ nodes never check the same task. This command changes that. Use it only if you
 know that the two are different people; you cannot take it back.
 
 Examples:
-  polity node list                      the owners, and as whom they count
+  polity node list                      the owners, and who they count as
   polity vouch 7hTqK2Lm";
 
 /// `polity vouch`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// The owner, given by its name, its key, or the beginning or end of its key
+    /// The owner: its name, its key, or either end of the key
     #[arg(value_name = "OWNER")]
     owner: String,
 }

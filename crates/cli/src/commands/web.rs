@@ -1,7 +1,7 @@
 //! `polity web`: serves the view of a node or of a simulated network, and opens it in a browser.
 
 use super::{Context, service::listen_address, simulate::SimulateOptions};
-use crate::connect;
+use crate::{connect, interruption::Interruption};
 use api::NodeApi;
 use client::{
     data::DataDir,
@@ -24,10 +24,7 @@ use std::{
     time::Duration,
 };
 use tempfile::NamedTempFile;
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::mpsc,
-};
+use tokio::sync::mpsc;
 
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -35,9 +32,9 @@ const AFTER: &str = "\
 The command prints a link that lets one browser in with all your rights, and
 opens it. Enter prints another link. Ctrl-C ends the view, but not your node.
 
-Others come in with a token of 'polity grant token', or with a link for reading
-that the view makes for you. Beyond loopback the view uses TLS; docs/web.md says
-how a browser comes to trust it.
+Others sign in with a token from 'polity grant token', or with a read-only link
+that the view creates for you. Beyond loopback the view uses TLS; docs/web.md
+explains how to make a browser trust it.
 
 Examples:
   polity web
@@ -48,7 +45,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// Where the view answers. Default: a free port of loopback
+    /// The address to listen on. Default: a free loopback port
     #[arg(long, value_name = "[IP]:PORT", value_parser = listen_address)]
     listen: Option<SocketAddr>,
     /// Only print the link
@@ -78,8 +75,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         ViewedNode::Real { data, .. } => Some(data.clone()),
         ViewedNode::Simulated(_) => None,
     };
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::internal)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::internal)?;
+    let mut interruption = Interruption::listen()?;
     let serving = context.launch.serve_view(node, addr);
     let view = serving.await.map_err(|error| Failure::usage(format!("{error:#}")))?;
     let print_link = || {
@@ -102,8 +98,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         tokio::select! {
             Some(()) = enters.recv() => print_link()?,
             never = &mut holding => match never {},
-            _ = interrupt.recv() => return Ok(Exit::Success),
-            _ = terminate.recv() => return Ok(Exit::Success),
+            () = interruption.wait() => return Ok(Exit::Success),
         }
     }
 }
@@ -159,7 +154,7 @@ fn new_link(view: &dyn RunningView) -> Result<String, Failure> {
     Ok(format!("{origin}/#enter={}", view.new_entry_code().map_err(Failure::internal)?))
 }
 
-/// Whether stdin is no terminal, or this process is in its foreground.
+/// Whether stdin is not a terminal, or this process is in its foreground.
 fn is_in_foreground() -> bool {
     let foreground = rustix::termios::tcgetpgrp(io::stdin());
     foreground.is_err() || foreground == Ok(rustix::process::getpgrp())
@@ -169,8 +164,8 @@ fn has_desktop() -> bool {
     ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| env::var_os(name).is_some())
 }
 
-/// Opens a link in the user's browser. Every user can read the arguments of a process, so the link goes
-/// through a file that only this user can read, and that exists as long as the result.
+/// Opens a link in the user's browser. Every user can read the arguments of a process, so the link
+/// goes through a file that only this user can read, and that exists as long as the result.
 fn open(link: &str) -> io::Result<NamedTempFile> {
     let mut file = tempfile::Builder::new().prefix("polity-").suffix(".html").tempfile()?;
     write!(file, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url={link}\">")?;

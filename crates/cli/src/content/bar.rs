@@ -12,7 +12,7 @@ enum Unit {
     Tasks,
 }
 
-/// A progress bar, invisible if stderr is no terminal.
+/// A progress bar, invisible if stderr is not a terminal.
 pub(crate) struct Bar {
     unit: Unit,
     bar: Option<ProgressBar>,

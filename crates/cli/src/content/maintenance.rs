@@ -8,39 +8,39 @@ use client::{content::maintenance, exit::Exit, failure::Failure, text};
 use objects::Cid;
 use protocol::Durability;
 
-/// Runs a chore without any output.
+/// Runs a maintenance task without any output.
 pub(crate) async fn run_quietly(
     node: &impl StorageApi,
-    chore: MaintenanceTask,
+    task: MaintenanceTask,
 ) -> Result<MaintenanceReport, Failure> {
-    maintenance::run(node, chore, |_, _| {}).await
+    maintenance::run(node, task, |_, _| {}).await
 }
 
-/// Runs a chore with a progress bar, and prints its report.
+/// Runs a maintenance task with a progress bar, and prints its report.
 pub(crate) async fn run_and_print(
     node: &impl StorageApi,
-    chore: MaintenanceTask,
+    task: MaintenanceTask,
     out: Out,
 ) -> Result<MaintenanceReport, Failure> {
-    let dry_run = matches!(chore, MaintenanceTask::Collect { dry_run: true, .. });
-    let report = run_with_progress(node, chore, out).await?;
+    let dry_run = matches!(task, MaintenanceTask::Collect { dry_run: true, .. });
+    let report = run_with_progress(node, task, out).await?;
     out.data(&report, || if dry_run { dry_run_text(&report) } else { report_text(&report) })?;
     Ok(report)
 }
 
-/// Runs a chore with a progress bar.
+/// Runs a maintenance task with a progress bar.
 pub(crate) async fn run_with_progress(
     node: &impl StorageApi,
-    chore: MaintenanceTask,
+    task: MaintenanceTask,
     out: Out,
 ) -> Result<MaintenanceReport, Failure> {
     let bar = Bar::new(out, None);
-    let done = maintenance::run(node, chore, |bytes, of_bytes| bar.set(bytes, of_bytes)).await;
+    let done = maintenance::run(node, task, |bytes, of_bytes| bar.set(bytes, of_bytes)).await;
     bar.close();
     done
 }
 
-/// The exit code of a command that ran this chore.
+/// The exit code of a command that ran this task.
 pub(crate) fn exit(report: &MaintenanceReport) -> Exit {
     match report {
         MaintenanceReport::Verified { damaged, .. } if !damaged.is_empty() => Exit::Unverified,

@@ -6,7 +6,7 @@ use api::{MaintenanceTask, NodeApi, PinMode};
 use client::{content::list::unreadable, failure::Failure};
 use objects::{Cid, LinkCid, Resolved};
 
-/// Whom the node asks first.
+/// The peers that the node asks first.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Sources {
     /// Address of an IPFS peer to ask first; repeat the option for more

@@ -27,8 +27,8 @@ pub(crate) async fn put_and_spread(
     let make =
         move |take: &Take<'_>| blocks::split_tree(&tree, &ThreadPool::of_this_machine(), take);
     let (named, _) = send::send_missing(node.clone(), make).await?;
-    let chore = MaintenanceTask::Protect { root: named.cid, durability };
-    let report = maintenance::run_quietly(&*node, chore).await?;
+    let task = MaintenanceTask::Protect { root: named.cid, durability };
+    let report = maintenance::run_quietly(&*node, task).await?;
     out.print_message(format!("{} is {}", text::path(path), named.cid));
     out.print_message(maintenance::report_text(&report));
     maintenance::durability_shortfall(&report, durability, named.cid)

@@ -22,7 +22,7 @@ use std::{
 /// The longest header line.
 const HEADER_BYTES: u64 = 1 << 20;
 const STEP_BYTES: usize = 256 << 10;
-/// The most symbolic links that are followed in a row, as on Linux.
+/// The maximum number of symbolic links that are followed in a row, as on Linux.
 const LINKS: usize = 40;
 /// Names that systems give to stdout. Stdout may be a file that already has content, which must not
 /// be replaced.
@@ -155,8 +155,8 @@ impl Collect {
     }
 
     /// Joins the outputs of the given tasks, in this order. The file is replaced as a whole, and
-    /// content that only the user can have written is kept beside it. If there is nothing to join the
-    /// file stays unchanged.
+    /// content that only the user can have written is kept beside it. If there is nothing to join
+    /// the file stays unchanged.
     pub(crate) fn join(
         &self,
         tasks: &[(&TaskSpec, Option<&TaskResult>)],
@@ -266,8 +266,8 @@ pub(crate) fn check_inputs_are_kept<'a>(
     }
 }
 
-/// Refuses a target in the directory `results` that has the name of a task: the file or directory of
-/// that task will be there. The paths of a single task are not known before it runs.
+/// Refuses a target in the directory `results` that has the name of a task: the file or directory
+/// of that task will be there. The paths of a single task are not known before it runs.
 pub(crate) fn check_task_names(
     all: &[Collect],
     results: &Path,
@@ -362,7 +362,7 @@ fn temp_file(file: &Path) -> Result<tempfile::NamedTempFile, Failure> {
     })
 }
 
-/// Writes to stdout or a named pipe. A reader that closed the pipe is no failure.
+/// Writes to stdout or a named pipe. A reader that closed the pipe is not a failure.
 struct PipeWriter<W>(W);
 
 impl<W: Write> Write for PipeWriter<W> {

@@ -64,12 +64,12 @@ fn parse(text: &str, path: &Path, keys: &[String]) -> Result<JobFile, Failure> {
         );
     };
     let Some(program) = program.as_str() else {
-        return Err(wrong("the value of program must be a text in quotes".into()));
+        return Err(wrong("the value of program must be a quoted string".into()));
     };
     let lists = match table.get(DIRECTORY).map(Value::as_str) {
         None => ListBase::HereOrIn(dir_of(path).into()),
         Some(None) => {
-            return Err(wrong(format!("the value of {DIRECTORY} must be a text in quotes")));
+            return Err(wrong(format!("the value of {DIRECTORY} must be a quoted string")));
         }
         Some(Some(noted)) => {
             let noted = dir_of(path).join(noted);
@@ -177,15 +177,11 @@ pub(crate) fn relative_to(dir: &Path, path: &Path) -> Result<PathBuf, Failure> {
     if path.is_absolute() {
         return Ok(path.into());
     }
-    let whole = |path: &Path| {
-        let absolute = std::path::absolute(path).map_err(|error| Failure::file(path, &error))?;
-        Ok::<_, Failure>(absolute)
-    };
     // Links must be resolved first, because `..` after a link leads elsewhere than the path
     // suggests.
     let dir = dir.canonicalize().map_err(|error| Failure::file(dir, &error))?;
     let here = Path::new(".").canonicalize().map_err(Failure::internal)?;
-    let path = normalize(&whole(&here.join(path))?);
+    let path = normalize(&here.join(path));
     let dir = normalize(&dir);
     let shared =
         dir.components().zip(path.components()).take_while(|(one, two)| one == two).count();
@@ -269,7 +265,7 @@ mod tests {
         let curly = read_text("# mine\nprogram = \u{201c}p\u{201d}\n").unwrap_err();
         assert!(curly.message.contains("line 2") && curly.next.unwrap().contains("plain quote"));
         for (text, expected) in [
-            ("program = 1\n", "must be a text"),
+            ("program = 1\n", "must be a quoted string"),
             ("program = \"p\"\nfuel = {}\n", "a value of type table"),
             ("program = \"p\"\n\nfuel =\n", "line 3"),
         ] {

@@ -1,4 +1,4 @@
-//! Names the option that raises a limit which a task has met, or that is too large.
+//! Names the option that raises a limit which a task has hit, or that is too large.
 
 use client::{failure::Failure, text};
 use protocol::{
@@ -7,12 +7,12 @@ use protocol::{
 };
 use std::time::Duration;
 
-/// The least wall time that is worth trying next.
+/// The minimum wall time that is worth trying next.
 const NEXT_WALL_MS: u64 = 1_800_000;
 
 /// What to do before raising the limit of fuel or time.
 pub(crate) const FIRST_SEE_WHETHER_IT_ENDS: &str =
-    "see first whether the program ends at all, such as with a smaller input";
+    "first check that the program ends at all, for example with a smaller input";
 
 /// Refuses limits that no order can have, and names the option.
 pub(crate) fn check(limits: &Limits) -> Result<(), Failure> {
@@ -29,7 +29,7 @@ pub(crate) fn check(limits: &Limits) -> Result<(), Failure> {
     };
     let (option, given, most) = over;
     Err(Failure::usage(format!("{option} {given} is too much for one task"))
-        .next(format!("type at most: {option} {most}")))
+        .next(format!("the maximum is: {option} {most}")))
 }
 
 /// The option with a higher limit, such as `--fuel 5T`, for a task that ended at one. `None` for
@@ -72,9 +72,9 @@ mod tests {
         };
         assert_eq!(check(&most), Ok(()));
         for (limits, expected) in [
-            (Limits { memory_bytes: 8 << 30, ..most }, "type at most: --memory 4G"),
-            (Limits { output_bytes: 2 << 30, ..most }, "type at most: --output-limit 1G"),
-            (Limits { wall_ms: 2 * TASK_WALL_MS, ..most }, "type at most: --wall 1d"),
+            (Limits { memory_bytes: 8 << 30, ..most }, "the maximum is: --memory 4G"),
+            (Limits { output_bytes: 2 << 30, ..most }, "the maximum is: --output-limit 1G"),
+            (Limits { wall_ms: 2 * TASK_WALL_MS, ..most }, "the maximum is: --wall 1d"),
         ] {
             assert_eq!(check(&limits).unwrap_err().next.as_deref(), Some(expected));
         }

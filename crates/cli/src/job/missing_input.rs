@@ -3,12 +3,12 @@
 use client::text;
 use std::path::{Component, Path, PathBuf};
 
-/// What says that there is no such file, before and after its name: Python itself, and numpy.
+/// The text before and after the name of a missing file: Python itself, and numpy.
 const ERRORS: [(&str, &str); 2] =
     [("No such file or directory: '", "'"), ("FileNotFoundError: ", " not found.")];
 
-/// The advice to name a file with `--input`, if a program did not find it although it is here. A script
-/// has the files beside it in mind, or those in the working directory.
+/// The advice to name a file with `--input`, if a program did not find it although it is here. A
+/// script has the files beside it in mind, or those in the working directory.
 pub(crate) fn advice(printed: &str, script_dir: &Path) -> Option<String> {
     let path = printed.lines().rev().find_map(missing_path)?;
     let why = format!("{} is on this machine, but the program did not get it.", text::escape(path));
@@ -24,7 +24,7 @@ pub(crate) fn advice(printed: &str, script_dir: &Path) -> Option<String> {
         return Some(format!("{why} Add: --input {}", shell_path(&first)));
     }
     let file = Path::new(path).canonicalize().ok()?;
-    // A program of somebody else can print any name, also that of a secret.
+    // A program of somebody else can print any name, even that of a secret.
     let is_near = |dir: &Path| {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
         let below =

@@ -1,5 +1,5 @@
-//! Recognises a script that failed because a module did not travel with it. The Python package gives
-//! the same advice, in `_advice.py`.
+//! Recognises a script that failed because a module did not travel with it. The Python package
+//! gives the same advice, in `_advice.py`.
 
 use super::{missing_input::shell_path, traceback};
 use std::{
@@ -10,8 +10,8 @@ use std::{
 const ERROR: &str = "ModuleNotFoundError: No module named '";
 /// The maximum number of entries that are read from one directory.
 const ENTRIES: usize = 1000;
-/// Modules of Python's library that need a terminal, a screen or another system. Those that begin with
-/// `_` count, too.
+/// Modules of Python's library that need a terminal, a screen or another system. Those that begin
+/// with `_` count, too.
 const OF_PYTHON: [&str; 10] = [
     "fcntl", "grp", "msvcrt", "pwd", "readline", "resource", "syslog", "termios", "tkinter",
     "winreg",
@@ -22,8 +22,8 @@ pub(crate) fn advice(printed: &str, script_dir: &Path, has_requirements: bool) -
     let last = printed.rsplit(traceback::HEADER).next()?;
     let (module, _) =
         last.lines().rev().find_map(|line| line.strip_prefix(ERROR))?.split_once('\'')?;
-    // A program of somebody else can print any name, also a path. A name with a dot is that of a part
-    // which its package lacks, and Python's own message says so.
+    // A program of somebody else can print any name, even a path. A name with a dot is that of a
+    // part which its package lacks, and Python's own message says so.
     let is_name = module.chars().all(|c| c.is_alphanumeric() || c == '_');
     if !is_name || module.is_empty() || module.len() > 100 {
         return None;
@@ -54,8 +54,8 @@ pub(crate) fn advice(printed: &str, script_dir: &Path, has_requirements: bool) -
     })
 }
 
-/// The module's file or directory: beside the script, in the working directory, above the script, or in
-/// a directory of one of these.
+/// The module's file or directory: beside the script, in the working directory, above the script,
+/// or in a directory of one of these.
 fn find_nearby(module: &str, script_dir: &Path) -> Option<PathBuf> {
     let above = match script_dir.file_name() {
         Some(_) => script_dir.parent()?.into(),

@@ -18,10 +18,11 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol::{JobEvent, TaskIndex, TaskTable, draw::SkipReason};
 use std::{borrow::Cow, collections::BTreeSet, time::Duration};
 
-/// The most lines about single tasks.
+/// The maximum number of lines about single tasks.
 const REMARKS: usize = 20;
 
-/// The most lines about disputes, and about verdicts. The final message names all refuted nodes.
+/// The maximum number of lines about disputes, and about verdicts. The final message names all
+/// refuted nodes.
 const DISPUTES: usize = 5;
 
 pub(crate) struct ProgressDisplay<'a> {
@@ -124,12 +125,13 @@ impl Observer for ProgressDisplay<'_> {
                 let jobs = jobs.join(", ");
                 self.remark(format!("waiting: this job starts after these have succeeded: {jobs}"));
             }
-            JobEvent::Admitted { drawn: None, .. } if self.sealed => self
-                .remark("sealed: the ledger records the job, then nodes are chosen by lot".into()),
+            JobEvent::Admitted { drawn: None, .. } if self.sealed => self.remark(
+                "sealed: the ledger records the job, then nodes are drawn at random".into(),
+            ),
             JobEvent::Drawn { drawn } => {
                 let before =
                     if self.sealed { "the ledger has the job" } else { "the wait is over" };
-                self.remark(format!("{before}: block {drawn} chose the nodes by lot"));
+                self.remark(format!("{before}: block {drawn} drew the nodes at random"));
             }
             JobEvent::Disputed { task } if self.is_new((*task, false)) => self.remark(format!(
                 "{}: results differ, so the validators run the task again",
@@ -144,7 +146,7 @@ impl Observer for ProgressDisplay<'_> {
                 }
                 for liar in refuted {
                     let line = format!(
-                        "{task}: the validators found a wrong result of {}",
+                        "{task}: the validators found a wrong result from {}",
                         names.node(liar)
                     );
                     self.remark(self.out.paint(Tone::Bad, &line));
@@ -189,7 +191,7 @@ impl Observer for ProgressDisplay<'_> {
                 self.remark(self.out.paint(Tone::Bad, &line));
             }
             JobEvent::Paused => {
-                self.remark("paused: running tasks go on, and no new ones start".into())
+                self.remark("paused: running tasks continue, and no new ones start".into())
             }
             JobEvent::Resumed => self.remark("resumed".into()),
             _ => {}

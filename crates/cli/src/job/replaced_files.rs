@@ -1,5 +1,5 @@
-//! Keeps what a user had in a file before `--collect` replaces it. A file that `--collect` wrote, and
-//! that nobody has changed since, is replaced without a copy.
+//! Keeps what a user had in a file before `--collect` replaces it. A file that `--collect` wrote,
+//! and that nobody has changed since, is replaced without a copy.
 
 use client::data::DataDir;
 use identity::Digest;
@@ -15,7 +15,7 @@ const COLLECTED: &str = "collected";
 /// The first characters of a digest are the file name, which limits the number of records to 1,024.
 /// For a forgotten file there is one copy more than necessary.
 const FILE_NAME_CHARS: usize = 2;
-/// The most copies of one file.
+/// The maximum number of copies of one file.
 const COPIES: usize = 10_000;
 
 /// The files that `--collect` wrote on this machine.
@@ -28,8 +28,8 @@ impl CollectedFiles {
         Self(data.root().join(COLLECTED))
     }
 
-    /// Replaces `file` with `draft`, or creates it. Returns where its earlier content is now, if that
-    /// was the user's.
+    /// Replaces `file` with `draft`, or creates it. Returns where its earlier content is now, if
+    /// that was the user's.
     pub(crate) fn replace(
         &self,
         file: &Path,

@@ -1,5 +1,5 @@
-//! Gathers the notes that tasks print for their user: lines on stderr that begin with `polity: `. The
-//! Python package does the same, in `_notes.py`.
+//! Gathers the notes that tasks print for their user: lines on stderr that begin with `polity: `.
+//! The Python package does the same, in `_notes.py`.
 
 use client::text;
 use std::{
@@ -8,8 +8,8 @@ use std::{
 };
 
 const MARK: &str = "polity: ";
-/// The maximum number of kinds of notes that are shown, and of notes of one kind. Thousands of notes
-/// that differ in a file name must not hide one that says something else.
+/// The maximum number of kinds of notes that are shown, and of notes of one kind. Thousands of
+/// notes that differ in a file name must not hide one that says something else.
 const KINDS: usize = 16;
 const OF_ONE_KIND: usize = 3;
 const NOTE_CHARS: usize = 700;
@@ -70,8 +70,8 @@ impl TaskNotes {
         Some(self.shown.len() - 1)
     }
 
-    /// One line for each note. Any program can print a note, so each line says who did. `dir` has all
-    /// that the tasks printed.
+    /// One line for each note. Any program can print a note, so each line says who did. `dir` has
+    /// all that the tasks printed.
     pub(crate) fn lines(&self, dir: &str) -> Vec<String> {
         let line = |note: &Note| {
             let who = match note.tasks {

@@ -1,18 +1,18 @@
-//! Finds the lines that matter in what a failed program printed. The end of a traceback of Python is
-//! often deep in a library, while the mistake is in the user's own files.
+//! Finds the lines that matter in what a failed program printed. The end of a traceback of Python
+//! is often deep in a library, while the mistake is in the user's own files.
 
-/// The most lines that are shown without a closer look.
+/// The maximum number of lines that are shown without a closer look.
 const LINES: usize = 12;
-/// The most frames in the user's own files.
+/// The maximum number of frames in the user's own files.
 const USER_FRAMES: usize = 6;
-/// The most lines of an error's message.
+/// The maximum number of lines of an error's message.
 const MESSAGE_LINES: usize = 6;
 
 pub(super) const HEADER: &str = "Traceback (most recent call last):";
 const LEFT_OUT: &str = "  …";
 
-/// The last traceback with the frames in the user's own files and the whole error, or the last lines.
-/// `is_input` says whether a task has an input of this name.
+/// The last traceback with the frames in the user's own files and the whole error, or the last
+/// lines. `is_input` says whether a task has an input of this name.
 pub(crate) fn important_lines(printed: &str, is_input: impl Fn(&str) -> bool) -> Vec<&str> {
     let lines: Vec<_> = printed.trim_end().lines().collect();
     let last = || lines[lines.len().saturating_sub(LINES)..].to_vec();
@@ -50,8 +50,8 @@ pub(crate) fn important_lines(printed: &str, is_input: impl Fn(&str) -> bool) ->
     shown
 }
 
-/// The file that the first line of a frame names. A program finds its inputs in its root directory and
-/// in `/in`. The frames of a notebook name the cell, too.
+/// The file that the first line of a frame names. A program finds its inputs in its root directory
+/// and in `/in`. The frames of a notebook name the cell, too.
 fn file_in(line: &str) -> Option<&str> {
     let (file, _) = line.trim_start().strip_prefix("File \"")?.split_once('"')?;
     let file = file.rsplit_once(", cell ").map_or(file, |(notebook, _)| notebook);

@@ -91,7 +91,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     ana.add_network(node, "0.000001");
 
     assert_fails(&ana.polity("grant accept ana.grant"), "would send all your commands");
-    assert_fails(&ana.north("storage tier list"), "does not go with");
+    assert_fails(&ana.north("storage tier list"), "cannot be used with");
     assert_fails(&ana.north("run copy.wasm --private"), "nothing was sent");
     assert_fails(&ana.north("run copy.wasm --priority high"), "cannot go ahead");
     assert_fails(&ana.north("run copy.wasm --price 1"), "one task can cost");

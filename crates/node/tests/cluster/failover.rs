@@ -74,7 +74,7 @@ fn a_minority_has_no_leader_and_refuses_jobs() {
     let dead = [cluster.kill(1), cluster.kill(2)];
     until("the cluster to have no leader", || cluster.status(0)["leader"].is_null().then_some(()));
     let status = cluster.node(0).polity(&["cluster", "status"]).ok();
-    assert!(status.out.contains("none: jobs wait until most of the machines"), "{}", status.out);
+    assert!(status.out.contains("none: jobs wait until most voting machines"), "{}", status.out);
     let run = ["run", "nothing.wasm", "--fresh", "--verify", "single", "-o", "refused"];
     let refused = cluster.node(0).polity(&run);
     assert_ne!(refused.code, Some(0));
@@ -95,7 +95,7 @@ fn a_follower_that_starts_alone_names_no_leader() {
     cluster.begin(1, &follower, Path::new(POLITY));
     until("the follower to answer", || cluster.node(1).status());
     let status = cluster.node(1).polity(&["cluster", "status"]).ok().out;
-    assert!(status.contains("none: jobs wait until most of the machines"), "{status}");
+    assert!(status.contains("none: jobs wait until most voting machines"), "{status}");
     for misleading in [" 0 entries", "not confirmed", "being added"] {
         assert!(!status.contains(misleading), "{status}");
     }

@@ -24,7 +24,7 @@ fn start_without_quorum(dir: &Path) -> Vec<Node> {
     nodes
 }
 
-const NO_QUORUM: &str = "The ledger has stopped: a new block needs 3 of the 4 validators, and this \
+const NO_QUORUM: &str = "The ledger has stalled: a new block needs 3 of the 4 validators, and this \
                          node reaches only 2 (itself included); the last block on this node, ";
 
 #[test]
@@ -43,7 +43,7 @@ fn an_agreement_without_a_quorum_names_the_missing_validators() {
     let doctor = nodes[0].polity(&["doctor"]);
     assert_eq!(doctor.code, Some(127), "{}", doctor.out);
     assert!(
-        doctor.out.contains("✗ validators  Connected are 2 of 4, and a new block needs 3."),
+        doctor.out.contains("✗ validators  2 of 4 are connected, and a new block needs 3."),
         "{doctor:?}"
     );
     assert!(doctor.out.lines().all(|line| line.chars().count() <= 80), "{}", doctor.out);

@@ -20,7 +20,7 @@ fn a_cancellation_ends_reruns_and_commands_are_undone_from_the_latest_on() {
     let (first, second) = (rerun(), rerun());
     let cancelled = fleet.polity(&["job", "cancel", &second, "--json"]).ok();
     assert_eq!(cancelled.json()["still_open"], json!([first]));
-    assert!(!cancelled.err.contains("No further device"), "{cancelled:?}");
+    assert!(!cancelled.err.contains("No more devices"), "{cancelled:?}");
     let cancelled = fleet.polity(&["job", "cancel", &failed]).ok();
     assert!(cancelled.err.contains(&short_id(&first)), "{cancelled:?}");
     assert_eq!(fleet.states_in(&fleet.describe(&first)), ["-", "not_run"]);

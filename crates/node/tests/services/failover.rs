@@ -151,7 +151,7 @@ fn state_stays_through_updates_stops_and_restarts_and_a_bad_update_changes_nothi
     assert_eq!(add(network.node(0), "a"), "a\n");
     let failed = network.polity(0, &["service", "update", "notes", "broken"]);
     assert!(
-        failed.err.contains("goes on as it was")
+        failed.err.contains("keeps running unchanged")
             && failed.err.contains("code 3; its last line: oops"),
         "{failed:?}"
     );
@@ -170,7 +170,7 @@ fn state_stays_through_updates_stops_and_restarts_and_a_bad_update_changes_nothi
     network.polity(0, &["storage", "gc", "--grace", "0"]).ok();
     network.polity(0, &["service", "export", "notes", "--state", "-o", "copy"]).ok();
     assert_eq!(shell(&dir, "xargs < copy/data/words"), "a b c2 d2\n");
-    assert!(network.polity(0, &["service", "remove", "notes"]).err.contains("has a state"));
+    assert!(network.polity(0, &["service", "remove", "notes"]).err.contains("has state"));
     network.polity(0, &["service", "resume", "notes"]).ok();
     assert_eq!(add(network.node(0), "e"), "a b c2 d2 e2\n");
 }

@@ -167,7 +167,7 @@ fn a_flow_is_fed_changed_traced_and_proven() {
     assert!(polity("stream explain pick").ok().out.contains("is stopped"));
     let receipts = polity("stream receipts pick -o receipts").ok().out;
     polity(&format!("verify {}", receipts.lines().next().unwrap())).ok();
-    assert!(polity("stream run pick.toml --detach").ok().err.contains("goes on"));
+    assert!(polity("stream run pick.toml --detach").ok().err.contains("is running"));
     send(&[5], "--end");
     assert_eq!(polity("stream run pick.toml --json").ok().json()["state"], "finished");
     let written = fs::read_to_string(machine.path("project/out.txt")).unwrap();
@@ -215,7 +215,7 @@ fn rules_with_an_error_are_refused_and_right_ones_get_a_version() {
     let refused = polity("stream rules alarm wrong.txt");
     assert!(refused.code != Some(0) && refused.err.contains("line 2 of the rules"), "{refused:?}");
     assert_eq!(polity("stream rules alarm --stage b new.txt --json").ok().json()["version"], 2);
-    assert!(polity("down").ok().err.contains("1 flow stands still"));
+    assert!(polity("down").ok().err.contains("1 flow is stalled"));
 }
 
 #[test]

@@ -19,7 +19,8 @@ use std::io::{IsTerminal, stdin};
 const AFTER: &str = "\
 You have an account with every owner whose machines you used, or who used yours.
 There is no coin: amounts are in a unit that the two of you agree on, and you
-pay each other as you like. Work without a price is counted, and costs nothing.
+pay each other however you like. Work without a price is counted, and costs
+nothing.
 
 Examples:
   polity account list
@@ -70,7 +71,7 @@ pub(super) enum Command {
     /// Report that you have paid an owner
     #[command(after_help = PAID_AFTER)]
     Paid(PaymentArgs),
-    /// Write a statement that anybody can verify, with CSV and journal
+    /// Write a verifiable statement, with CSV and journal exports
     Statement(statement::WriteArgs),
     /// Show the tasks and payments in which two statements differ
     #[command(alias = "compare")]

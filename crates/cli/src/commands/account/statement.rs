@@ -35,10 +35,10 @@ Examples:
   polity verify january";
 
 const COMPARE_AFTER: &str = "\
-Verifies and compares two statements of one account, without a node. Those of
-the two owners must have the same entries and balances. One of a later period
-must continue the earlier one, and bill nothing again. The exit code is 123 if
-they differ.
+Verifies and compares two statements of one account, without a node. The two
+owners' statements must have the same entries and balances. A later period must
+continue the earlier one, and bill nothing twice. The exit code is 123 if they
+differ.
 
 Examples:
   polity account diff january january-of-lab-b

@@ -1,4 +1,4 @@
-//! `polity cluster add`: prints the line with which another machine joins the cluster.
+//! `polity cluster add`: prints the line that lets another machine join the cluster.
 
 use super::super::{Context, invite};
 use crate::connect;
@@ -21,7 +21,7 @@ pub(in crate::commands) struct Args {
     /// The key of a machine that you removed, so that it can join again with an empty directory
     #[arg(value_name = "KEY")]
     node: Option<PublicKey>,
-    /// How long the line can be used: 1h, 7d
+    /// How long the line stays valid: 1h, 7d
     #[arg(long = "for", alias = "lifetime", value_name = "T", default_value = "1d", value_parser = text::parse_duration)]
     lifetime: Duration,
 }

@@ -82,12 +82,12 @@ async fn write(
     draft: &mut NamedTempFile,
     path: &Path,
 ) -> Result<(), Failure> {
-    let most = 2 * backup::STATE_BYTES + (backup::HEAD_BYTES + 64) as u64;
+    let max_bytes = 2 * backup::STATE_BYTES + (backup::HEAD_BYTES + 64) as u64;
     let mut written = 0;
     while let Some(piece) = bytes.next().await {
         let piece = piece?;
         written += piece.len() as u64;
-        if written > most {
+        if written > max_bytes {
             let what = "the copy that the node sent is too large";
             return Err(Failure::new(Exit::Unverified, what));
         }

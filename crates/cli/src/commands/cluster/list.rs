@@ -12,7 +12,6 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-/// A table of the members.
 pub(super) fn table(cluster: &ClusterInfo) -> String {
     let head = ["NODE", "ROLE", "CONNECTED", "LAGS", "RUNS", "TAKES WORK", "LABELS"];
     let rows: Vec<_> = cluster.members.iter().map(|member| row(cluster, member)).collect();

@@ -19,7 +19,7 @@ use identity::PublicKey;
 
 const AFTER: &str = "\
 Your machines that joined with 'polity invite --mine' share one queue of jobs.
-If one of them fails, the others go on. An odd number of them votes on every
+If one of them fails, the others continue. An odd number of them votes on every
 change of the queue, and one leads; the others keep copies.
 
 Examples:
@@ -27,7 +27,7 @@ Examples:
   polity cluster add > line.txt          a line for one more machine
   polity node drain 7hTqK2Lm             before you stop a machine
   polity cluster backup -o home.backup   a copy of the queue, to keep elsewhere
-  polity cluster recover                 if most machines are lost for ever";
+  polity cluster recover                 if most machines are lost for good";
 
 /// `polity cluster`
 #[derive(Debug, clap::Subcommand)]
@@ -38,7 +38,7 @@ pub(super) enum Command {
     /// List your machines
     #[command(alias = "members")]
     List,
-    /// Print a line with which one more machine of yours can join
+    /// Print a line that lets another of your machines join
     Add(add::Args),
     /// Remove a machine
     Remove(remove::Args),
@@ -50,9 +50,9 @@ pub(super) enum Command {
     Transfer(transfer::Args),
     /// Save a copy of the queue of jobs
     Backup(backup::Args),
-    /// Go on with one machine after most were lost for ever
+    /// Continue with one machine after most are lost for good
     Recover(recover::Args),
-    /// Go on with one machine from a saved copy after all were lost
+    /// Restore a backup on one machine after all are lost
     Restore(restore::Args),
 }
 

@@ -6,32 +6,32 @@ use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Quota, QuotaInfo};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 
 const AFTER: &str = "\
-The usual limits are in [work.quota] of config.toml. Your machines refuse a job
-that exceeds its owner's limits for jobs and tasks. A replica is one run of a
-task on one node; further replicas wait.
+The default limits are in [work.quota] of config.toml. Your machines refuse a
+job that exceeds its owner's limits for jobs and tasks. A replica is one run of
+a task on one node; further replicas wait.
 
 Examples:
   polity cluster quota                            use and limits of all owners
   polity cluster quota guest --jobs 2 --tasks 1000
-  polity cluster quota guest --remove             back to the usual limits";
+  polity cluster quota guest --remove             back to the default limits";
 
 /// `polity cluster quota`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The owner, given by name or key. Default: list all
+    /// The owner, by name or key. Default: list all
     #[arg(value_name = "OWNER")]
     owner: Option<String>,
-    /// Jobs at a time
+    /// The maximum number of unfinished jobs
     #[arg(long, value_name = "N", requires = "owner")]
     jobs: Option<u32>,
-    /// Tasks of these jobs together
+    /// The maximum number of tasks in those jobs together
     #[arg(long, value_name = "N", requires = "owner")]
     tasks: Option<u32>,
-    /// Replicas that run at a time
+    /// The maximum number of replicas running at once
     #[arg(long, value_name = "N", requires = "owner")]
     replicas: Option<u32>,
-    /// Remove the owner's quota, so that the usual limits apply
+    /// Remove the owner's quota, so that the default limits apply
     #[arg(long = "remove", alias = "default", requires = "owner", conflicts_with_all = ["jobs", "tasks", "replicas"])]
     default: bool,
 }
@@ -48,7 +48,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let owner_id = text::short_id(owner);
     if args.default {
         api.manage(ClusterChange::Quota { owner, quota: None }).await?;
-        context.out.print_message(format!("{owner_id} has the usual limits."));
+        context.out.print_message(format!("{owner_id} has the default limits."));
         return Ok(Exit::Success);
     }
     let cluster = api.cluster_current().await?;
@@ -85,10 +85,7 @@ impl Args {
 }
 
 fn quota_text(Quota { jobs, tasks, replicas }: Quota) -> String {
-    let plural = |count: u32, noun| match count {
-        1 => format!("1 {noun}"),
-        more => format!("{} {noun}s", text::format_number(more.into())),
-    };
+    let plural = |count: u32, noun: &str| text::plural(count as usize, noun);
     let (jobs, tasks) = (plural(jobs, "job"), plural(tasks, "task"));
     format!("{jobs} with {tasks} and {}", plural(replicas, "replica"))
 }
@@ -98,7 +95,7 @@ fn table(cluster: &ClusterInfo, names: &OwnerNames) -> String {
     let head = ["OWNER", "JOBS", "TASKS", "REPLICAS", "QUOTA"];
     let rows: Vec<_> = cluster.quotas.iter().map(|info| row(info, names)).collect();
     let default_text =
-        cluster.usual_quota.map(|usual| format!("The usual limit is {}", quota_text(usual)));
+        cluster.usual_quota.map(|usual| format!("The default limit is {}", quota_text(usual)));
     let default_text = default_text.map(|usual| format!("{usual} at a time.\n"));
     let table = if rows.is_empty() { String::new() } else { out::table(&head, &rows) };
     table + &default_text.unwrap_or_default()

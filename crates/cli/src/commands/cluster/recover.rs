@@ -1,5 +1,5 @@
 //! `polity cluster recover`: makes a stopped machine a cluster of its own after a majority was lost
-//! for ever.
+//! for good.
 
 use super::super::{Context, confirm};
 use client::{
@@ -11,8 +11,8 @@ use client::{
 use serde_json::json;
 
 const AFTER: &str = "\
-Use this if you lost half of your machines or more for ever, so that the others
-cannot go on. First stop the node on this machine. The machine then goes on
+Use this if you lost half of your machines or more for good, so that the others
+cannot continue. First stop the node on this machine. The machine then continues
 alone, with the jobs that it knows, and keeps its old data in another directory.
 
 Never do this while the lost machines could come back: there would be two
@@ -34,7 +34,7 @@ pub(in crate::commands) struct Args {
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
     crate::node_user::refuse_root(&data)?;
-    let question = "Shall this machine go on alone?";
+    let question = "Should this machine continue alone?";
     continue_from(
         args.yes,
         question,
@@ -67,7 +67,6 @@ pub(super) fn continue_from(
     report_result(restarted, refused, context)
 }
 
-/// Reports the result.
 fn report_result(
     restarted: anyhow::Result<Option<RestartedCluster>>,
     refused: Option<Failure>,
@@ -103,8 +102,8 @@ fn describe(saved: &SavedCluster) -> String {
         .collect();
     let lost = if lost.is_empty() { "  none".into() } else { lost.join("\n") };
     let what = text::wrap_sentences(
-        "Everything that the other machines did without this one since then can be lost. Submit \
-         jobs again that you submitted later. The results of tasks that ended later are on the \
+        "Everything that the other machines did without this one since then can be lost. Resubmit \
+         any jobs that you submitted later. The results of tasks that ended later are on the \
          ledger, and their files on the machines that stored them.",
     );
     format!(

@@ -7,8 +7,8 @@ use client::{exit::Exit, failure::Failure, text};
 
 const AFTER: &str = "\
 The machine keeps its directory, but cannot join again as it is. To add it
-again, type 'polity cluster add KEY', and let it join with an empty directory.
-To keep out a machine that has not joined yet, give its whole key.
+again, run 'polity cluster add KEY', and let it join with an empty directory.
+To keep out a machine that has not joined yet, give its full key.
 For a machine that is lost or stolen, use 'polity node remove'.
 
 Examples:
@@ -18,7 +18,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The machine, given by its name, its node's key, or either end of the key
+    /// The machine: its name, its key, or either end of the key
     #[arg(value_name = "NODE")]
     node: String,
 }

@@ -4,13 +4,12 @@ use super::super::{Context, scheduling_options};
 use crate::{connect, device_names::DeviceNames, out};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Reservation};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
-use protocol::Time;
 use std::{collections::BTreeSet, time::Duration};
 
 const AFTER: &str = "\
-Each node that you name reserves this capacity, until the time is over. Jobs of
-other owners get the rest. If you reserve a part of the cores, the same part of
-the places for tasks without own cores is reserved too.
+Each node that you name reserves this capacity until the reservation ends. Jobs
+of other owners get the rest. If you reserve a share of the cores, the same
+share of the slots for tasks without dedicated cores is reserved too.
 
 Examples:
   polity cluster reserve                          all reservations
@@ -24,10 +23,10 @@ pub(in crate::commands) struct Args {
     /// Name of the reservation; replaces an earlier one of this name. Default: list all
     #[arg(value_name = "NAME")]
     name: Option<String>,
-    /// The owner whose jobs get the capacity, given by name or key. Default: you
+    /// The owner whose jobs get the capacity, by name or key. Default: you
     #[arg(long, value_name = "O", requires = "name")]
     owner: Option<String>,
-    /// A node that reserves capacity, given by its name, its key, or either end of the key. Default:
+    /// A node that reserves capacity: its name, its key, or either end of the key. Default:
     /// your own
     #[arg(long, value_name = "N", requires = "name")]
     node: Vec<String>,
@@ -40,7 +39,7 @@ pub(in crate::commands) struct Args {
     /// GPUs on each node
     #[arg(long, value_name = "N", requires = "name")]
     gpus: Option<u16>,
-    /// Time until it begins: 30m, 6h. Default: at once
+    /// Time until it begins: 30m, 6h. Default: now
     #[arg(long = "in", value_name = "T", value_parser = text::parse_duration, requires = "name")]
     after: Option<Duration>,
     /// How long it lasts: 30m, 2h
@@ -145,7 +144,6 @@ fn capacity_text(reserved: &Reservation) -> String {
     if parts.is_empty() { "nothing".into() } else { parts.join(", ") }
 }
 
-/// A table of reservations.
 fn table(cluster: &ClusterInfo, names: &OwnerNames) -> String {
     if cluster.reservations.is_empty() {
         return "There are no reservations.\n".into();
@@ -157,11 +155,6 @@ fn table(cluster: &ClusterInfo, names: &OwnerNames) -> String {
             (Some(only), None) => text::short_id(only),
             _ => text::plural(reserved.nodes.len(), "node"),
         };
-        // To the minute, because reservations need no more precision.
-        let time_text = |time: Time| {
-            let time_text = text::format_time(time);
-            time_text.get(..16).map_or(time_text.clone(), |minute| format!("{minute}Z"))
-        };
         vec![
             text::escape(name).into_owned(),
             names
@@ -169,8 +162,8 @@ fn table(cluster: &ClusterInfo, names: &OwnerNames) -> String {
                 .map_or_else(|| text::short_id(reserved.owner), str::to_string),
             capacity_text(reserved),
             nodes,
-            time_text(reserved.from),
-            time_text(reserved.until),
+            out::minute(reserved.from),
+            out::minute(reserved.until),
         ]
     };
     let rows: Vec<_> = cluster.reservations.iter().map(row).collect();

@@ -13,9 +13,9 @@ use std::path::PathBuf;
 const AFTER: &str = "\
 Use this if you lost all your machines. First let a new machine join as one of
 yours (see 'polity up --help'), and stop its node. It must have no jobs and no
-cluster keys. It then goes on with the jobs and keys of the copy. The results of
-tasks that ended later are on the ledger. The copy has no programs and inputs:
-bring them back with 'polity import'.
+cluster keys. It then continues with the jobs and keys of the copy. The results
+of tasks that ended later are on the ledger. The copy has no programs and
+inputs: bring them back with 'polity import'.
 
 Examples:
   polity cluster restore home.backup --data /srv/polity";
@@ -27,7 +27,7 @@ pub(in crate::commands) struct Args {
     /// The file that 'polity cluster backup' wrote
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -35,7 +35,7 @@ pub(in crate::commands) struct Args {
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
     crate::node_user::refuse_root(&data)?;
-    let question = "Shall this machine go on with this copy?";
+    let question = "Should this machine continue with this copy?";
     let restart = |confirm: Confirm<'_>| context.launch.restore(&data, &args.file, confirm);
     recover::continue_from(args.yes, question, describe, restart, context)
 }

@@ -34,7 +34,7 @@ fn show(cluster: &ClusterInfo) -> String {
     let leader = match cluster.leader {
         Some(leader) if leader == cluster.node => format!("{leader}\nthis node"),
         Some(leader) => leader.to_string(),
-        None => "none: jobs wait until most of the machines that vote are connected".into(),
+        None => "none: jobs wait until most voting machines are connected".into(),
     };
     let ahead = cluster.last.saturating_sub(cluster.committed);
     let mut log = format!("{} entries in term {}", text::format_number(cluster.last), cluster.term);

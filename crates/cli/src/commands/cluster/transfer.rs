@@ -15,7 +15,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The machine that shall lead, given by its name, its node's key, or either end of the key
+    /// The machine that should lead: its name, its key, or either end of the key
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }

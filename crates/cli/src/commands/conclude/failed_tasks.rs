@@ -19,7 +19,7 @@ use client::{
 use protocol::{End, JobId, NotAgreed, Trap};
 use std::{borrow::Cow, collections::BTreeSet};
 
-/// The most failed tasks that are listed with their ends.
+/// The maximum number of failed tasks that are listed with their ends.
 const ENDED: usize = 20;
 /// The bytes that are read from the end of what one of them printed. A traceback can be long.
 const PRINTED_BYTES: u64 = 64 << 10;
@@ -65,7 +65,7 @@ pub(super) async fn print(
         let logs = command_line(run.data, &format!("job logs {job}"), &[]);
         out.print_message(format!("{what}:\n  {logs}\n  {explain}"));
     }
-    // A program in Rust reports an error with a trap. No advice helps one that met a limit.
+    // A program in Rust reports an error with a trap. No advice helps one that hit a limit.
     let has_error = failed.iter().any(|(_, end)| matches!(end, End::Exit(_) | End::Trap(_)));
     let printed = printed.map(|(_, printed)| printed).unwrap_or_default();
     if has_error && let Some(advice) = run.origin.advice(&printed) {
@@ -74,8 +74,8 @@ pub(super) async fn print(
     if has_partial_files(followed_result) {
         let dir = run.results.dir().join(layout::OWN_DIR).join(layout::PARTIAL);
         out.print_message(format!(
-            "Files of a task that was stopped may be cut off, so they are apart from the results, in \
-             {}",
+            "Files of a task that was stopped may be incomplete, so they are kept apart from \
+             the results, in {}",
             text::path(&dir)
         ));
     }
@@ -145,8 +145,8 @@ fn suggestions(run: &RunContext<'_>, job: JobId, ends: &BTreeSet<End>) -> Vec<St
     let options: Vec<_> =
         ends.iter().filter_map(|end| limit_options::raised(*end, &run.limits)).collect();
     if !options.is_empty() {
-        // With results that were known before, the job has only a part of the run in the directory. A
-        // rerun knows where the rest is.
+        // With results that were known before, the job has only a part of the run in the directory.
+        // A rerun knows where the rest is.
         let is_whole = run.known.is_empty() || Reruns::of(run.data).original(&job).is_some();
         let (output, dir) = match is_whole {
             true => (" -o", vec![path_arg(run.results.requested_dir())]),

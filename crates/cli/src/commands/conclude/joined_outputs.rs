@@ -24,7 +24,7 @@ use std::{
     collections::{BTreeSet, HashMap, HashSet},
 };
 
-/// The most task names in one line.
+/// The maximum number of task names in one line.
 const NAMED: usize = 3;
 
 /// The available results of successful tasks, by their names.
@@ -92,7 +92,7 @@ pub(super) fn join(
                 without.iter().map(String::as_str).collect(),
             ),
             (
-                "kept whole because of another first line",
+                "kept whole because their first line differs",
                 other_header.iter().map(String::as_str).collect(),
             ),
         ];
@@ -108,7 +108,7 @@ pub(super) fn join(
             let beside = previous.file_name().map(|name| file.with_file_name(name));
             let previous = beside.filter(|beside| beside.exists()).unwrap_or(previous.clone());
             out.print_message(format!(
-                "{} had other content before, which is in {} now.",
+                "{} had other content, which is now in {}.",
                 text::path(file),
                 text::path(&previous)
             ));

@@ -40,7 +40,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most task names in one line.
+/// The maximum number of task names in one line.
 const NAMED: usize = 3;
 
 /// The result of a run.
@@ -185,7 +185,7 @@ async fn store_receipt<N: NodeApi>(
             let bytes = node.receipt(job).await?;
             conclusion.receipt = Some(results.write_receipt(&bytes)?);
             match receipt::check(&bytes, genesis, job, &conclusion.followed_result.job_progress) {
-                // The verified receipt counts more than the events.
+                // The verified receipt takes precedence over the events.
                 Ok((receipt, report)) => {
                     conclusion.usage = cost::usage(&receipt, &report);
                     conclusion.refuted = refuted_nodes(&report);
@@ -269,8 +269,8 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
     };
     match (followed_result.why, &job) {
         (EndReason::Interrupted, Some(job)) => out.print_message(format!(
-            "The job goes on. Wait for it again with the same command, or with:\n  {back}\nCancel \
-             it with:\n  {}",
+            "The job keeps running. Wait for it again with the same command, or with:\n  \
+             {back}\nCancel it with:\n  {}",
             command(&format!("job cancel {job}"))
         )),
         (EndReason::Interrupted, None) => {
@@ -280,7 +280,7 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
         }
         (EndReason::TimedOut, _) => {
             out.print_message(format!(
-                "The time of --timeout is over, so the job ends. Fetch what there is with:\n  \
+                "--timeout has expired, so the job ends. Fetch the available results with:\n  \
                  {back}"
             ));
         }

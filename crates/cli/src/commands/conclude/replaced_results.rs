@@ -1,4 +1,4 @@
-//! Lets the results of a run take the place of those of an earlier run in the same directory, and says
+//! Replaces the results of an earlier run in the same directory, and says
 //! so.
 
 use super::run_context::RunContext;
@@ -28,8 +28,8 @@ pub(in crate::commands) fn announce(results: &ResultsDir, out: Out) {
     }
 }
 
-/// Replaces the earlier results, if there are any. They stay if tasks succeeded then and none did now:
-/// the new program probably has a mistake. All results and receipts of the run are on disk.
+/// Replaces the earlier results, if there are any. They stay if tasks succeeded then and none did
+/// now: the new program probably has a mistake. All results and receipts of the run are on disk.
 pub(super) fn replace(
     followed_result: &FollowResult,
     run: &mut RunContext<'_>,
@@ -64,7 +64,7 @@ pub(super) fn replace(
                 back.unwrap_or_default()
             ));
             if let Err(failure) = removed {
-                out.print_message(format!("A part of the earlier results is in {new}: {failure}"));
+                out.print_message(format!("Some of the earlier results are in {new}: {failure}"));
             }
         }
         Some(Replacement::Refused(failure)) => {

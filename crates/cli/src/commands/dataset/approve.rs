@@ -1,4 +1,4 @@
-//! `polity dataset approve`, `withdraw` and `approvals`: the code that may train on a dataset.
+//! `polity dataset approve`, `revoke` and `approvals`: the code that may train on a dataset.
 
 use super::{
     super::{Context, install},

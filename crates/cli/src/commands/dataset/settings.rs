@@ -29,8 +29,8 @@ Examples:
   polity dataset add beds beds.csv --epsilon-budget 1 --partner bo --partner cy";
 
 const AFTER_SET: &str = "\
-The budget is a total that includes what is spent. Exact answers are given with
-one set of sites only; repeat --exact to allow a new set.
+The budget is a total that includes what is already spent. Exact answers are
+given with one set of sites only; repeat --exact to allow a new set.
 
 Examples:
   polity dataset set patients --epsilon-budget 5
@@ -83,7 +83,8 @@ struct Consent {
     /// Answer only if this owner, which may be you, is an aggregator; if repeated, any one of them
     #[arg(long, value_name = "OWNER")]
     aggregator: Vec<String>,
-    /// Also answer without noise. Two such answers can reveal one person, so trust all who may ask
+    /// Also answer without noise. Two such answers can reveal one person, so you must trust
+    /// everybody who may ask
     #[arg(long, requires = "min_cell")]
     exact: bool,
     /// Refuse an exact answer if a cell has fewer of your rows

@@ -48,7 +48,7 @@ pub(in crate::commands) struct Args {
     checked: bool,
     #[command(flatten)]
     sites: SiteOptions,
-    /// Go on without sites that refuse or are offline
+    /// Continue without sites that refuse or are offline
     #[arg(long, help_heading = "Sites")]
     partial: bool,
     #[command(flatten)]

@@ -28,8 +28,8 @@ macro_rules! weeks {
 /// A year of weather at two airports. With fewer files a lying node could get no task to lie about.
 const DATA: [[(&str, &str); 52]; 2] = [weeks!("JFK"), weeks!("LGA")];
 
-/// Writes the program and the data to `directory`. Returns the program's path, and a pattern for the
-/// data.
+/// Writes the program and the data to `directory`. Returns the program's path, and a pattern for
+/// the data.
 pub(super) fn write(directory: &Path) -> Result<(PathBuf, Vec<String>), Failure> {
     let write = |name: &str, content: &[u8]| {
         let path = directory.join(name);

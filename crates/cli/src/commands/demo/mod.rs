@@ -359,7 +359,7 @@ impl Demo<'_> {
     fn print_next_steps(&self, demo_dir: &DemoDir, lied: bool) {
         let dir = text::path(self.dir);
         if demo_dir.keep {
-            self.step("Done. What to type next");
+            self.step("Done. What to run next");
             if lied {
                 let file = format!("{dir}/out/{EVIDENCE}");
                 self.print_indented(&format!(
@@ -373,7 +373,7 @@ impl Demo<'_> {
                  polity ledger head --data {dir}/owner-1"
             ));
         } else {
-            self.step(&format!("Done. The demo removes {dir}. What to type next"));
+            self.step(&format!("Done. The demo removes {dir}. What to run next"));
             self.print_indented(
                 "polity demo --keep …                the same, and keep the results\n\
                  polity key show --listen 4870       your own keys, to found a network\n\

@@ -65,6 +65,6 @@ async fn output(command: &mut Command) -> Result<String, Failure> {
     if done.status.success() {
         return Ok(String::from_utf8_lossy(&done.stdout).into());
     }
-    let message = format!("the demo cannot go on\n{}", String::from_utf8_lossy(&done.stderr));
+    let message = format!("the demo cannot continue\n{}", String::from_utf8_lossy(&done.stderr));
     Err(Failure::new(Exit::Refused, message.trim_end()))
 }

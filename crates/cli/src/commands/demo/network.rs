@@ -4,12 +4,11 @@
 use super::liars::Liar;
 use crate::connect;
 use api::{NodeApi, Status};
-use client::{data::DataDir, exit::Exit, failure::Failure, machine, text};
+use client::{data::DataDir, exit::Exit, failure::Failure, machine, text, whole_file};
 use identity::{NetworkId, Signed};
 use protocol::{Founder, Genesis, Params, RULES};
 use std::{
     fs::{self, File},
-    io::{Read, Seek, SeekFrom},
     net::{Ipv4Addr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     process::Stdio,
@@ -20,7 +19,6 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// The names of the owners.
 const NAMES: [&str; 16] = [
     "Alder", "Birch", "Cedar", "Elm", "Fir", "Gorse", "Hazel", "Juniper", "Larch", "Maple", "Oak",
     "Pine", "Rowan", "Sorrel", "Thyme", "Willow",
@@ -226,18 +224,12 @@ impl NodeProcess {
 
     fn failure(&self, what: &str) -> Failure {
         let dir = text::path(self.data.root());
-        let log = tail(&self.log).unwrap_or_else(|error| error.to_string());
+        let log = match whole_file::read_end(&self.log, TAIL_BYTES) {
+            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            Err(error) => error.to_string(),
+        };
         Failure::internal(format!("the node in {dir} did not start: {what}\n{log}"))
     }
-}
-
-fn tail(path: &Path) -> std::io::Result<String> {
-    let mut file = File::open(path)?;
-    let size = file.metadata()?.len();
-    file.seek(SeekFrom::Start(size.saturating_sub(TAIL_BYTES)))?;
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! The result of one check of `polity doctor`.
 
-use crate::out::{Out, Tone};
+use crate::{
+    job::explain::capitalized,
+    out::{Out, Tone},
+};
 use client::{failure::Failure, text};
 use serde::Serialize;
 
@@ -72,12 +75,6 @@ impl Check {
         let lines = lines.join(&format!("\n{:indent$}", ""));
         format!("{} {:NAME$}  {lines}\n", out.paint_data(tone, sign), self.check)
     }
-}
-
-/// The text with a capital first letter.
-pub(super) fn capitalized(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map(|first| first.to_uppercase().chain(chars).collect()).unwrap_or_default()
 }
 
 #[cfg(test)]

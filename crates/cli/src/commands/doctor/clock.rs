@@ -44,7 +44,7 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
     match ClockProblem::of(&node.nodes, &node.status) {
         Some(ClockProblem::Others(ahead_ms)) => {
             let off = direction(-ahead_ms);
-            return Check::bad("clock", format!("It is {off} those of other machines."))
+            return Check::bad("clock", format!("It is {off} the clocks of other machines."))
                 .next(SET_CLOCK);
         }
         Some(ClockProblem::Block(ahead_ms)) => {
@@ -65,7 +65,7 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
         let off = direction(about.ahead_ms);
         let (name, node) = (&info.owner_name, info.node.short());
         let message =
-            format!("It agrees with most others; that of …{node} (owner {name}) is {off} it.");
+            format!("It agrees with most others; the clock of …{node} (owner {name}) is {off} it.");
         return Check::warn("clock", message).next("tell this owner to set the clock");
     }
     let ahead_ms = node.status.head_time.since_ms(now);
@@ -86,7 +86,7 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
         }
         count => {
             let peers = text::plural(count, "other node");
-            Check::good("clock", format!("It agrees with those of {peers}, within 5 s."))
+            Check::good("clock", format!("It agrees with the clocks of {peers}, within 5 s."))
         }
     }
 }

@@ -13,11 +13,11 @@ use std::{
     path::Path,
 };
 
-/// The files with secrets. Those of further executors have other names.
+/// The files with secrets. Those of additional executors have other names.
 const SECRETS: [&str; 3] = ["owner.key", "node.key", "api.token"];
 
 /// The advice for a user without access to the directory.
-const USE_OWNER: &str = "type the command as the user who runs the node";
+const USE_OWNER: &str = "run the command as the user who runs the node";
 
 /// The result if this user may not access the directory. Nothing else can be checked then.
 pub(super) fn access_denied(data: &DataDir) -> Option<Check> {
@@ -34,8 +34,8 @@ pub(super) fn checks(data: &DataDir) -> Vec<Check> {
     let shown = text::path(root);
     let which = match data.origin() {
         DirOrigin::Named => "the directory that you named",
-        DirOrigin::Own => "that of your own node",
-        DirOrigin::Embedded => "that of the node in the background",
+        DirOrigin::Own => "your own node's",
+        DirOrigin::Embedded => "the background node's",
     };
     let Ok(metadata) = fs::metadata(root) else {
         let next = match data.origin() {

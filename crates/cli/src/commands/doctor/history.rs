@@ -121,8 +121,8 @@ fn decline(part: &Part, hours: &[HourlyLoad]) -> Option<Check> {
     })
 }
 
-/// The recent and the usual median, if the recent one is twice that of even a busy hour. So a nightly
-/// job is not a surge.
+/// The recent and the usual median, if the recent one is twice that of even a busy hour. So a
+/// nightly job is not a surge.
 fn surge(
     past: &[HourlyLoad],
     recent: &[HourlyLoad],

@@ -20,6 +20,7 @@ mod tiers;
 mod trust;
 
 use super::Context;
+use crate::job::explain::capitalized;
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
 use check::{Check, Grade};
 use client::{
@@ -120,28 +121,22 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     checks.extend(running::checks(&facts));
     checks.extend(facts.node.iter().flat_map(|node| flows::checks(&node.flows)));
     if let (Some(answers), Ok(node)) = (&facts.node, client::connect::running(data)) {
-        let rotation = key_schedule::check(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, rotation).await.unwrap_or_default());
-        let datasets = datasets::checks(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, datasets).await.unwrap_or_default());
-        let history = history::checks(&node, answers.status.clock);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, history).await.unwrap_or_default());
-        checks.extend(
-            tokio::time::timeout(ANSWER_TIMEOUT, trust::checks(&node)).await.unwrap_or_default(),
-        );
-        checks.extend(
-            tokio::time::timeout(ANSWER_TIMEOUT, services::checks(&node)).await.unwrap_or_default(),
-        );
-        let holds = holds::check(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, holds).await.unwrap_or_default());
-        let slurm = slurm::checks(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, slurm).await.unwrap_or_default());
-        let tiers = tiers::checks(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, tiers).await.unwrap_or_default());
-        let accounts = accounts::checks(&node);
-        checks.extend(tokio::time::timeout(ANSWER_TIMEOUT, accounts).await.unwrap_or_default());
+        checks.extend(in_time(key_schedule::check(&node)).await);
+        checks.extend(in_time(datasets::checks(&node)).await);
+        checks.extend(in_time(history::checks(&node, answers.status.clock)).await);
+        checks.extend(in_time(trust::checks(&node)).await);
+        checks.extend(in_time(services::checks(&node)).await);
+        checks.extend(in_time(holds::check(&node)).await);
+        checks.extend(in_time(slurm::checks(&node)).await);
+        checks.extend(in_time(tiers::checks(&node)).await);
+        checks.extend(in_time(accounts::checks(&node)).await);
     }
     checks
+}
+
+/// The result of a check, or an empty one if the node does not answer in time.
+async fn in_time<T: Default>(check: impl Future<Output = T>) -> T {
+    tokio::time::timeout(ANSWER_TIMEOUT, check).await.unwrap_or_default()
 }
 
 /// Why config.toml cannot be used, in one sentence. The quoted source lines of the parser's error
@@ -175,7 +170,7 @@ async fn ask(data: &DataDir, pid: Option<i32>) -> (Check, Option<NodeAnswers>) {
             (Check::good("node", message), Some(answers))
         }
         Ok(Err(failure)) if failure.exit == Exit::NoNode && pid.is_none() => {
-            let check = Check::warn("node", format!("{}.", check::capitalized(&failure.message)));
+            let check = Check::warn("node", format!("{}.", capitalized(&failure.message)));
             (Check { next: failure.next, ..check }, None)
         }
         Ok(Err(failure)) => {
@@ -201,7 +196,7 @@ fn engine(context: &Context<'_>) -> Check {
         ),
         Err(error) => Check::bad(
             "engine",
-            format!("This machine computes a test program wrongly: {error:#}."),
+            format!("This machine gets a wrong result for a test program: {error:#}."),
         )
         .next("do not run a node here; check the processor and the memory"),
     }

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-/// The most addresses that are checked.
+/// The maximum number of addresses that are checked.
 const ADDRESSES: usize = 8;
 
 /// The transport protocol of an address.
@@ -106,8 +106,8 @@ fn bind(transport: Transport, addr: SocketAddr) -> io::Result<()> {
     }
 }
 
-/// Parses a multiaddr such as `/ip4/0.0.0.0/udp/4870/quic-v1`. The port in an address over a relay is
-/// one of the relay.
+/// Parses a multiaddr such as `/ip4/0.0.0.0/udp/4870/quic-v1`. The port in an address over a relay
+/// is one of the relay.
 fn parse_address(text: &str) -> Option<(Transport, SocketAddr)> {
     if text.contains("/p2p-circuit") {
         return None;
@@ -125,8 +125,8 @@ fn parse_address(text: &str) -> Option<(Transport, SocketAddr)> {
     Some((transport, SocketAddr::new(ip, parts.next()?.parse().ok()?)))
 }
 
-/// The process that listens on a port, with its name, if this user may see it (`proc(5)`). Several can
-/// listen on it, each on another address; then it is `own` if that is one of them.
+/// The process that listens on a port, with its name, if this user may see it (`proc(5)`). Several
+/// can listen on it, each on another address; then it is `own` if that is one of them.
 fn listening_process(transport: Transport, port: u16, own: Option<i32>) -> Option<(i32, String)> {
     let tables =
         [format!("/proc/net/{}", transport.name()), format!("/proc/net/{}6", transport.name())];

@@ -1,13 +1,16 @@
 //! Checks that need a running node: admission, cluster, versions, peers, validators and the ledger.
 
-use super::{Check, NodeAnswers, NodeFacts, check::capitalized};
-use crate::reachability::{self, Reached};
+use super::{Check, NodeAnswers, NodeFacts};
+use crate::{
+    job::explain::capitalized,
+    reachability::{self, Reached},
+};
 use api::{ClusterInfo, LedgerSync, NodeInfo};
 use client::{data::DataDir, text};
 use protocol::{Certificate, Distinct};
 use std::{collections::BTreeSet, time::Duration};
 
-/// The most names in one sentence.
+/// The maximum number of names in one sentence.
 const NAMED: usize = 6;
 
 pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
@@ -72,7 +75,7 @@ fn owner_key(data: &DataDir, node: &NodeAnswers) -> Option<Check> {
     // Nobody else knows the owner of a node in the background.
     (node.status.distinct == Distinct::Owners).then(|| match keys.recovery_keys.len() {
         0 => Check::warn("owner key", "Nothing can replace owner.key if it is lost or stolen.")
-            .next("make a line for your drawer: polity key recovery"),
+            .next("create a recovery line: polity key recovery"),
         lines => {
             let lines = text::plural(lines, "recovery line");
             Check::good("owner key", format!("{lines} can replace owner.key."))
@@ -100,7 +103,7 @@ fn cluster(cluster: &ClusterInfo) -> Option<Check> {
     if cluster.members.len() < 2 {
         return None;
     }
-    let message = format!("Connected are {connected} of the {all} machines of yours that vote.");
+    let message = format!("{connected} of your {all} voting machines are connected.");
     Some(match cluster.leader {
         None => Check::bad(
             "cluster",
@@ -135,8 +138,9 @@ fn versions(node: &NodeAnswers) -> Check {
         .collect();
     if !other.is_empty() {
         let owners = listed(&other);
-        let message =
-            format!("These owners have another engine, so they cannot run your jobs: {owners}.");
+        let message = format!(
+            "These owners have a different engine, so they cannot run your jobs: {owners}."
+        );
         return Check::warn("versions", message).next("install the same version everywhere");
     }
     let message = match reporting.len() {
@@ -207,7 +211,7 @@ fn validators(node: &NodeAnswers) -> Check {
         .filter_map(|info| Some((info, text::plural(lacks(info)? as usize, "block"))))
         .map(|(info, blocks)| format!("{} ({blocks})", name(info)))
         .collect();
-    let mut message = format!("Connected are {seen} of {all}, and a new block needs {quorum}.");
+    let mut message = format!("{seen} of {all} are connected, and a new block needs {quorum}.");
     if !disconnected.is_empty() {
         message.push_str(&format!(" Not connected: {}.", listed(&disconnected)));
     }
@@ -215,7 +219,7 @@ fn validators(node: &NodeAnswers) -> Check {
         message.push_str(&format!(" Behind, so not voting: {}.", listed(&behind)));
     }
     let next = match disconnected.is_empty() {
-        true => "type on their machines: polity doctor",
+        true => "run on their machines: polity doctor",
         false => "start them with 'polity up' on their machines",
     };
     if seen - behind.len() < quorum {
@@ -223,7 +227,7 @@ fn validators(node: &NodeAnswers) -> Check {
             true => format!("{next}; if they are gone for good: polity validator recover --help"),
             false => next.into(),
         };
-        return Check::bad("validators", format!("{message} The ledger has stopped.")).next(next);
+        return Check::bad("validators", format!("{message} The ledger has stalled.")).next(next);
     }
     if node.status.ledger_is_stalled() && !node.status.is_stuck() {
         message.push_str(" Enough validators are connected, but no new block arrives.");
@@ -265,12 +269,12 @@ fn ledger(node: &NodeAnswers) -> Check {
             "ledger",
             format!("{message} This node is {behind} behind others, and catching up."),
         )
-        .next("wait, and look again");
+        .next("wait, and check again");
     }
     if status.ledger_is_stalled() {
         return Check::bad(
             "ledger",
-            format!("{message} The ledger has stopped, or this node is disconnected."),
+            format!("{message} The ledger has stalled, or this node is disconnected."),
         )
         .next("polity node list");
     }
@@ -279,11 +283,11 @@ fn ledger(node: &NodeAnswers) -> Check {
             "ledger",
             format!("{message} A transaction is waiting for the next one."),
         )
-        .next("if this lasts, type on the machines of the validators: polity doctor");
+        .next("if this lasts, run on the machines of the validators: polity doctor");
     }
     if status.block_is_late() {
         return Check::warn("ledger", format!("{message} This node has only just started."))
-            .next("wait for the next block, and look again");
+            .next("wait for the next block, and check again");
     }
     Check::good("ledger", message)
 }

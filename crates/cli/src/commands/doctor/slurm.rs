@@ -1,4 +1,4 @@
-//! Says what each Slurm allocator does, and warns of those that fail.
+//! Reports what each Slurm allocator is doing, and warns of those that fail.
 
 use super::Check;
 use api::{

@@ -19,7 +19,7 @@ pub(in crate::commands) async fn run(
     let (job, short) = (info.status.job, text::short_id(info.status.job));
     let before = open_members(node, info, change).await?;
     if info.status.has_all_records() && before.is_empty() {
-        return Err(Failure::new(Exit::Refused, format!("job {short} has finished already"))
+        return Err(Failure::new(Exit::Refused, format!("job {short} has already finished"))
             .next(format!("fetch its results with: polity job get {short}")));
     }
     call(node, ChangeCommand { job, change }).await?;
@@ -29,7 +29,7 @@ pub(in crate::commands) async fn run(
         whole["still_open"] = json!(after.keys().collect::<Vec<_>>());
     }
     context.out.data(&whole, String::new)?;
-    let effect = "No further device begins; programs that run are not stopped.";
+    let effect = "No more devices start; running programs are not stopped.";
     context.out.print_message(context.advice(&match change {
         CommandChange::Pause => {
             format!(
@@ -37,7 +37,7 @@ pub(in crate::commands) async fn run(
             )
         }
         CommandChange::Resume => {
-            format!("Job {short} goes on. Follow it with:\n  polity job get {short}")
+            format!("Job {short} has resumed. Follow it with:\n  polity job get {short}")
         }
         CommandChange::Cancel => cancel_text(job, &before, &after),
     }));
@@ -74,8 +74,8 @@ fn cancel_text(
         shown += &format!(" Its rerun {} has ended too.", text::short_id(rerun));
     }
     shown += match after.is_empty() {
-        true => " No further device begins; programs that run are not stopped.",
-        false => " Programs that run are not stopped.",
+        true => " No more devices start; running programs are not stopped.",
+        false => " Running programs are not stopped.",
     };
     for (open, devices) in after {
         let (open, devices) = (text::short_id(open), text::plural(*devices, "device"));

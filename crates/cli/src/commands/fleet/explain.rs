@@ -1,4 +1,4 @@
-//! `polity job explain` for a command: why it stands where it does, and what helps.
+//! `polity job explain` for a command: why it is in its current state, and what to do.
 
 use super::{super::Context, report};
 use crate::device_names::DeviceNames;
@@ -8,9 +8,9 @@ use protocol::fleet::{DeviceStatus, Halt, Hold, PauseCause};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The most devices that are named for one reason.
+/// The maximum number of devices that are named for one reason.
 const NAMED: usize = 5;
-/// The most reasons that are shown.
+/// The maximum number of reasons that are shown.
 const GROUPS: usize = 20;
 
 pub(in crate::commands) async fn run(
@@ -77,7 +77,7 @@ pub(super) fn state_text(info: &CommandInfo) -> String {
     }
 }
 
-/// What the user can type next.
+/// What the user can run next.
 pub(super) fn advice(info: &CommandInfo) -> Vec<String> {
     let (status, counts) = (&info.status, report::counts(info));
     let (job, mut lines) = (text::short_id(status.job), Vec::new());
@@ -88,7 +88,7 @@ pub(super) fn advice(info: &CommandInfo) -> Vec<String> {
         return vec![format!("A rerun or rollback followed: polity job explain {follow_up}")];
     }
     if matches!(status.rollout.halt, Some(Halt::Paused(_))) && !status.is_settled() {
-        lines.push(format!("The command is paused. Go on with: polity job resume {job}"));
+        lines.push(format!("The command is paused. Resume it with: polity job resume {job}"));
         lines.push(format!("End it with: polity job cancel {job}"));
     }
     let waits_for = |device: &DeviceStatus| match device.hold {
@@ -107,7 +107,7 @@ pub(super) fn advice(info: &CommandInfo) -> Vec<String> {
         lines.push(format!("Try the failed devices again with: polity rerun {job} --failed"));
     }
     if has_failures && status.command().undo.is_some() && has(&[DeviceState::Completed]) {
-        lines.push(format!("Take it back with: polity job rollback {job}"));
+        lines.push(format!("Undo it with: polity job rollback {job}"));
     }
     lines
 }

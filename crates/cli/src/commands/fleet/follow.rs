@@ -30,7 +30,7 @@ pub(in crate::commands) async fn follow(
     let again =
         format!("polity job get {} -o{}", text::short_id(job), text::shell_args(&[path_arg(dir)]));
     let with_advice = |failure: Failure| match failure.exit {
-        Exit::NoNode => failure.next(format!("the command goes on; follow it with: {again}")),
+        Exit::NoNode => failure.next(format!("the command keeps running; follow it with: {again}")),
         _ => failure,
     };
     let names = DeviceNames::fetch(node).await.map_err(with_advice)?;
@@ -49,8 +49,9 @@ pub(in crate::commands) async fn follow(
     progress.bar.close();
     if is_interrupted.map_err(with_advice)? {
         let cancel = format!("polity job cancel {}", text::short_id(job));
-        let text =
-            format!("The command goes on. Follow it, or end it, with:\n  {again}\n  {cancel}");
+        let text = format!(
+            "The command keeps running. Follow it, or end it, with:\n  {again}\n  {cancel}"
+        );
         out.print_message(context.advice(&text));
         return Ok(Exit::Interrupted);
     }
@@ -106,8 +107,8 @@ impl<'a> ProgressView<'a> {
         let (status, mut lines) = (&info.status, Vec::new());
         for device in &status.devices {
             let state = DeviceState::of(info, device);
-            let is_news = self.states.insert(device.device, state) != Some(state);
-            if is_news && matches!(state, Failed | Refused | Unknown | Vanished | Offline) {
+            let has_changed = self.states.insert(device.device, state) != Some(state);
+            if has_changed && matches!(state, Failed | Refused | Unknown | Vanished | Offline) {
                 let (result, line) = report::result_of(info, device);
                 lines.push(format!("{}: {result}: {line}", self.names.of(&device.device)));
             }

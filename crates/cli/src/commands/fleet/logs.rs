@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 pub(in crate::commands) struct LogOptions<'a> {
-    /// None stands for all.
+    /// Empty means all devices.
     pub(in crate::commands) devices: &'a [String],
     pub(in crate::commands) follow: bool,
     pub(in crate::commands) stdout: bool,
@@ -39,7 +39,8 @@ pub(in crate::commands) async fn run(
         let records: Vec<_> = records.filter(|(device, _)| wanted.remove(device)).collect();
         let mut has_asked = false;
         for (device, recorded) in records {
-            // For the receipt the node fetches all outputs, which is too much work for every record.
+            // For the receipt the node fetches all outputs, which is too much work for every
+            // record.
             if !has_asked && !printer.can_read(node, &recorded.record).await {
                 node.receipt(info.status.job).await?;
                 has_asked = true;

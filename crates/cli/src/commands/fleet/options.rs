@@ -8,8 +8,8 @@ use std::path::PathBuf;
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "A command to devices")]
 pub(in crate::commands) struct FleetOptions {
-    /// Run the program once on each of your nodes and edge devices, and on those of others that you have
-    /// a grant for. --label, --owner and --node choose among them
+    /// Run the program once on each of your nodes and edge devices, and on those of others that you
+    /// have a grant for. --label, --owner and --node choose among them
     #[arg(long, conflicts_with = "save")]
     pub(in crate::commands) all_nodes: bool,
     #[command(flatten)]
@@ -20,7 +20,7 @@ pub(in crate::commands) struct FleetOptions {
     /// An argument for that program. Default: those of --arg
     #[arg(long, value_name = "A", requires = "undo", allow_hyphen_values = true)]
     pub(super) undo_arg: Vec<String>,
-    /// A device that was interrupted begins again, up to three times. Default: it reports 'unknown'
+    /// Restart on a device that was interrupted, up to three times. Default: it reports 'unknown'
     #[arg(long, requires = "all_nodes")]
     pub(super) at_least_once: bool,
     /// PROGRAM is the path of a program on each node, which its operator has granted
@@ -42,10 +42,10 @@ pub(in crate::commands) struct FleetOptions {
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 pub(in crate::commands) struct WaveOptions {
-    /// Devices that begin together; the next ones wait for them. In 1,10% the last size repeats
+    /// How many devices start together; the rest wait for them. In 1,10% the last size repeats
     #[arg(long, value_name = "N|P%", value_delimiter = ',')]
     wave: Vec<Share>,
-    /// Pause when so many devices have failed, or this share of those whose wave is open
+    /// Pause when this many devices have failed, or this share of those whose wave is open
     #[arg(long, value_name = "N|P%")]
     pause_on: Option<Share>,
 }
@@ -82,8 +82,8 @@ impl WaveOptions {
     }
 }
 
-/// Refuses the options of sweeps that mean nothing for a command. `more` are further ones, each with
-/// whether the user gave it.
+/// Refuses the options of sweeps that mean nothing for a command. `more` are further ones, each
+/// with whether the user gave it.
 pub(super) fn check_supported(
     ExecutionOptions { verify, placement, after, needs, .. }: &ExecutionOptions,
     results: &ResultOptions,

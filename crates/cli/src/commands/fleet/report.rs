@@ -20,7 +20,8 @@ pub(in crate::commands) fn presence(online: Option<bool>) -> &'static str {
     }
 }
 
-/// How a command ended on a device, or else its state; and the device's last line, or else the reason.
+/// How a command ended on a device, or else its state; and the device's last line, or else the
+/// reason.
 pub(super) fn result_of(info: &CommandInfo, device: &DeviceStatus) -> (String, String) {
     if let Some(recorded) = &device.recorded {
         return (recorded.record.end.to_string(), recorded.record.line.clone());
@@ -38,7 +39,7 @@ pub(super) fn result_of(info: &CommandInfo, device: &DeviceStatus) -> (String, S
 
 pub(super) fn device_table(info: &CommandInfo, names: &DeviceNames) -> String {
     let mut devices: Vec<_> = info.status.devices.iter().collect();
-    // What needs attention stands last, where it stays on the screen.
+    // Devices that need attention come last, where they stay on the screen.
     devices.sort_by_key(|device| DeviceState::of(info, device) != DeviceState::Completed);
     let row = |device: &&DeviceStatus| {
         let (result, line) = result_of(info, device);
@@ -94,7 +95,8 @@ fn state_word(summary: &CommandSummary) -> &'static str {
     }
 }
 
-/// A command in the JSON of `job list`. It has the fields of every job, with a task for each device.
+/// A command in the JSON of `job list`. It has the fields of every job, with a task for each
+/// device.
 pub(in crate::commands) fn list_entry(summary: &CommandSummary) -> Value {
     let mut entry = json!(summary.as_job(machine::now()));
     (entry["kind"], entry["follows"]) = (json!(Kind::Fleet), json!(summary.follows));

@@ -64,8 +64,8 @@ pub(super) fn nothing_to_do(
     Ok(Exit::Success)
 }
 
-/// Submits `command` with the program and the limits of `order`, for those of its devices that still
-/// have these labels and that the user may command.
+/// Submits `command` with the program and the limits of `order`, for those of its devices that
+/// still have these labels and that the user may command.
 pub(super) async fn follow_up(
     node: impl NodeApi,
     family: &Family,

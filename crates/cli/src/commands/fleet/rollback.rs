@@ -24,7 +24,7 @@ use std::{path::PathBuf, time::Duration};
 const AFTER: &str = "\
 The undo program is the one that 'polity run --undo' named. It runs on exactly
 the devices that have completed the command, one after the other, the latest
-first. No further device begins the command. Repeat the rollback for devices on
+first. No more devices start the command. Repeat the rollback for devices on
 which it failed. You can also roll back others' commands on your own devices.
 
 Examples:
@@ -35,12 +35,12 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct RollbackArgs {
-    /// The command: its id, the beginning or end of its id, or 'last'
+    /// The command: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last")]
     job: String,
     #[command(flatten)]
     waves: WaveOptions,
-    /// Until when devices that are offline run the undo program: 2h, 7d. Default: 1d
+    /// How long to wait for devices that are offline: 2h, 7d. Default: 1d
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     timeout: Option<Duration>,
     /// Directory for the results: new or empty. Default: a new one in the working directory
@@ -65,7 +65,7 @@ pub(in crate::commands) async fn run(
     let node = connect::node(&context.data()?)?;
     let job = select::job(&node, &job).await?;
     let info = fleet::find(&node, job).await?.ok_or_else(|| {
-        Failure::usage(format!("job {} is no command to devices", text::short_id(job)))
+        Failure::usage(format!("job {} is not a command to devices", text::short_id(job)))
             .next("see the commands with: polity job list")
     })?;
     let family = Family::of(&node, &info).await?;
@@ -75,7 +75,7 @@ pub(in crate::commands) async fn run(
             Exit::Refused,
             format!("job {} has no undo program", text::short_id(original.job)),
         )
-        .next("give a new command that takes it back; next time name one with: --undo PROGRAM")
+        .next("run a new command that undoes it; next time name one with: --undo PROGRAM")
     })?;
     let (devices, failed) = (family.to_undo(), family.count_failed());
     if failed > 0 {
@@ -89,7 +89,7 @@ pub(in crate::commands) async fn run(
         return match original.is_settled() {
             true => nothing_to_do(family.original(), reason, context),
             false => Err(Failure::new(Exit::Refused, format!("nothing to roll back: {reason}"))
-                .next(format!("keep devices from beginning with: polity job cancel {job}"))),
+                .next(format!("keep devices from starting it with: polity job cancel {job}"))),
         };
     }
     let command = Command {

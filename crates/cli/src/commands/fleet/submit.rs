@@ -101,7 +101,7 @@ pub(super) async fn submit(
     let job = same.as_ref().map(|same| same.status.job);
     output.iter().try_for_each(|dir| results::check_directory(dir, job))?;
     let info = if let Some(same) = same {
-        out.print_message("The same command is running already. --fresh would give it again.");
+        out.print_message("The same command is already running. Add --fresh to run it again.");
         same
     } else {
         for plan in plans {

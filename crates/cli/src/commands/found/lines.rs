@@ -12,12 +12,12 @@ use std::{io, path::Path};
 /// The advice for a damaged or missing founding line.
 const ASK_OWNER: &str = "ask this founder for the line that 'polity key show --listen 4870' prints";
 /// The advice for a row that is neither a founding line nor a comment.
-const COMMENT: &str = "if this line is no founding line, delete it, or put a # before it";
+const COMMENT: &str = "if this line is not a founding line, delete it, or put a # before it";
 /// The command that founders run.
 const SHOW_COMMAND: &str = "polity key show";
-/// The most rows that one error message lists.
+/// The maximum number of rows that one error message lists.
 const LISTED: usize = 8;
-/// The most characters of a row that a message shows.
+/// The maximum number of characters of a row that a message shows.
 const SHOWN_CHARS: usize = 40;
 /// A word of at least this length can only be a piece of a founding line.
 const PIECE_CHARS: usize = 24;

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 const AFTER: &str = "\
 Every founder prints a founding line with 'polity key show --listen 4870', and
-sends it to the person who types this command. The line contains no secret.
+sends it to the person who runs this command. The line contains no secret.
 
 You can paste the lines into a file as you received them: quoted, numbered, or
 broken by a mail program. The command refuses other text in the file, except
@@ -31,7 +31,7 @@ pub(super) struct Args {
     /// Founding lines, or files that contain them
     #[arg(value_name = "LINE", required = true)]
     lines: Vec<String>,
-    /// Make only the nodes of the first N founders validators, which decide about the ledger.
+    /// Make only the nodes of the first N founders validators, which vote on the ledger.
     /// Default: all
     #[arg(long, value_name = "N")]
     validators: Option<usize>,
@@ -120,7 +120,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     out.print_message(format!(
         "The line above is the hash of the network, which receipts are verified with.\n\
-         If no founder is missing, send {file} to all of them. Each of them types:\n  \
+         If no founder is missing, send {file} to all of them. Each of them runs:\n  \
          polity up --genesis {file}"
     ));
     Ok(Exit::Success)

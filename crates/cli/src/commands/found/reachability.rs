@@ -38,7 +38,7 @@ pub(crate) fn check(founders: &[Signed<Founder>]) -> Result<Vec<String>, Failure
                  itself, so their nodes cannot connect"
             ))
             .next(
-                "each of them types, with the IP address at which the others reach it:\n  \
+                "each of them runs, with the IP address at which the others reach it:\n  \
                  polity key show --listen 4870 --address IP\n  \
                  and sends you the new line. On one machine, each needs its own port: --listen \
                  4871",
@@ -52,7 +52,7 @@ pub(crate) fn check(founders: &[Signed<Founder>]) -> Result<Vec<String>, Failure
     if founders.len() > 1 && loopback_only.len() == founders.len() {
         notes.push(
             "All founders have addresses that only work on one machine, so all nodes must run \
-             there. For several machines, each founder makes a new line with the IP address at \
+             there. For several machines, each founder creates a new line with the IP address at \
              which others reach it: polity key show --listen 4870 --address IP"
                 .into(),
         );

@@ -1,4 +1,4 @@
-//! `polity grant accept` and `polity grant token`: what the holder of a grant does with it.
+//! `polity grant accept` and `polity grant token`: the commands for the holder of a grant.
 
 use super::{super::Context, address, find, held, own_key, parse};
 use crate::{pasted, secret_line};
@@ -20,8 +20,9 @@ use zeroize::Zeroizing;
 const AUTHORITY_BYTES: u64 = 16 << 10;
 
 pub(super) const AFTER: &str = "\
-If you run no node, your commands go through one of the grant's owner. Beyond
-loopback its API speaks TLS, and you need the output of 'polity key authority'.
+If you run no node, your commands go through a node of the grant's owner.
+Beyond loopback its API uses TLS, and you need the output of
+'polity key authority'.
 
 Examples:
   polity grant accept ana.grant
@@ -65,7 +66,7 @@ pub(in crate::commands) async fn keep_in(
     let (api, authority) = if data.has_node() { (None, None) } else { address::read(&file) };
     let key = own.owner_key()?.ok_or_else(|| {
         Failure::usage(format!("{} has no key", text::path(own.root())))
-            .next("make one, and ask for a grant to it: polity key show")
+            .next("create one, and ask for a grant to it: polity key show")
     })?;
     let grant = &chain.last().payload;
     if grant.holder != key.public() && !is_own_id(data, &chain).await? {

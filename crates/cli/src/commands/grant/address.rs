@@ -1,4 +1,5 @@
-//! The address and the certificate of the owner's API, which a grant's file can have before its line.
+//! The address and the certificate of the owner's API, which a grant's file can have before its
+//! line.
 
 use crate::pasted;
 use client::{data::DataDir, failure::Failure, owner_key, tls::Authority};

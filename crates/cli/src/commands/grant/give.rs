@@ -25,18 +25,18 @@ pub(super) struct Args {
     #[arg(value_name = "KEY", required = true)]
     key: Option<PublicKey>,
     /// run: give commands to devices; write:NAME: set this name and those below it; call:SERVICE:
-    /// call this service; submit: run jobs at your cost, and see only those; read: only read from the
-    /// API of your nodes, which run and write include
+    /// call this service; submit: run jobs at your cost, and see only those; read: only read from
+    /// the API of your nodes, which run and write include
     #[arg(long, value_name = "RIGHT", required = true)]
     may: Vec<Permission>,
     /// Only for devices with this label
     #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// When the grant ends: 12h, 2027-01-31, 2027-01-31T18:00+01:00. A time without a zone is in UTC.
-    /// Default: 30d
+    /// When the grant ends: 12h, 2027-01-31, 2027-01-31T18:00+01:00. A time without a zone is in
+    /// UTC. Default: 30d
     #[arg(long, value_name = "T")]
     until: Option<Deadline>,
-    /// Pass on a part of this grant that you hold, instead of a right over your own devices
+    /// Pass on part of this grant that you hold, instead of a right over your own devices
     #[arg(long, value_name = "GRANT")]
     from: Option<String>,
     /// The maximum total cost of the jobs that the holder submits
@@ -47,8 +47,8 @@ pub(super) struct Args {
     api: Option<String>,
     #[command(flatten)]
     licence: LicenceOptions,
-    /// The key of a node that counts an equal share of an offline licence's calls and bytes; repeat the
-    /// option for more. Default: this node
+    /// The key of a node that counts an equal share of an offline licence's calls and bytes; repeat
+    /// the option for more. Default: this node
     #[arg(long, value_name = "KEY", requires = "offline")]
     node: Vec<PublicKey>,
 }
@@ -65,9 +65,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             .next("ask the holder for the output of: polity key show")
     })?;
     let before = parent.as_ref().map(|chain| &chain.last().payload);
-    let usual = issued.after_ms(DEFAULT_LIFETIME_MS);
-    let usual = before.map_or(usual, |grant| grant.until.min(usual));
-    let until = args.until.map_or(usual, |until| until.at(issued));
+    let default_end = issued.after_ms(DEFAULT_LIFETIME_MS);
+    let default_end = before.map_or(default_end, |grant| grant.until.min(default_end));
+    let until = args.until.map_or(default_end, |until| until.at(issued));
     if until <= issued {
         return Err(Failure::usage(format!(
             "the grant would have ended at {}",
@@ -107,7 +107,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let whole = json!({ "grant": id, "holder": holder, "until": until, "line": line });
     context.out.data(&whole, || line.clone())?;
     context.out.print_message(format!(
-        "Grant {} holds until {}. Send its line to the holder, who types: polity {next}",
+        "Grant {} is valid until {}. Send its line to the holder, who runs: polity {next}",
         text::short_id(id),
         text::format_time(until)
     ));

@@ -24,8 +24,8 @@ const GRANTS: ItemNames =
 
 const AFTER: &str = "\
 A grant lets another key give commands to your devices, or write some of your
-names. Its holder can pass it on, never wider or longer than it is. Giving,
-passing on and accepting need no node and no network. A grant is no secret: it
+names. Its holder can pass it on, but cannot widen or extend it. Giving,
+passing on and accepting need no node and no network. A grant is not secret: it
 works only with the holder's key, which 'polity key show' prints as 'owner'.
 
 A right to call with --calls, --bytes, --path, --slot or --offline is a licence.
@@ -53,12 +53,12 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Keep a grant that somebody gave you, for your commands
+    /// Store a grant that somebody gave you, so your commands use it
     #[command(after_help = accept::AFTER)]
     Accept(accept::Args),
     /// List the grants that you gave or hold
     List,
-    /// End a grant that you gave, and all that were derived from it
+    /// Revoke a grant that you gave, and all grants derived from it
     Revoke(revoke::Args),
     /// Print a secret token for the HTTP API, with the rights of a grant
     Token(accept::TokenArgs),
@@ -67,9 +67,9 @@ enum Command {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         None => give::run(*args.give, context),
-        Some(_) if *args.give != give::Args::default() => {
-            Err(Failure::usage("a key and the options of a new grant go with no subcommand"))
-        }
+        Some(_) if *args.give != give::Args::default() => Err(Failure::usage(
+            "a subcommand cannot be combined with a key or the options of a new grant",
+        )),
         Some(Command::Accept(args)) => accept::run(args, context).await,
         Some(Command::List) => list::run(context).await,
         Some(Command::Revoke(args)) => revoke::run(args, context).await,

@@ -16,8 +16,8 @@ const AFTER: &str = "\
 Your node refuses the grant at once, and closes its streams and connections. If
 the ledger is stalled, the node submits the revocation when it continues.
 
-From the block with the revocation on, no device begins a command that needs the
-grant, also none that was ordered before. Programs that run are not stopped.
+Once the revocation is on the ledger, no device starts a command that needs the
+grant, even one that was ordered earlier. Running programs are not stopped.
 
 Examples:
   polity grant revoke 4fzxk2ua
@@ -28,7 +28,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// The beginning or end of the grant's id, the key of its holder, or a file with its line
+    /// Either end of the grant's id, the key of its holder, or a file with its line
     #[arg(value_name = "GRANT|KEY|@FILE")]
     grant: String,
 }

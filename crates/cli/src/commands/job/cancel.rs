@@ -9,8 +9,8 @@ use protocol::TaskIndex;
 use serde_json::json;
 
 const AFTER: &str = "\
-Tasks on whose results nodes already agree still become final. All others end as
-cancelled. The job gets a receipt like every other.
+Tasks whose results are already agreed still become final. All others end as
+cancelled. The job gets a receipt like any other.
 
 A command to devices ends together with its later reruns. If it was submitted to
 another owner's node, it ends only on your own devices.
@@ -23,7 +23,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last")]
     job: String,
 }
@@ -37,7 +37,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let short = text::short_id(job);
     let before = node.job(job, TaskIndex(0)).await?.summary;
     if before.state == JobState::Finished {
-        return Err(Failure::new(Exit::Refused, format!("job {short} has finished already"))
+        return Err(Failure::new(Exit::Refused, format!("job {short} has already finished"))
             .next(format!("fetch its results with: polity job get {short}")));
     }
     node.cancel(job).await?;

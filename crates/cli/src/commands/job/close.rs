@@ -1,4 +1,4 @@
-//! `polity job close`: ends a standing order once the tasks that it has have ended.
+//! `polity job close`: ends a standing order once its remaining tasks have ended.
 
 use super::super::Context;
 use crate::{connect, job::select};
@@ -12,7 +12,7 @@ use serde_json::json;
 
 const AFTER: &str = "\
 A standing order is a job to which a program adds tasks, such as a pool of the
-Python package. Its tasks go on. 'polity job cancel' ends them, too.
+Python package. Its tasks continue. 'polity job cancel' ends them, too.
 
 Examples:
   polity job close last
@@ -22,7 +22,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last")]
     job: String,
 }
@@ -35,7 +35,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if !before.open {
         return Err(Failure::new(
             Exit::Refused,
-            format!("job {short} is not open, so it takes no tasks"),
+            format!("job {short} is not open, so it accepts no tasks"),
         )
         .next(format!("fetch its results with: polity job get {short}")));
     }

@@ -18,9 +18,9 @@ use client::{
 };
 use serde_json::{Value, json};
 
-/// The most task names for one explanation.
+/// The maximum number of task names for one explanation.
 const NAMED: usize = 5;
-/// The most groups of tasks that are explained.
+/// The maximum number of groups of tasks that are explained.
 const GROUPS: usize = 8;
 
 const AFTER: &str = "\
@@ -34,7 +34,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last", default_value = "last")]
     job: String,
     /// List every node with its score, and why it cannot run the job

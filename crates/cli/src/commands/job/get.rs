@@ -31,11 +31,11 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXIT_CODES)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last", default_value = "last")]
     job: String,
-    /// Directory for the results: new, empty, or with results of this job, or of another one that these
-    /// will replace
+    /// Directory for the results: new, empty, or with results of this job, or of another one that
+    /// these will replace
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
     /// What to wait for

@@ -35,7 +35,6 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-/// A table of jobs.
 pub(in crate::commands) fn table(
     jobs: &[JobSummary],
     programs: &ProgramNames,

@@ -49,7 +49,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last", default_value = "last")]
     job: String,
     /// Print only the output of the tasks with these names
@@ -272,7 +272,8 @@ impl Printer<'_> {
     }
 }
 
-/// Prints how many tasks have no output, and why. `follow` is the command that waits for the output.
+/// Prints how many tasks have no output, and why. `follow` is the command that waits for the
+/// output.
 fn print_missing(
     missing: &BTreeSet<TaskIndex>,
     detail: &JobDetail,

@@ -27,22 +27,22 @@ Examples:
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = AFTER)]
 pub(super) enum Command {
-    /// List jobs, the latest first
+    /// List jobs, newest first
     List,
     /// Show the state of a job, with its times, nodes and tasks
     Describe(describe::Args),
-    /// Explain why a job or task waits, runs or failed, and what helps
+    /// Explain why a job or task waits, runs or failed, and what to do
     Explain(explain::Args),
     /// Print the output of tasks
     Logs(logs::Args),
     /// Wait for a job, and fetch its results and receipt
     #[command(alias = "follow")]
     Get(get::Args),
-    /// Start no new tasks of a job until it is resumed
+    /// Pause a job, so that no new tasks start
     Pause(pause::PauseArgs),
     /// Continue a paused job
     Resume(pause::ResumeArgs),
-    /// Let a standing order take no more tasks
+    /// Close a standing order to new tasks
     Close(close::Args),
     /// Cancel a job
     Cancel(cancel::Args),

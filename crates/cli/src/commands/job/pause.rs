@@ -1,4 +1,4 @@
-//! `polity job pause` and `polity job resume`: stops giving out tasks of a job, and continues
+//! `polity job pause` and `polity job resume`: stops assigning a job's tasks, and continues
 //! later.
 
 use super::super::{Context, fleet};
@@ -9,7 +9,7 @@ use protocol::TaskIndex;
 use serde_json::json;
 
 const AFTER_PAUSE: &str = "\
-Running tasks go on; no new ones start. The time of --timeout still counts.
+Running tasks continue; no new ones start. The --timeout keeps counting.
 Continue the job with: polity job resume
 
 Examples:
@@ -25,7 +25,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_PAUSE)]
 pub(in crate::commands) struct PauseArgs {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last")]
     job: String,
 }
@@ -34,7 +34,7 @@ pub(in crate::commands) struct PauseArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_RESUME)]
 pub(in crate::commands) struct ResumeArgs {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last")]
     job: String,
 }
@@ -58,7 +58,7 @@ async fn set_paused(text: &str, on: bool, context: &Context<'_>) -> Result<Exit,
     let before = node.job(job, TaskIndex(u32::MAX)).await?.summary;
     let short = text::short_id(job);
     if before.state == JobState::Finished {
-        return Err(Failure::new(Exit::Refused, format!("job {short} has finished already"))
+        return Err(Failure::new(Exit::Refused, format!("job {short} has already finished"))
             .next(format!("fetch its results with: polity job get {short}")));
     }
     node.pause(job, on).await?;
@@ -66,12 +66,12 @@ async fn set_paused(text: &str, on: bool, context: &Context<'_>) -> Result<Exit,
     if on {
         let left = before.tasks.saturating_sub(before.agreed + before.unsettled + before.running);
         let left = text::plural(left as usize, "task");
-        context
-            .out
-            .print_message(format!("Job {short} is paused, and {left} wait. Continue it with:"));
+        context.out.print_message(format!(
+            "Job {short} is paused, with {left} waiting. Continue it with:"
+        ));
         context.out.print_message(format!("  polity job resume {short}"));
     } else {
-        let state = if before.paused { "goes on" } else { "was not paused" };
+        let state = if before.paused { "has resumed" } else { "was not paused" };
         context.out.print_message(format!("Job {short} {state}."));
     }
     Ok(Exit::Success)

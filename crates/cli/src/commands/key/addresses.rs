@@ -9,7 +9,7 @@ use std::{
 
 /// The default port of a node.
 const PORT: u16 = 4870;
-/// The most addresses in a founding line (see `Genesis`).
+/// The maximum number of addresses in a founding line (see `Genesis`).
 const ADDRESSES: usize = 8;
 
 /// From where an address can be reached, the narrowest range first.

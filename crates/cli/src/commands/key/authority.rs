@@ -5,11 +5,11 @@ use client::{exit::Exit, failure::Failure, owner_key, tls::Authority};
 use serde_json::json;
 
 pub(super) const AFTER: &str = "\
-Your nodes show certificates of this authority when their API answers with TLS
+Your nodes present certificates from this authority when their API uses TLS
 ([gateway.tls] in config.toml). It is part of owner.key. A scheduled rotation
 keeps it; every other rotation replaces it.
-A browser that trusts it believes you about every site, so give it to single
-tools, or to a browser profile that is only for Polity.
+A browser that trusts it lets you impersonate any site, so give it only to
+individual tools, or to a browser profile that is only for Polity.
 
 Examples:
   polity key authority > authority.pem";

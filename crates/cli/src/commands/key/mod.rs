@@ -17,7 +17,7 @@ const AFTER: &str = "\
 Examples:
   polity key show
   polity key show --name 'Lab A' --listen 4870
-  polity key recovery                  once: prints a line for your drawer
+  polity key recovery                  once: prints a line to keep offline
   polity key rotate --recovery -       when owner.key is lost or stolen";
 
 /// `polity key`
@@ -26,9 +26,9 @@ Examples:
 pub(super) enum Command {
     /// Print your keys, and your line for founding a network
     Show(show::Args),
-    /// Make a line with which you can replace a lost or stolen owner.key
+    /// Create a line that can replace a lost or stolen owner.key
     Recovery(recovery::Args),
-    /// Replace owner.key by a new key
+    /// Replace owner.key with a new key
     Rotate(rotate::Args),
     /// Show or end the schedule on which owner.key is replaced
     Schedule(schedule::Args),

@@ -1,4 +1,4 @@
-//! `polity key recovery`: makes a recovery key, and prints its secret half as a line.
+//! `polity key recovery`: creates a recovery key, and prints its secret half as a line.
 
 use super::super::Context;
 use crate::{connect, pasted, secret_line};
@@ -10,12 +10,12 @@ use std::io::{self, IsTerminal};
 use zeroize::Zeroizing;
 
 const AFTER: &str = "\
-Print the line or write it down, and keep it apart from this machine. Nothing
+Print the line or write it down, and keep it away from this machine. Nothing
 stores it, and anybody who has it can take your place in the network.
 
-You can make several lines. An older one overrules all later ones, so a thief
-of owner.key gains nothing by making one. Only a line itself, or an older one,
-can make it invalid: use --replace if somebody else may have seen it.
+You can create several lines. An older one overrules all later ones, so a thief
+of owner.key gains nothing by creating one. Only a line itself, or an older one,
+can invalidate it: use --replace if somebody else may have seen it.
 
 Examples:
   polity key recovery
@@ -27,7 +27,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// Make this line and all later ones invalid; - reads it from stdin
+    /// Invalidate this line and all later ones; - reads it from stdin
     #[arg(long, value_name = "-|FILE")]
     replace: Option<String>,
     /// Only say whether this line is valid; - reads it from stdin
@@ -74,7 +74,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         }
     };
     context.out.print_message(format!(
-        "This recovery line is valid now. Keep it secret, and apart from this machine.{older}\n\
+        "This recovery line is valid now. Keep it secret, and away from this machine.{older}\n\
          If owner.key is lost or stolen, pass it on stdin to:\n  polity key rotate --recovery -"
     ));
     Ok(Exit::Success)
@@ -85,7 +85,7 @@ pub(super) fn read_line(source: &str, context: &Context<'_>) -> Result<RecoveryL
     if pasted::contains(source, pasted::RECOVERY) {
         return Err(Failure::usage("other users can see a recovery line among the arguments")
             .next(
-                "give - and paste the line; then make it invalid: polity key recovery --replace -",
+                "give - and paste the line; then invalidate it: polity key recovery --replace -",
             ));
     }
     if source == "-" && io::stdin().is_terminal() {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 const AFTER: &str = "\
 You stay the same owner, with the same nodes. Your receipts stay valid, and your
-running jobs go on. Invitations that nobody has used yet become invalid.
+running jobs continue. Invitations that nobody has used yet become invalid.
 
 If somebody else may have the old key, use --recovery, or without a recovery
 line --revoke. Then jobs that the old key ordered get no further results, and
@@ -58,7 +58,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let revokes = args.revoke || line.is_some();
     let purpose = if revokes { KeyPurpose::Revocation } else { KeyPurpose::Rotation };
     let (changer, status) = (KeyChanger::new(&node, &data, line).await?, node.status().await?);
-    context.out.print_message("Waiting for the ledger. If this is interrupted, type it again.");
+    context.out.print_message("Waiting for the ledger. If this is interrupted, run it again.");
     let keys = changer.rotate(purpose).await?;
     context.out.data(&keys, || keys.present_key.to_string())?;
     let file = text::path(&data.root().join("owner.key"));
@@ -127,7 +127,7 @@ async fn describe_stopped(node: &impl NodeApi) -> Result<Vec<String>, ApiError> 
 fn describe_machines(machines: &[NodeInfo], recovery_keys: usize) -> String {
     let lines = text::plural(recovery_keys, "recovery line");
     let mut message = format!(
-        "Earlier keys can do nothing more, and their running jobs are cancelled. {lines} can \
+        "Earlier keys no longer work, and their running jobs are cancelled. {lines} can \
          replace the new key."
     );
     if !machines.is_empty() {

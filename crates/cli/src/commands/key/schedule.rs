@@ -24,7 +24,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// End the schedule, and keep the present key
+    /// End the schedule, and keep the current key
     #[arg(long)]
     remove: bool,
 }
@@ -37,8 +37,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let schedule = call(&node, GetKeySchedule {}).await?;
     context.out.data(&schedule, || schedule.as_ref().map(describe).unwrap_or_default())?;
     if schedule.is_none() {
-        let message =
-            "Your key has no schedule. To set one, run:\n  polity key rotate --every 90d";
+        let message = "Your key has no schedule. To set one, run:\n  polity key rotate --every 90d";
         context.out.print_message(context.advice(message));
     }
     Ok(Exit::Success)

@@ -33,7 +33,7 @@ Examples:
 pub(in crate::commands) const ADVICE: [&str; 4] =
     [FOUNDING_LINE, NO_LEDGER, NOT_REACHABLE, LOCAL_ONLY];
 const FOUNDING_LINE: &str = "The last line is your founding line. It contains no secret: send it \
-                             to the person who types 'polity found'.";
+                             to the person who runs 'polity found'.";
 const NO_LEDGER: &str = "No running node knows this key. If you have ever replaced owner.key, start the \
                          node to see your id as an owner.";
 const NOT_REACHABLE: &str = "This machine has no address that other machines can reach. Connect it \
@@ -145,7 +145,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
-/// The id of the owner, which differs from its key once that was replaced. Only a running node knows.
+/// The id of the owner, which differs from its key once that was replaced. Only a running node
+/// knows.
 async fn owner_of(key: PublicKey, data: &DataDir) -> Option<PublicKey> {
     let node = client::connect::running(data).ok()?;
     let keys = tokio::time::timeout(ANSWER_TIMEOUT, call(&node, GetOwnerKeys { key })).await;

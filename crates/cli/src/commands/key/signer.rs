@@ -28,10 +28,10 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// What you call the key
+    /// A name for the key
     #[arg(value_name = "NAME", requires = "action")]
     name: Option<String>,
-    /// A public key of ECDSA P-256 or Ed25519, as 'openssl pkey -pubout' prints it
+    /// An ECDSA P-256 or Ed25519 public key, as 'openssl pkey -pubout' prints it
     #[arg(value_name = "PUBLIC.pem", group = "action")]
     file: Option<PathBuf>,
     /// Stop accepting the key's signatures

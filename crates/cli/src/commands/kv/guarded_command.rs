@@ -30,7 +30,8 @@ use tokio::{
 };
 
 /// Reads the number of a group, and kills the group when stdin closes. Unlike
-/// `concurrency::Watchdog` it stays outside the group, where Ctrl-C or a passed signal would end it.
+/// `concurrency::Watchdog` it stays outside the group, where Ctrl-C or a passed signal would end
+/// it.
 const WATCHDOG: &str = r#"read group || exit; read line; kill -s KILL -- "-$group""#;
 const PASSED: [Signal; 5] =
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT, Signal::SIGUSR1, Signal::SIGUSR2];
@@ -87,8 +88,8 @@ impl GuardedCommand {
             Self { child, group, watchdog, signals, terminal, waits_for_terminal: false };
         let pipe = guarded.watchdog.stdin.as_mut().expect("stdin is a pipe");
         pipe.write_all(format!("{group}\n").as_bytes()).map_err(Failure::internal)?;
-        // The command must inherit neither of these: under nohup it has to ignore SIGHUP, and only this
-        // process may take the terminal from the background.
+        // The command must inherit neither of these: under nohup it has to ignore SIGHUP, and only
+        // this process may take the terminal from the background.
         guarded.signals.push(listen(Signal::SIGHUP)?);
         let mut blocked = SigSet::empty();
         blocked.add(Signal::SIGTTOU);
@@ -121,7 +122,8 @@ impl GuardedCommand {
         }
     }
 
-    /// The command gets the terminal only when it uses it, so that a pager in the same pipeline works.
+    /// The command gets the terminal only when it uses it, so that a pager in the same pipeline
+    /// works.
     fn handle_stop(&mut self, out: Out) {
         match waitid(Id::Pid(self.group), WaitPidFlag::WSTOPPED | WaitPidFlag::WNOHANG) {
             Ok(WaitStatus::Stopped(_, Signal::SIGTTIN | Signal::SIGTTOU)) => self.lend_terminal(),

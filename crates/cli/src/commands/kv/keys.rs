@@ -76,7 +76,7 @@ pub(crate) struct GetArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddArgs {
-    /// A key with a whole number. An absent key counts as 0
+    /// A key that holds a whole number. An absent key counts as 0
     key: String,
     /// A whole number, which may be negative
     #[arg(allow_negative_numbers = true, default_value_t = 1)]
@@ -165,7 +165,7 @@ pub(super) async fn add(args: AddArgs, context: &Context<'_>) -> Result<Exit, Fa
     Ok(Exit::Success)
 }
 
-/// Prints the value on stdout, and all else on stderr.
+/// Prints the value on stdout, and everything else on stderr.
 fn print_value(out: Out, info: &KeyInfo, ends_line: bool) -> Result<(), Failure> {
     if out.json {
         return out.data(info, String::new);

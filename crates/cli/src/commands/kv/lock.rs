@@ -42,7 +42,7 @@ pub(crate) struct Args {
     /// Do not wait if somebody else has the lock
     #[arg(long = "try", conflicts_with = "timeout")]
     try_once: bool,
-    /// Wait at most this long for the lock. Default: for ever
+    /// Wait at most this long for the lock. Default: no limit
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration)]
     timeout: Option<Duration>,
     /// How long the lock outlives a holder that dies
@@ -115,7 +115,8 @@ async fn run_locked(
         status = command.wait(out) => return status.map(exit_of).map_err(Failure::internal),
         cause = lock.keep(node) => cause,
     };
-    // After a loss, somebody else may have the lock already, so the command gets no time to clean up.
+    // After a loss, somebody else may have the lock already, so the command gets no time to clean
+    // up.
     if cause.code != Code::LockLost {
         command.signal(Signal::SIGTERM);
         // The command is killed next, whether or not it has ended in time.

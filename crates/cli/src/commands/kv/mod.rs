@@ -24,7 +24,7 @@ const LOCK_LOST: Exit = Exit::Program(4);
 const HELP: &str = "\
 Exit codes, except for lock:
   1    the key is absent
-  2    the key has another version than --if-version
+  2    the key's version differs from --if-version
   3    a lock or an unfinished commit holds the key
   4    the lock of --fence has ended
   121  the node refused the request
@@ -63,7 +63,7 @@ pub(super) enum Command {
     /// Add, remove and list the members of a set
     #[command(subcommand)]
     Member(member::Command),
-    /// Say who holds locks and keys, and why they stay held
+    /// Show who holds locks and keys, and why they stay held
     Explain(explain::Args),
 }
 

@@ -15,7 +15,6 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-/// A table of disputes.
 pub(in crate::commands) fn table(disputes: &[DisputeInfo]) -> String {
     let rows: Vec<_> = disputes.iter().map(row).collect();
     out::table(&["ID", "JOB", "TASK", "OPENED", "STATE", "RULINGS", "REFUTED"], &rows)

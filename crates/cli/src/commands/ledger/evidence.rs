@@ -32,7 +32,7 @@ With an ID, the command writes the evidence to a file that anybody can check:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The evidence to write to a file, given by its id, or the beginning or end of it
+    /// The evidence to write to a file, by its id or either end of it
     #[arg(value_name = "ID")]
     id: Option<String>,
     /// The file to write. Default: evidence-ID.polity
@@ -60,7 +60,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
-/// A table of evidence.
 pub(in crate::commands) fn table(evidence: &[EvidenceInfo]) -> String {
     let rows: Vec<_> = evidence.iter().map(row).collect();
     out::table(&["ID", "NODE", "NAME", "HEIGHT", "WHAT"], &rows)

@@ -16,7 +16,7 @@ Examples:
   polity ledger head
   polity ledger block 17
   polity ledger disputes                 different results, and who was right
-  polity ledger sanctions                who is punished, and until when
+  polity ledger sanctions                who is sanctioned, and until when
   polity ledger evidence 4fzxk2ua -o lie.polity";
 
 /// `polity ledger`
@@ -31,7 +31,7 @@ pub(super) enum Command {
     Tx(tx::Args),
     /// List tasks with different results, and what the validators found
     Disputes,
-    /// List owners that are punished for lies, and until when
+    /// List owners that are sanctioned for lies, and until when
     Sanctions,
     /// List proven lies of nodes, or save the evidence of one
     Evidence(evidence::Args),

@@ -16,7 +16,6 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-/// A table of sanctions.
 pub(in crate::commands) fn table(sanctions: &[SanctionInfo]) -> String {
     let rows: Vec<_> = sanctions.iter().map(row).collect();
     out::table(&["OWNER", "NAME", "LOST", "TIMES", "UNTIL", "BACK", "EVIDENCE"], &rows)

@@ -59,20 +59,20 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "NAME@VERSION")]
     name: String,
     /// A folder, a .gguf or .onnx file, or a model on the hub: its URL, OWNER/REPO or
-    /// OWNER/REPO/FILE, with @REVISION if you like
+    /// OWNER/REPO/FILE, optionally with @REVISION
     #[arg(value_name = "SOURCE")]
     source: PathBuf,
-    /// Store the weights in this precision. Default: that of the source
+    /// Store the weights in this precision. Default: the source's
     #[arg(long, alias = "quantise", value_name = "PRECISION", ignore_case = true)]
     #[arg(value_parser = one_of::<Precision>(PRECISIONS))]
     quantize: Option<Precision>,
     /// What the model does. Default: inferred from its files
     #[arg(long, value_name = "PURPOSE", value_parser = one_of::<Purpose>(PURPOSES))]
     purpose: Option<Purpose>,
-    /// The licence to record. Default: that of the model card
+    /// The licence to record. Default: the one in the model card
     #[arg(long, alias = "license", value_name = "LICENCE")]
     licence: Option<String>,
-    /// Replace a version that exists already with other content
+    /// Replace the content of an existing version
     #[arg(long)]
     force: bool,
 }
@@ -126,7 +126,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .print_message("It computes in 32 bits: int64 values wrap, and doubles are rounded.");
     }
     if program::find(&manifest.architecture).is_none() {
-        context.out.print_message("Before its first run, run: polity install models");
+        context.out.print_message("Before you use it, run: polity install models");
     }
     Ok(Exit::Success)
 }
@@ -138,7 +138,7 @@ async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Mani
             let [name, path] =
                 [args.name.clone(), text::path(&args.source)].map(|it| text::shell_quote(&it));
             return Err(Failure::usage(format!(
-                "{path} has a model that Polity has converted already"
+                "{path} has a model that Polity has already converted"
             ))
             .next(format!("name it with: polity name set {name} {path} --type model")));
         }

@@ -9,7 +9,7 @@ const MAX_SYSTEM_BYTES: u64 = 1 << 20;
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Language models")]
 pub(super) struct GenerationOptions {
-    /// The system message. Default: that of the model's chat template
+    /// The system message. Default: the one in the model's chat template
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, group = "form")]
     system: Option<String>,
     /// Read the system message from a file

@@ -1,4 +1,5 @@
-//! `polity install models`: gets or builds the programs that run models, and compiles them ahead.
+//! `polity install models`: gets or builds the programs that run models, and compiles them ahead of
+//! time.
 
 use super::{super::confirm::confirmed, Context, sources};
 use crate::step_display::StepDisplay;
@@ -20,7 +21,7 @@ use std::{
     sync::Arc,
 };
 
-/// Below the directory of the programs. It stays after a failure, so that the next build goes on.
+/// Below the directory of the programs. It stays after a failure, so that the next build resumes.
 const BUILD_DIRECTORY: &str = ".models";
 
 /// Does what is missing. `from` is a directory with the programs.

@@ -60,8 +60,8 @@ pub(in crate::commands) async fn save(
     Ok(())
 }
 
-/// `None` for the model and for the user's own files. `--prompt` names its items `prompt-N`, and the
-/// server and the Python package name theirs `input-N`.
+/// `None` for the model and for the user's own files. `--prompt` names its items `prompt-N`, and
+/// the server and the Python package name theirs `input-N`.
 fn saved_name(input: &str) -> Option<&str> {
     let Some((ITEMS_DIR, item)) = input.split_once('/') else {
         return (input == OPTIONS_FILE).then_some(input);

@@ -38,7 +38,7 @@ your network can fetch them, unless the job is --private.
 
 Each input gets a file NAME.json with its answer. Inputs are grouped into tasks;
 no answer depends on its group. The exit codes are those of 'polity run':
-1 says that the model refused an input.
+1 means that the model refused an input.
 
 Examples:
   polity model run smol --prompt 'Why is the sky blue?' -o out
@@ -54,7 +54,8 @@ pub(in crate::commands) struct Args {
     /// A text for the model; - reads it from stdin. Can be given several times
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, required_unless_present = "each")]
     prompt: Vec<String>,
-    /// Texts, images or tensors, one in each file. Give paths, quoted patterns such as 'texts/*.txt',
+    /// Texts, images or tensors, one in each file. Give paths, quoted patterns such as
+    /// 'texts/*.txt',
     /// - for a list of paths on stdin, or @LIST for a file with such a list
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1.., conflicts_with = "prompt")]
     each: Vec<String>,

@@ -3,6 +3,7 @@
 use crate::{
     commands::{Context, web::hold},
     connect,
+    interruption::Interruption,
 };
 use client::{
     DataDir, Session, exit::Exit, failure::Failure, machine, text, text_file, whole_file,
@@ -11,10 +12,7 @@ use inference::Server;
 use protocol::Verification;
 use serde_json::json;
 use std::{net::SocketAddr, path::PathBuf};
-use tokio::{
-    net::TcpListener,
-    signal::unix::{SignalKind, signal},
-};
+use tokio::net::TcpListener;
 use zeroize::Zeroizing;
 
 const KEY_FILE: &str = "model-api.key";
@@ -61,8 +59,7 @@ pub(super) async fn run(
             .next("choose another port with --listen")
     })?;
     let url = format!("http://{}/v1", listener.local_addr().map_err(Failure::internal)?);
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::internal)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::internal)?;
+    let mut interruption = Interruption::listen()?;
     out.data(&json!({ "url": url, "key_file": key_file }), || {
         let file = text::shell_quote(&key_file.to_string_lossy());
         format!("export OPENAI_BASE_URL='{url}'\nexport OPENAI_API_KEY=$(cat {file})")
@@ -72,8 +69,7 @@ pub(super) async fn run(
     tokio::select! {
         error = server.serve(listener) => Err(Failure::internal(format!("the server stopped: {error}"))),
         never = hold(Some(data)) => match never {},
-        _ = interrupt.recv() => Ok(Exit::Success),
-        _ = terminate.recv() => Ok(Exit::Success),
+        () = interruption.wait() => Ok(Exit::Success),
     }
 }
 

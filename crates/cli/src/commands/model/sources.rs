@@ -43,7 +43,7 @@ fn unpack(into: &Path) -> io::Result<()> {
     let mut parts = archive.split('\0');
     while let (Some(path), Some(text)) = (parts.next(), parts.next()) {
         let path = into.join(path);
-        // Cargo builds again what depends on a file with a new time.
+        // Cargo rebuilds everything that depends on a file with a new modification time.
         if fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
             continue;
         }

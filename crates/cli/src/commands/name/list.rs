@@ -20,7 +20,7 @@ Examples:
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct ListArgs {
-    /// Only names that begin so. OWNER/ lists those of another owner
+    /// Only names with this prefix. OWNER/ lists those of another owner
     #[arg(value_name = "PREFIX")]
     prefix: Option<String>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(in crate::commands) struct SearchArgs {
 
 #[derive(Debug, clap::Args)]
 struct Limit {
-    /// Show at most so many names
+    /// Show at most this many names
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: usize,
 }

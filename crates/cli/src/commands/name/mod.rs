@@ -13,10 +13,10 @@ use api::request::{call, list::RemoveName};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
-A name stands wherever a CID does, and for the program of 'polity run'. A file
-of the same name goes first. OWNER/NAME is another owner's name. NAME@1.2.0 is
-one version, and NAME@^1.2 the highest that fits. Every member of the network
-can read all names, and their content.
+A name works wherever a CID does, and as the program of 'polity run'. A local
+file of the same name takes precedence. OWNER/NAME is another owner's name.
+NAME@1.2.0 is one version, and NAME@^1.2 the highest match. Every member of the
+network can read all names, and their content.
 
 Examples:
   polity name set weather/2013 data/ --tag raw

@@ -34,7 +34,7 @@ use std::{
 
 const AFTER: &str = "\
 Your node keeps named content that it has, without a pin. The command sets the
-whole entry: tags and metadata that you leave out are gone.
+whole entry: tags and metadata that you leave out are removed.
 
 Examples:
   polity name set weather/2013 bafy… --tag raw
@@ -52,17 +52,17 @@ pub(in crate::commands) struct Args {
     /// A file or directory to store, a CID, or another name
     #[arg(value_name = "PATH|CID")]
     content: PathBuf,
-    /// snapshot, image, program, model, service, dataset or free. Default: program for a script or a
-    /// .wasm file, else dataset
+    /// snapshot, image, program, model, service, dataset or free. Default: program for a script or
+    /// a .wasm file, else dataset
     #[arg(long = "type", value_name = "TYPE")]
     entry_type: Option<EntryType>,
-    /// A word by which to find it; repeat the option for more
+    /// A tag to find it by; repeat the option for more
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
-    /// A field of its metadata. A value that is valid JSON counts as that, any other one as text
+    /// A field of its metadata. A value that is valid JSON is stored as JSON, any other as text
     #[arg(long, value_name = "FIELD=VALUE", value_parser = field)]
     meta: Vec<(String, Value)>,
-    /// Let a version that exists already stand for other content
+    /// Point an existing version at different content
     #[arg(long)]
     force: bool,
 }
@@ -96,13 +96,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let is_program =
         |file: &String| file.ends_with(".wasm") || Interpreter::of(Path::new(file)).is_some();
-    let usual =
+    let default_type =
         if file.as_ref().is_some_and(is_program) { EntryType::Program } else { EntryType::Dataset };
     let mut metadata = Metadata::new();
     metadata.extend(size.map(|size| ("size".into(), size.into())));
     metadata.extend(file.map(|file| (FILE_FIELD.into(), file.into())));
     metadata.extend(args.meta);
-    let entry_type = args.entry_type.unwrap_or(usual);
+    let entry_type = args.entry_type.unwrap_or(default_type);
     let tags = args.tag.into_iter().collect();
     let request = SetName {
         name,
@@ -157,8 +157,9 @@ pub(in crate::commands) async fn store(
 }
 
 async fn look_up(path: &Path, node: &Arc<impl NodeApi>) -> Result<Described, Failure> {
-    let neither =
-        |reason: String| Failure::usage(format!("{} is no file here: {reason}", text::path(path)));
+    let neither = |reason: String| {
+        Failure::usage(format!("{} is not a local file: {reason}", text::path(path)))
+    };
     let name: ContentName = path.to_string_lossy().parse().map_err(neither)?;
     let located =
         name.locate(&**node).await.map_err(|failure| neither(failure.message))?.files()?;

@@ -12,7 +12,7 @@ use api::{
 use client::{exit::Exit, failure::Failure, text};
 
 const AFTER: &str = "\
-Nodes compare their names by themselves. The exit code is 123 if one of them has
+Nodes compare their names automatically. The exit code is 123 if one of them has
 forged or contradicted records, or diverges from yours.
 
 Examples:

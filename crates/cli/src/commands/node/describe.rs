@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, time::Duration};
 /// `polity node describe`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct Args {
-    /// The node, given by its name, its key, or either end of the key. Default: your own
+    /// The node: its name, its key, or either end of the key. Default: your own
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -70,7 +70,7 @@ fn sanctions_text(node: &NodeInfo) -> String {
     let mut lines: Vec<_> = node.lost.iter().map(lost).collect();
     if let (true, Some(until)) = (lines.is_empty(), node.barred_until) {
         lines.push(format!(
-            "gets no tasks until {}, because an owner is sanctioned that it counts as one with",
+            "gets no tasks until {}, because it counts as one party with a sanctioned owner",
             text::format_time(until)
         ));
     }
@@ -82,7 +82,7 @@ fn connection_text(node: &NodeInfo) -> String {
         _ if !node.connected => return yes_or_no(false),
         (None, _) => return yes_or_no(true),
         (Some(Reach::Direct), _) => "directly".into(),
-        (Some(Reach::Hole), _) => "directly, through a hole that both made in their routers".into(),
+        (Some(Reach::Hole), _) => "directly, by hole punching".into(),
         (Some(Reach::Relay), Some(relay)) => format!("over the relay {relay}"),
         (Some(Reach::Relay), None) => "over a relay".into(),
     };

@@ -10,7 +10,7 @@ use api::{LostRight, NodeApi, NodeInfo};
 use client::{exit::Exit, failure::Failure, text};
 use std::collections::BTreeSet;
 
-/// The most characters of a name in a sentence.
+/// The maximum number of characters of a name in a sentence.
 const NAME: usize = 40;
 /// The width of the column with labels.
 const LABELS: usize = 24;
@@ -19,9 +19,9 @@ const AFTER: &str = "\
 NODE and OWNER show the end of a key.
 DEVICE     the node's label 'name', which commands accept in place of its key
 COUNTS AS  the owner itself, or the owner who invited it, until another owner
-           types 'polity vouch'. Owners with the same value never check the same
+           runs 'polity vouch'. Owners with the same value never check the same
            task.
-VOTES      whether the node is a validator, which decides about the ledger
+VOTES      whether the node is a validator, which votes on the ledger
 TASKS      whether the node may get tasks of other owners
 LABELS     what the node's owner set as labels in config.toml
 NAME       the name of the owner
@@ -37,7 +37,8 @@ pub(in crate::commands) struct Args {
     /// List only nodes with this label; repeat the option to require several
     #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// Group the nodes by processor and round trip: local up to 10 ms, regional up to 60 ms, and remote
+    /// Group the nodes by processor and round trip: local up to 10 ms, regional up to 60 ms, and
+    /// remote
     #[arg(long)]
     groups: bool,
 }

@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Which node.
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct NodeChoice {
-    /// The node, given by its name, its key, or either end of the key. Default: your own
+    /// The node: its name, its key, or either end of the key. Default: your own
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -26,7 +26,7 @@ pub(in crate::commands) struct NodeChoice {
 /// `polity node cordon`
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Running tasks go on. The node gets no new ones until 'polity node uncordon'.
+Running tasks continue. The node gets no new ones until 'polity node uncordon'.
 
 Examples:
   polity node cordon 7hTqK2Lm --reason new-disk")]
@@ -72,8 +72,8 @@ pub(in crate::commands) struct DrainArgs {
 /// `polity node window`
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-During this time the node gets no tasks, and before it none that could last into
-it. The new time replaces an earlier one.
+The node gets no tasks during the window, nor earlier ones that could run into
+it. A new window replaces an earlier one.
 
 Examples:
   polity node window 7hTqK2Lm --in 6h --for 2h
@@ -81,13 +81,13 @@ Examples:
 pub(in crate::commands) struct WindowArgs {
     #[command(flatten)]
     which: NodeChoice,
-    /// Time until it begins: 30m, 6h. Default: at once
+    /// Time until it begins: 30m, 6h. Default: now
     #[arg(long = "in", value_name = "T", value_parser = text::parse_duration)]
     after: Option<Duration>,
     /// How long it lasts: 30m, 2h
     #[arg(long = "for", value_name = "T", value_parser = text::parse_duration, required_unless_present = "none")]
     lasts: Option<Duration>,
-    /// Remove the planned time
+    /// Remove the window
     #[arg(long = "remove", alias = "none", conflicts_with_all = ["after", "lasts"])]
     none: bool,
 }

@@ -27,15 +27,15 @@ pub(super) enum Command {
     Describe(describe::Args),
     /// Show the load, speed and traffic of your node by the hour
     History(history::Args),
-    /// Give a node no new tasks
+    /// Stop giving a node new tasks
     Cordon(maintenance::CordonArgs),
     /// Give a node new tasks again
     Uncordon(maintenance::UncordonArgs),
     /// Wait until you can stop a node
     Drain(maintenance::DrainArgs),
-    /// Plan a time without tasks, for the maintenance of a node
+    /// Schedule a maintenance window, in which a node gets no tasks
     Window(maintenance::WindowArgs),
-    /// Take one of your nodes out of the network for ever
+    /// Permanently remove one of your nodes from the network
     Remove(remove::Args),
 }
 

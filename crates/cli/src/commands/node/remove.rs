@@ -21,10 +21,10 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The node, given by its name, its key, or either end of the key
+    /// The node: its name, its key, or either end of the key
     #[arg(value_name = "NODE")]
     node: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -34,7 +34,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let nodes = api.nodes().await?;
     let node = DeviceNames::fetch(&api).await?.find_node(&args.node, &nodes)?;
     let shown = text::short_id(node);
-    context.out.print_message(format!("{shown} can then never be in this network again."));
+    context.out.print_message(format!("{shown} will never be able to rejoin this network."));
     if !confirmed(args.yes, "Remove it?", context)? {
         return Ok(Exit::Success);
     }

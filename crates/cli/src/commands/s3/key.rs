@@ -25,10 +25,10 @@ Examples:
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Make an access key with a grant of its own, and print it
+    /// Create an access key with its own grant, and print it
     #[command(after_help = AFTER_ADD)]
     Add {
-        /// A name for the key, such as that of its user
+        /// A name for the key, such as its user's name
         name: String,
         /// Only for this bucket; repeat the option for more. Default: all
         #[arg(long, value_name = "BUCKET")]
@@ -78,7 +78,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<(), F
     context.out.secret_data(&whole, &lines)
 }
 
-/// The key that the endpoint prints. It is made only if there is no key at all.
+/// The key that the endpoint prints. It is created only if there is no key at all.
 pub(super) async fn default(
     data: &DataDir,
     context: &Context<'_>,

@@ -3,19 +3,16 @@
 mod key;
 
 use super::{Context, web::hold};
-use crate::connect;
+use crate::{connect, interruption::Interruption};
 use client::{exit::Exit, failure::Failure, whole_file};
 use s3_endpoint::{AccessKey, REGION};
 use std::net::{Ipv4Addr, SocketAddr};
-use tokio::{
-    net::TcpListener,
-    signal::unix::{SignalKind, signal},
-};
+use tokio::net::TcpListener;
 
 const DEFAULT_PORT: u16 = 9000;
 
 const AFTER: &str = "\
-The first start makes the access key 'default', which reads and writes all
+The first start creates the access key 'default', which reads and writes all
 buckets. The command prints it as settings for aws, boto3 and rclone.
 
 Beyond loopback the endpoint uses TLS, with the certificate of the node's API.
@@ -94,8 +91,7 @@ async fn serve(listen: SocketAddr, has_tls: bool, context: &Context<'_>) -> Resu
         bound.to_string()
     };
     let url = format!("{}://{host}", if has_tls { "https" } else { "http" });
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::internal)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::internal)?;
+    let mut interruption = Interruption::listen()?;
     print_settings(&url, key::default(&data, context).await?, context)?;
     if has_tls {
         out.print_message(context.advice(TRUST));
@@ -106,8 +102,7 @@ async fn serve(listen: SocketAddr, has_tls: bool, context: &Context<'_>) -> Resu
     tokio::select! {
         never = s3_endpoint::serve(listener, tls, data.clone(), node) => match never {},
         never = hold(Some(data)) => match never {},
-        _ = interrupt.recv() => Ok(Exit::Success),
-        _ = terminate.recv() => Ok(Exit::Success),
+        () = interruption.wait() => Ok(Exit::Success),
     }
 }
 

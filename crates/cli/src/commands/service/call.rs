@@ -22,10 +22,10 @@ const BODY_BYTES: u64 = 1 << 30;
 
 const AFTER: &str = "\
 The exit code is 123 if the status of the answer is 400 or higher. With --raw,
-stdin goes to the slot as it is, and what comes back to stdout.
+stdin goes to the slot unchanged, and the reply goes to stdout.
 
-With --verify several owners run the call, and you get a receipt. That takes a
-program in WebAssembly or a script; the answer of a box is one machine's word.
+With --verify several owners run the call, and you get a receipt. That needs a
+WebAssembly program or a script; a box's answer rests on one machine's word.
 
 Examples:
   polity service call shop /items?page=2
@@ -57,7 +57,7 @@ pub(in crate::commands) struct Args {
     /// Reach another owner's service, with this licence from 'polity grant list'
     #[arg(long, alias = "license", value_name = "GRANT", conflicts_with = "verify")]
     licence: Option<String>,
-    /// Speak no HTTP
+    /// Use a raw connection instead of HTTP
     #[arg(long, conflicts_with_all = ["method", "body", "header", "verify"])]
     raw: bool,
     /// How many owners must agree on the answer

@@ -1,4 +1,5 @@
-//! `polity service scale`, `stop`, `resume` and `remove`, and waiting until a change has taken effect.
+//! `polity service scale`, `stop`, `resume` and `remove`, and waiting until a change has taken
+//! effect.
 
 use super::{
     super::{Context, confirm::confirmed},
@@ -25,10 +26,10 @@ pub(in crate::commands) struct ScaleArgs {
     /// The service
     #[arg(value_name = "NAME")]
     name: String,
-    /// How many instances. Each keeps its state for its return
+    /// The number of instances. Stopped ones keep their state
     #[arg(value_name = "N")]
     instances: u16,
-    /// Do not wait until they run
+    /// Do not wait until they are running
     #[arg(long)]
     detach: bool,
 }
@@ -48,7 +49,7 @@ pub(in crate::commands) struct ResumeArgs {
     /// The service. For several instances, use 'polity service scale'
     #[arg(value_name = "NAME")]
     name: String,
-    /// Do not wait until it runs
+    /// Do not wait until it is running
     #[arg(long)]
     detach: bool,
 }
@@ -58,7 +59,7 @@ pub(in crate::commands) struct RemoveArgs {
     /// The service
     #[arg(value_name = "NAME")]
     name: String,
-    /// Do not ask, even if it runs or has a state
+    /// Do not ask for confirmation, even if it is running or has state
     #[arg(long, alias = "force")]
     yes: bool,
 }
@@ -96,11 +97,11 @@ pub(super) async fn remove(
     let (service, out) = (get(node, &name).await?, context.out);
     let (runs, has_state) = (!service.instances.is_empty(), !service.states.is_empty());
     if runs && !yes {
-        out.print_message(format!("{name} is not stopped. Removing it ends it at once."));
+        out.print_message(format!("{name} is not stopped. Removing it ends it immediately."));
     }
     if has_state && !yes {
         out.print_message(context.advice(&format!(
-            "{name} has a state, which this deletes. Save it with: polity service export {name} \
+            "{name} has state, which this deletes. Save it with: polity service export {name} \
              --state -o DIR"
         )));
     }
@@ -138,7 +139,7 @@ async fn wait_until_settled(
     let mut told = String::new();
     let explain = format!("see more with: polity service explain {name}");
     while !detach && !is_settled(&service) {
-        // An update that is stuck is given up, and what fails can still be stopped or replaced.
+        // A stuck update is abandoned, and failing instances can still be stopped or replaced.
         let is_stuck = |it: &&InstanceInfo| match it.phase {
             Phase::Unreachable | Phase::Unsaved => !it.is_update,
             phase => phase.is_stuck() && service.updating.is_none() && service.wanted > 0,
@@ -165,7 +166,7 @@ async fn wait_until_settled(
         (service, pause) = (get(node, &name).await?, (pause * 5 / 4).min(LONGEST_POLL));
         if let Some(reason) = service.failed_update.as_ref().filter(|_| is_update) {
             let message = format!(
-                "the update failed, and {name} goes on as it was: {}",
+                "the update failed, and {name} keeps running unchanged: {}",
                 text::escape(reason)
             );
             return Err(Failure::new(Exit::Stopped, message)

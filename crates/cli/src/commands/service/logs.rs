@@ -28,7 +28,7 @@ pub(in crate::commands) struct Args {
     /// An instance such as 1 or 0/db.0, the name of a child, or 'update' for one that has failed
     #[arg(value_name = "INSTANCE", default_value = "0")]
     instance: String,
-    /// Keep printing what is new
+    /// Keep printing new output
     #[arg(short, long)]
     follow: bool,
 }

@@ -55,11 +55,11 @@ pub(super) enum Command {
     Update(run::UpdateArgs),
     /// List your services
     List,
-    /// Show a service that runs, or one that was packed
+    /// Show a running or packed service
     Describe(describe::Args),
-    /// Say why a service is as it is, and what to do
+    /// Explain the state of a service, and what to do
     Explain(describe::Args),
-    /// Print what an instance has printed
+    /// Print the output of an instance
     Logs(logs::Args),
     /// Change the number of instances
     Scale(control::ScaleArgs),
@@ -69,7 +69,7 @@ pub(super) enum Command {
     Resume(control::ResumeArgs),
     /// End a service, and delete its state
     Remove(control::RemoveArgs),
-    /// Read a package of CEL-AUT, or a description in JSON or DAG-CBOR
+    /// Read a CEL-AUT package, or a description in JSON or DAG-CBOR
     Import(transfer::ImportArgs),
     /// Write a service to a file, or its state to a directory
     Export(transfer::ExportArgs),

@@ -23,12 +23,12 @@ use std::path::{Path, PathBuf};
 
 const AFTER: &str = "\
 PATH is a directory with a service.toml or a Dockerfile, an image (a tar file or
-an OCI layout), a program in WebAssembly, or a script. The same content gives
+an OCI layout), a WebAssembly program, or a script. The same content gives
 the same CID on every machine. A service.toml can be as short as this:
 
   image = \"debian.tar\"            # the files beside it go to /app
   entry = [\"python3\", \"app.py\"]
-  state = [\"/data\"]               # directories that last
+  state = [\"/data\"]               # persistent directories
   [slot.http]
   port = 8080
 
@@ -91,7 +91,7 @@ pub(super) fn print_notes(packed: &Packed, out: Out) {
     packed.notes.iter().for_each(|note| out.print_message(note));
 }
 
-/// The service that a path, a CID or a name stands for. A path goes first.
+/// The service that a path, a CID or a name stands for. A path takes precedence.
 pub(super) async fn find_or_pack(
     typed: &str,
     node: &Node,

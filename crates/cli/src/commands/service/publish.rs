@@ -15,7 +15,7 @@ use tokio_util::compat::FuturesAsyncReadCompatExt;
 const CONNECTIONS: usize = 128;
 
 const AFTER_OPEN: &str = "\
-The command prints an address of loopback. Every user of this machine can
+The command prints a loopback address. Every user of this machine can
 connect to it until you press Ctrl-C.
 
 Examples:
@@ -23,9 +23,10 @@ Examples:
   polity service open db --listen 5432";
 
 const AFTER_PUBLISH: &str = "\
-Without --licensed, whoever reaches the address reaches the service. The address
-stays through updates, moves and restarts. Beyond loopback your node speaks TLS,
-with the certificate of its API: that of 'polity key authority', or your own.
+Without --licensed, anybody who can reach the address can use the service. The
+address survives updates, moves and restarts. Beyond loopback your node uses
+TLS, with the certificate of its API: the one from 'polity key authority', or
+your own.
 
 Examples:
   polity service publish shop --listen :8443

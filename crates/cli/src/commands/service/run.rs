@@ -22,15 +22,15 @@ use protocol::{
 use std::{env, path::Path, time::Duration};
 
 const AFTER: &str = "\
-The command returns when the service runs; your node keeps it running, on
-whichever node fits. For a name that exists it acts as 'update', with these
-options in the place of all earlier ones; only the number of instances stays.
+The command returns once the service is up; your node keeps it running, on
+whichever node fits. For an existing name it acts as 'update', and these options
+replace all earlier ones; only the number of instances stays.
 
-The operator of a node can read all that a service on it has. So a service with
+The operator of a node can read everything in a service on it. So a service with
 secrets runs only on your own nodes, and on those that --owner or --node names.
 
-A script or WebAssembly gets --arg after the args of its service.toml. In a box,
---arg replaces the default arguments.
+A script or WebAssembly program gets --arg after the args of its service.toml.
+In a box, --arg replaces the default arguments.
 
 Examples:
   polity service run hello.py --arg --greeting=Hi
@@ -45,12 +45,12 @@ pub(in crate::commands) struct Args {
     /// A path to pack, or the CID or the name of a packed service
     #[arg(value_name = "SERVICE")]
     source: String,
-    /// What you call it. Default: the name of the path
+    /// A name for the service. Default: the name of the path
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
     arguments: ProgramArgs,
-    /// How many copies run, at different owners if possible. Each has a state of its own
+    /// How many copies to run, with different owners if possible. Each has its own state
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     instances: Option<u16>,
     /// The memory of one instance with its children
@@ -62,10 +62,10 @@ pub(in crate::commands) struct Args {
     /// GPUs for each instance of a box, on your own nodes. Default: 0
     #[arg(long, value_name = "N")]
     gpus: Option<u16>,
-    /// Its scratch space, and as much again for its state
+    /// Its scratch space, and the same amount again for its state
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     disk: Option<u64>,
-    /// A variable for its environment. NAME alone takes the value from yours
+    /// A variable for its environment. NAME alone copies the value from your environment
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
     /// A variable with the value that 'polity secret set SECRET' has stored
@@ -89,10 +89,10 @@ pub(in crate::commands) struct Args {
     /// How long a node may be silent before another one takes over. Default: 4s
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     failover: Option<Duration>,
-    /// Also spread its state over other nodes, every hour and at its stop
+    /// Also spread its state over other nodes, every hour and when it stops
     #[arg(long, value_name = "K+M|xN")]
     durability: Option<Durability>,
-    /// Do not wait until it runs
+    /// Do not wait until it is running
     #[arg(long)]
     detach: bool,
 }
@@ -100,19 +100,19 @@ pub(in crate::commands) struct Args {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 A service without state keeps answering meanwhile. One with state stops first.
-If the new program does not become healthy, the old one goes on, with the state
-from before the update. The options of 'run' stay, also --arg.
+If the new program does not become healthy, the old one continues, with the
+state from before the update. The options of 'run' are kept, including --arg.
 
 Examples:
   polity service update shop ./shop")]
 pub(in crate::commands) struct UpdateArgs {
-    /// The service that runs
+    /// The running service
     #[arg(value_name = "NAME")]
     name: String,
     /// A path to pack, or the CID or the name of a packed service
     #[arg(value_name = "SERVICE")]
     source: String,
-    /// Do not wait until it runs
+    /// Do not wait until it is running
     #[arg(long)]
     detach: bool,
 }
@@ -121,7 +121,7 @@ fn millicores(text: &str) -> Result<u64, &'static str> {
     let cores = text.parse::<f64>().ok().filter(|cores| (0.01..=4_096.0).contains(cores));
     cores
         .map(|cores| (cores * 1_000.0).round() as u64)
-        .ok_or("write a number of cores from 0.01 on")
+        .ok_or("write a number of cores of at least 0.01")
 }
 
 fn secret(text: &str) -> Result<(String, String), &'static str> {
@@ -129,10 +129,11 @@ fn secret(text: &str) -> Result<(String, String), &'static str> {
         .split_once('=')
         .filter(|(name, secret)| !name.is_empty() && check_name(secret).is_ok());
     pair.map(|(name, secret)| (name.into(), secret.into()))
-        .ok_or("write the name of a variable and that of a secret, such as DB=pg")
+        .ok_or("write a variable name and a secret name, such as DB=pg")
 }
 
-/// The name of a file without its ending, that of a directory, or the last part of a name in the catalog.
+/// The name of a file without its extension, the name of a directory, or the last part of a name in
+/// the catalog.
 fn default_name(source: &str) -> Result<String, Failure> {
     let real = Path::new(source).canonicalize().unwrap_or_else(|_| source.into());
     let is_description = real.ends_with("service.toml") || real.ends_with("Dockerfile");

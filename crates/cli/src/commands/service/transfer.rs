@@ -22,7 +22,7 @@ use std::{
 const DESCRIPTION_BYTES: u64 = 8 << 20;
 
 const AFTER_EXPORT: &str = "\
-The ending of the file chooses the format: .celaut.bee is a package of CEL-AUT,
+The file extension selects the format: .celaut.bee is a CEL-AUT package,
 and .json and .cbor are the description, which names its content by CID.
 'polity export CID' writes the service with all its content.
 
@@ -43,7 +43,7 @@ pub(in crate::commands) struct ImportArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_EXPORT)]
 pub(in crate::commands) struct ExportArgs {
-    /// A service that runs, or the CID or the name of a packed one
+    /// A running service, or the CID or the name of a packed one
     #[arg(value_name = "SERVICE")]
     service: String,
     /// The file or the directory, which must not exist
@@ -72,7 +72,7 @@ fn format_of(path: &Path) -> Result<Format, Failure> {
         Some("json") => Ok(Format::Json),
         Some("cbor") => Ok(Format::Cbor),
         _ => Err(Failure::usage(format!(
-            "{} ends in none of .celaut.bee, .json and .cbor",
+            "{} does not end in .celaut.bee, .json or .cbor",
             text::path(path)
         ))),
     }
@@ -84,7 +84,7 @@ pub(super) async fn import(
     out: Out,
 ) -> Result<Exit, Failure> {
     let wrong = |reason: String| {
-        Failure::usage(format!("{} is no service: {}", text::path(&file), text::escape(&reason)))
+        Failure::usage(format!("{} is not a service: {}", text::path(&file), text::escape(&reason)))
     };
     let bytes = match format_of(&file)? {
         Format::Package => None,

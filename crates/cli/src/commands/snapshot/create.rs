@@ -14,9 +14,9 @@ A snapshot has the content, modes, times, owners, links, extended attributes and
 holes of files. Every member of your network can read one that is not encrypted.
 After an interruption the same command stores only what is still missing.
 
-The exit code is 123 if some files cannot be read, too few nodes are there for
---durability, or --record fails; the snapshot exists then. A pipe cannot tell
-that its writer has failed, so prefer --stdout-of to --stdin.
+The exit code is 123 if some files cannot be read, too few nodes are available
+for --durability, or --record fails; the snapshot is still saved. A pipe cannot
+tell that its writer has failed, so prefer --stdout-of to --stdin.
 
 Examples:
   polity snapshot create thesis ~/thesis --exclude '*.aux'
@@ -37,7 +37,7 @@ pub(in crate::commands) struct Args {
     stdin: bool,
     #[command(flatten)]
     plan: PlanOptions,
-    /// Use nothing of the last snapshot: to change the passphrase, or to stop encrypting
+    /// Reuse nothing from the last snapshot: to change the passphrase, or to stop encrypting
     #[arg(long)]
     fresh: bool,
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use snapshot::{Change, Difference};
 
 const AFTER: &str = "\
-+ is added, - is removed, M has other content, and m only other metadata.
++ is added, - is removed, M has changed content, and m only changed metadata.
 Between snapshots with different keys, every file that is not empty is M.
 
 Examples:
@@ -20,7 +20,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The earlier snapshot. If it stands alone, it is compared with the one before it
+    /// The earlier snapshot. If it is the only argument, it is compared with the one before it
     #[arg(value_name = "A")]
     first: String,
     /// The later snapshot

@@ -8,7 +8,7 @@ use snapshot::Summary;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct Args {
-    /// Only snapshots whose names begin so. OWNER/ lists those of another owner
+    /// Only snapshots whose names have this prefix. OWNER/ lists those of another owner
     #[arg(value_name = "PREFIX")]
     prefix: Option<String>,
 }

@@ -54,7 +54,7 @@ pub(super) enum Command {
     Remove(remove::RemoveArgs),
     /// Delete old snapshots, except those of some days, weeks and months
     Prune(remove::PruneArgs),
-    /// Let your node take a snapshot every day
+    /// Schedule a daily snapshot
     Schedule(Box<schedule::Args>),
 }
 

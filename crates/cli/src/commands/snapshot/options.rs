@@ -12,7 +12,8 @@ const EXCLUDE_FILE_BYTES: u64 = 1 << 20;
 /// What to save, and how.
 #[derive(Debug, clap::Args)]
 pub(super) struct PlanOptions {
-    /// Files and directories. Their paths in the snapshot begin below the directory that has them all
+    /// Files and directories. Their paths in the snapshot are relative to their common parent
+    /// directory
     #[arg(value_name = "PATH", group = "source")]
     paths: Vec<PathBuf>,
     /// Save what this shell command prints. If it fails, there is no snapshot
@@ -25,22 +26,22 @@ pub(super) struct PlanOptions {
     /// Read patterns from a file such as .gitignore. A schedule stores them as they are now
     #[arg(long, value_name = "FILE")]
     exclude_from: Vec<PathBuf>,
-    /// Do not enter other file systems
+    /// Do not cross into other file systems
     #[arg(short = 'x', long)]
     one_file_system: bool,
     /// Continue even if a path has lost all its files, or a disk is no longer mounted
     #[arg(long)]
     allow_missing: bool,
-    /// Read also the files that look unchanged, and check the stored data that is used again
+    /// Also read files that look unchanged, and check the stored data that is reused
     #[arg(long)]
     read_all: bool,
     /// A shell command that runs before the files are read. If it fails, there is no snapshot
     #[arg(long, value_name = "CMD")]
     before: Option<String>,
-    /// A shell command that runs after the files are read, also after a failure
+    /// A shell command that runs after the files are read, even after a failure
     #[arg(long, value_name = "CMD")]
     after: Option<String>,
-    /// Encrypt for this public key of age; repeat the option for more
+    /// Encrypt for this age public key; repeat the option for more
     #[arg(long, value_name = "age1…")]
     recipient: Vec<String>,
     /// Encrypt with the passphrase in the first line of this file
@@ -50,7 +51,7 @@ pub(super) struct PlanOptions {
     /// copies
     #[arg(long, value_name = "K+M|xN")]
     durability: Option<Durability>,
-    /// A word by which to find it; repeat the option for more
+    /// A tag to find it by; repeat the option for more
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
     /// Also put its name and root on the ledger, so that you can prove them
@@ -117,7 +118,7 @@ fn read_patterns(path: &Path) -> Result<Vec<String>, Failure> {
     Ok(content.lines().map(pattern).filter(|it| !it.is_empty()).collect())
 }
 
-/// Whose snapshots are meant, if several machines use one name.
+/// Selects a machine's snapshots, if several machines use one name.
 #[derive(Debug, clap::Args)]
 pub(super) struct NodeOption {
     /// Use the snapshots of this node, as 'snapshot list' shows it, instead of this machine's
@@ -143,10 +144,10 @@ impl NodeOption {
     }
 }
 
-/// What opens an encrypted snapshot.
+/// The secret that opens an encrypted snapshot.
 #[derive(Debug, clap::Args)]
 pub(super) struct KeyOptions {
-    /// The file with a secret key of age, if the snapshot is encrypted for recipients
+    /// The file with an age secret key, if the snapshot is encrypted for recipients
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
     /// The file with the passphrase, if the snapshot is encrypted with one

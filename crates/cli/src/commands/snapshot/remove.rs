@@ -24,7 +24,7 @@ const AFTER_PRUNE: &str = "\
 The command keeps the last snapshot of each of the latest days, weeks and months
 that have any. The latest snapshot always stays, and so do those that were
 created with --tag keep. It prunes only what this machine took, and each set of
-paths by itself.
+paths separately.
 
 Examples:
   polity snapshot prune thesis --dry-run
@@ -76,7 +76,7 @@ pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Ex
             snapshot::split_by_machine(history, &Machine::of(&context.data()?)?, wanted)?;
     }
     let gone = match (args.name.contains('@'), args.all) {
-        (true, true) => return Err(Failure::usage("--all goes with a name without @")),
+        (true, true) => return Err(Failure::usage("--all needs a name without @")),
         (true, false) => vec![entry],
         (false, false) if history.len() > 1 => {
             return Err(Failure::usage(format!(

@@ -27,11 +27,11 @@ use std::{
 };
 
 const AFTER: &str = "\
-The command checks every byte. It skips files that are there already, so you can
+The command checks every byte. It skips files that already exist, so you can
 repeat it after an interruption, and replaces files that differ only with
---force. It deletes nothing else. What it cannot restore it lists, with exit
-code 123. Only root can restore owners. If several machines use the name, it
-means the snapshots of this one.
+--force. It deletes nothing else. It lists anything that it cannot restore, and
+exits with code 123. Only root can restore owners. If several machines use the
+name, it means the snapshots of this one.
 
 Examples:
   polity snapshot restore thesis                  to the directory thesis
@@ -55,7 +55,8 @@ pub(in crate::commands) struct Args {
     /// Replace files that differ, and reset the metadata of the others
     #[arg(long)]
     force: bool,
-    /// Restore owners, set-id bits, devices and system attributes, although somebody else took it
+    /// Restore owners, set-id bits, devices and system attributes, even if somebody else took the
+    /// snapshot
     #[arg(long)]
     trust: bool,
     #[command(flatten)]

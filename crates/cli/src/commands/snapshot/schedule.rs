@@ -14,8 +14,8 @@ use std::path::PathBuf;
 
 const AFTER: &str = "\
 Your node takes the snapshot as its own user, and then prunes the scheduled
-ones that it took of these paths. It makes up for a time at which it did not
-run, and repeats a failed snapshot every hour. Without arguments the command
+ones that it took of these paths. It catches up on a missed time when it next
+starts, and retries a failed snapshot every hour. Without arguments the command
 lists the schedules, and how their last runs ended.
 
 Examples:
@@ -62,7 +62,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 "there is no schedule for {}",
                 text::escape(&name)
             ))
-            .next("see which there are with: polity snapshot schedule"));
+            .next("list the schedules with: polity snapshot schedule"));
         }
         out.data(&json!({ "name": name }), String::new)?;
         out.print_message("The schedule has ended. Its snapshots stay.");
@@ -113,7 +113,7 @@ fn list(context: &Context<'_>) -> Result<Exit, Failure> {
     let all = schedule::all(&context.data()?)?;
     if all.is_empty() {
         context.out.print_message(
-            "There is no schedule. Make one with: polity snapshot schedule NAME PATH --at 02:00",
+            "There is no schedule. Create one with: polity snapshot schedule NAME PATH --at 02:00",
         );
     }
     let whole: Vec<_> = all.iter().map(schedule_json).collect();

@@ -40,7 +40,7 @@ Examples:
   polity storage move weather --to cold";
 
 const AFTER_RECALL: &str = "\
-Jobs and 'polity get' recall what they need by themselves; this command saves
+Jobs and 'polity get' recall what they need automatically; this command saves
 them the wait. 'polity storage where' says how much it would download.
 
 Examples:
@@ -60,7 +60,7 @@ pub(super) enum Command {
     Verify,
     /// Delete content without a pin
     Gc {
-        /// Only say how much would be deleted
+        /// Only show how much would be deleted
         #[arg(long)]
         dry_run: bool,
         /// Keep content that was stored within this time: 0s, 2h, 7d. Default: 1d
@@ -106,7 +106,7 @@ pub(super) enum Command {
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     let mut spread = None;
-    let chore = match command {
+    let task = match command {
         Command::Status => return status::run(context).await,
         Command::Pins(args) => return pins::run(args, context).await,
         Command::Verify => MaintenanceTask::Verify,
@@ -132,7 +132,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         }
     };
     let node = connect::node(&context.data()?)?;
-    let report = maintenance::run_and_print(&node, chore, context.out).await?;
+    let report = maintenance::run_and_print(&node, task, context.out).await?;
     let shortfall = spread.and_then(|(durability, object)| {
         maintenance::durability_shortfall(&report, durability, object)
     });

@@ -2,11 +2,9 @@
 
 use super::super::Context;
 use crate::{connect, out};
-use api::{PinInfo, PinMode, StorageApi, path};
+use api::{PinInfo, PinMode, StorageApi, USER_LABEL, path};
 use client::{exit::Exit, failure::Failure, text};
 
-/// The label of pins that users set.
-const USER: &str = "user";
 /// The width of a label.
 const LABEL: usize = 24;
 
@@ -35,7 +33,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     pins.truncate(args.limit);
     // Pins of users come before those that the node set for jobs and other nodes.
-    pins.sort_by_key(|pin| pin.label != USER);
+    pins.sort_by_key(|pin| pin.label != USER_LABEL);
     context.out.data(&pins, || table(&pins))?;
     Ok(Exit::Success)
 }

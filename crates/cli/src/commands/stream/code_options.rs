@@ -15,14 +15,14 @@ pub(super) struct CodeOptions {
     /// An option for the program, which gets it as --NAME=VALUE. NAME alone means NAME=true
     #[arg(long, value_name = "NAME=VALUE", value_parser = option)]
     with: Vec<(String, String)>,
-    /// A variable for the program's environment. NAME alone takes the value from yours. Everybody who
-    /// runs or verifies the stage can read it
+    /// A variable for the program's environment. NAME alone copies the value from your environment.
+    /// Everybody who runs or verifies the stage can read it
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
     /// A file or directory that the program finds in /in; repeat the option for more
     #[arg(long, value_name = "PATH")]
     input: Vec<PathBuf>,
-    /// Packages that the script imports, as pip reads them
+    /// A pip requirements file with the packages that the script imports
     #[arg(long, value_name = "FILE")]
     requirements: Option<PathBuf>,
     /// The rules, which the program finds in /in/rules

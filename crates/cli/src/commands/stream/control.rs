@@ -17,7 +17,7 @@ use serde_json::json;
 pub(in crate::commands) struct RemoveArgs {
     #[command(flatten)]
     flow: FlowArg,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -28,7 +28,7 @@ pub(super) async fn pause(args: FlowArg, context: &Context<'_>) -> Result<Exit, 
 }
 
 pub(super) async fn resume(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
-    change(&args, FlowChange::Resume {}, FlowState::Running, "goes on.", context).await
+    change(&args, FlowChange::Resume {}, FlowState::Running, "is running.", context).await
 }
 
 pub(super) async fn stop(args: FlowArg, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -51,7 +51,7 @@ async fn change(
 ) -> Result<Exit, Failure> {
     let flow = args.open(context).await?;
     let (state, text) = match flow.info.state {
-        FlowState::Finished => (FlowState::Finished, "has finished already."),
+        FlowState::Finished => (FlowState::Finished, "has already finished."),
         _ => flow.change(change).await.map(|()| (state, text))?,
     };
     context.out.data(&json!({ "flow": args.flow, "state": state }), String::new)?;

@@ -1,4 +1,4 @@
-//! `polity stream describe`: shows how far each part of a flow is.
+//! `polity stream describe`: shows the progress of each part of a flow.
 
 use super::{super::Context, explain, select::FlowArg, summary};
 use crate::out;

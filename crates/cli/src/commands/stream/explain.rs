@@ -38,7 +38,7 @@ fn state_text(info: &FlowInfo) -> String {
             )
         }
         FlowState::Paused | FlowState::Stopped => {
-            format!("No part of the flow {name} works now.")
+            format!("No part of the flow {name} is running now.")
         }
     }
 }

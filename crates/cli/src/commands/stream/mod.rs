@@ -1,4 +1,4 @@
-//! `polity stream …`: runs programs over data that keeps coming.
+//! `polity stream …`: runs programs over data that keeps arriving.
 
 mod code_options;
 mod control;
@@ -39,32 +39,32 @@ Examples:
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = AFTER)]
 pub(super) enum Command {
-    /// Run a program over the lines of stdin, as they come
+    /// Run a program over the lines of stdin, as they arrive
     Pipe(Box<pipe::Args>),
-    /// Start the flow of a file, and show it live
+    /// Start a flow from a flow file, and show it live
     Run(run::Args),
     /// List flows
     List,
-    /// Show how far each source, stage and sink of a flow is
+    /// Show the progress of each source, stage and sink of a flow
     Describe(select::FlowArg),
-    /// Explain why a flow waits or has failed, and what helps
+    /// Explain why a flow waits or has failed, and what to do
     Explain(select::FlowArg),
     /// Print the lines of a stream
     Read(read::Args),
     /// Send lines to a source of a flow
     Send(send::Args),
-    /// Show which inputs, states and nodes made a line
+    /// Show which inputs, states and nodes produced a line
     Trace(trace::Args),
-    /// Give a stage other rules from its next step on
+    /// Change the rules of a stage from its next step on
     Rules(rules::Args),
-    /// Run other code beside a stage, without effect on the sinks
+    /// Run new code beside a stage, without affecting the sinks
     Try(Box<trial::TryArgs>),
     /// Show how the output of a trial differs from that of its stage
     #[command(alias = "compare")]
     Diff(select::StageArgs),
     /// Give a stage the code of its trial, or other code
     Swap(Box<trial::SwapArgs>),
-    /// Let no part of a flow work until it is resumed
+    /// Pause all parts of a flow until it is resumed
     Pause(select::FlowArg),
     /// Continue a paused or stopped flow, and let failed parts try again
     Resume(select::FlowArg),
@@ -72,7 +72,7 @@ pub(super) enum Command {
     Stop(select::FlowArg),
     /// Write the receipts of a flow to a directory
     Receipts(receipts::Args),
-    /// End a flow, and forget its streams and states
+    /// End a flow, and delete its streams and states
     Remove(control::RemoveArgs),
 }
 

@@ -1,4 +1,5 @@
-//! Prints the lines of streams. A reader that is slow delays only the stream, not the whole command.
+//! Prints the lines of streams. A reader that is slow delays only the stream, not the whole
+//! command.
 
 use crate::out::Out;
 use api::{CsvError, CsvTable, NodeApi, StreamLines, StreamPage, request::list::ReadStream};
@@ -101,8 +102,8 @@ fn no_row(line: u64, error: &CsvError) -> Failure {
         .next("give all lines the same fields, as the stage select does, or do not ask for CSV")
 }
 
-/// Gives the pages of a sink to `take`, from the line after `after` on, and tells the node how far it
-/// is. Returns true at the end of the stream, and false as soon as `take` does.
+/// Gives the pages of a sink to `take`, from the line after `after` on, and tells the node how far
+/// it is. Returns true at the end of the stream, and false as soon as `take` does.
 pub(super) async fn drain<N: NodeApi>(
     flow: &FlowHandle<'_, N>,
     name: &str,
@@ -141,7 +142,8 @@ pub(super) async fn print_on_stderr(lines: &str) {
     let _ = write_in_thread(io::stderr(), text::escape_controls(lines).into_owned()).await;
 }
 
-/// Returns when the reader of stdout has gone, as `head` does, also if nothing is written meanwhile.
+/// Returns when the reader of stdout has gone, as `head` does, even if nothing is written
+/// meanwhile.
 pub(super) async fn stdout_closed() {
     let wait = || {
         let stdout = io::stdout();
@@ -167,8 +169,8 @@ async fn write_in_thread(mut to: impl Write + Send + 'static, text: String) -> i
     in_thread(move || to.write_all(text.as_bytes()).and_then(|()| to.flush())).await
 }
 
-/// Runs a call that may block for ever. The runtime would wait for a thread of its own when the command
-/// ends, but this one ends with the process.
+/// Runs a call that may block forever. The runtime would wait for a thread of its own when the
+/// command ends, but this one ends with the process.
 async fn in_thread(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
     let (sender, result) = oneshot::channel();
     thread::Builder::new().name("output".into()).spawn(move || sender.send(call()))?;

@@ -54,14 +54,14 @@ next batch in the file 'state'. The ready-made programs are window, aggregate,
 dedup, rules and select.
 
 A line that makes the program fail is dead. Dead lines and lines that came too
-late are printed on stderr, and the others go on.
+late are printed on stderr, and processing continues.
 
 Exit codes:
   0    every line was processed, or nobody reads stdout any longer
   1    some lines were dead
   121  the program refuses its arguments
   125  the command line or a file is wrong
-  126  the stage cannot go on
+  126  the stage cannot continue
   130  interrupted with Ctrl-C
 
 Examples:
@@ -74,8 +74,8 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// A script in Python (.py) or JavaScript (.js), a WebAssembly file, the CID of one, or the name
-    /// of a ready-made program
+    /// A script in Python (.py) or JavaScript (.js), a WebAssembly file, the CID of one, or the
+    /// name of a ready-made program
     #[arg(value_name = "PROGRAM")]
     program: String,
     #[command(flatten)]
@@ -90,7 +90,7 @@ pub(in crate::commands) struct Args {
     /// The field of a JSON object, or the number of a column, that is the key of a line
     #[arg(long, value_name = "FIELD")]
     key: Option<String>,
-    /// Split the keys among so many states, which work at the same time. Default: 1
+    /// Split the keys among this many shards, which run in parallel. Default: 1
     #[arg(long, value_name = "N")]
     shards: Option<u16>,
     /// How many owners must get the same result. Default: as for 'polity run'
@@ -102,16 +102,16 @@ pub(in crate::commands) struct Args {
     /// Keep the flow under this name, for 'polity stream trace' and 'polity stream receipts'
     #[arg(long, value_name = "NAME", value_parser = select::name)]
     name: Option<String>,
-    /// Limit of the state of a shard. Default: 32M
+    /// Maximum state size per shard. Default: 32M
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     state: Option<u64>,
-    /// Limit of a step's work. Default: 1T
+    /// Maximum work per step. Default: 1T
     #[arg(long, value_name = "N", value_parser = text::parse_count)]
     fuel: Option<u64>,
-    /// Limit of a step's memory. Default: 512M
+    /// Maximum memory per step. Default: 512M
     #[arg(long, value_name = "M", value_parser = text::parse_size)]
     memory: Option<u64>,
-    /// Limit of everything that a step writes and prints. Default: 64M more than the state
+    /// Maximum size of everything that a step writes and prints. Default: 64M more than the state
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     output_limit: Option<u64>,
     /// How long a step may run on one node. Default: 10m
@@ -126,7 +126,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if let Some(name) = &kept
         && select::find(&node, name).await?.is_some()
     {
-        return Err(Failure::new(Exit::Refused, format!("a flow is named {name} already"))
+        return Err(Failure::new(Exit::Refused, format!("a flow named {name} already exists"))
             .next(format!("choose another name, or run: polity stream remove {name}")));
     }
     let name = match &kept {
@@ -273,8 +273,8 @@ fn side_text(record: &str, ending: &str, json: bool) -> String {
     }
 }
 
-/// Removes the flow. A failure does not change the result of the command, because the node removes a
-/// temporary flow later by itself.
+/// Removes the flow. A failure does not change the result of the command, because the node removes
+/// a temporary flow later by itself.
 async fn remove(node: &Client<Tcp>, name: String, context: &Context<'_>) {
     let removal = call(node, RemoveFlow { flow: name.clone() });
     let reason = match tokio::time::timeout(REMOVAL_TIMEOUT, removal).await {

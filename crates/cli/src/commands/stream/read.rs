@@ -32,11 +32,11 @@ Examples:
 pub(in crate::commands) struct Args {
     #[command(flatten)]
     stream: StreamArgs,
-    /// Begin with the lines that came at this time: 30m, 2h, 2026-11-22T08:00+01:00. A time without a
-    /// zone is in UTC. Default: all that the cluster keeps
+    /// Start with the lines that arrived at this time: 30m, 2h, 2026-11-22T08:00+01:00. A time
+    /// without a zone is in UTC. Default: all that the cluster keeps
     #[arg(long, value_name = "T", value_parser = select::since)]
     since: Option<Time>,
-    /// Begin with the line that has this number, from 1
+    /// Start at this line number, counting from 1
     #[arg(long, value_name = "LINE", conflicts_with = "since",
         value_parser = clap::value_parser!(u64).range(1..))]
     from: Option<u64>,
@@ -46,7 +46,7 @@ pub(in crate::commands) struct Args {
     /// Print lines only once enough nodes have confirmed them
     #[arg(long)]
     agreed: bool,
-    /// Leave out what follows from the last N lines of a source that can undo
+    /// Leave out results that depend on the last N lines of a source that can undo
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(DEPTH)))]
     depth: Option<u32>,
     /// Print the number of each line and a tab before it

@@ -1,4 +1,4 @@
-//! `polity stream rules`: gives a running stage other rules.
+//! `polity stream rules`: changes the rules of a running stage.
 
 use super::{super::Context, select::StageArgs, start, trial};
 use api::FlowChange;

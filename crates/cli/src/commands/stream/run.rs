@@ -1,4 +1,4 @@
-//! `polity stream run`: starts the flow of a file, and watches it.
+//! `polity stream run`: starts a flow from a flow file, and watches it.
 
 use super::{
     super::Context,
@@ -40,18 +40,18 @@ A flow file names sources, stages and sinks. Its paths are relative to the file:
   in = \"minute\"
   to = \"out/{date}.txt\"
 
-The flow goes on when this command ends, and after a restart of the node. The
-same command shows it again, and continues it if it was paused or stopped. The
-file may then have other limits, times and verification, and further sinks. To
-change the code of a running flow, see 'polity stream swap --help'.
+The flow keeps running when this command ends, and after a restart of the node.
+The same command shows it again, and continues it if it was paused or stopped.
+The file may then have different limits, times and verification, and more sinks.
+To change the code of a running flow, see 'polity stream swap --help'.
 
 Exit codes:
   0    the flow has finished, or it runs and --detach was given
   1    it has finished with dead lines that no stage or sink reads
   121  another flow has this name, or somebody stopped the flow
   125  the command line or a file is wrong
-  126  a part of the flow cannot go on
-  130  interrupted with Ctrl-C; the flow goes on
+  126  a part of the flow cannot continue
+  130  interrupted with Ctrl-C; the flow keeps running
 
 Examples:
   polity stream run flow.toml
@@ -76,7 +76,7 @@ pub(in crate::commands) struct Args {
     /// First remove the flow that has this name, with its streams and states
     #[arg(long)]
     restart: bool,
-    /// For --restart: do not ask
+    /// For --restart: do not ask for confirmation
     #[arg(long, requires = "restart")]
     yes: bool,
     /// Check the file and its programs, but start nothing
@@ -126,21 +126,21 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if earlier.is_some() && served.stdin.as_ref().is_some_and(has_ended) && has_input()? {
         let message =
             format!("the flow {name} has read its stdin to the end, and takes no more lines");
-        return Err(Failure::new(Exit::Refused, message).next("begin it anew with --restart"));
+        return Err(Failure::new(Exit::Refused, message).next("start it over with --restart"));
     }
     let began = match &earlier {
         None => "has started",
         Some(earlier) if earlier.state == FlowState::Finished => {
             "had finished before; --restart runs it again"
         }
-        Some(_) => "goes on",
+        Some(_) => "is running",
     };
     let mut interruption = Interruption::listen()?;
     context.out.print_message(format!("The flow {name} {began}."));
     print_surprises(&info, args.restart, context);
     if args.detach {
         context.out.data(&info, || name.clone())?;
-        print_how_to_go_on(&name, &served, context);
+        print_next_steps(&name, &served, context);
         return Ok(Exit::Success);
     }
     let (finished, exit) = tokio::select! {
@@ -150,7 +150,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     match finished {
         Some(info) => print_result(&info, &served, context),
         None => {
-            print_how_to_go_on(&name, &served, context);
+            print_next_steps(&name, &served, context);
             Ok(exit)
         }
     }
@@ -204,14 +204,14 @@ fn has_input() -> Result<bool, Failure> {
     Ok(!stdin.is_terminal() && !stdin.fill_buf().map_err(failed)?.is_empty())
 }
 
-/// Says what goes on although the file does not show it.
+/// Reports behaviour that the flow file does not show.
 fn print_surprises(info: &FlowInfo, is_restart: bool, context: &Context<'_>) {
     for stage in &info.stages {
         if info.spec.stages.get(&stage.name).is_some_and(|spec| spec.code != stage.code) {
             let (name, label) = (&stage.name, text::escape(&stage.code.label));
             context.out.print_message(format!(
-                "The stage {name} runs what it has got since its start ({label}, version {}), not what \
-                 the file names. 'polity stream swap' changes that.",
+                "The stage {name} runs code that it was given after its start ({label}, \
+                 version {}), not what the file names. 'polity stream swap' changes that.",
                 stage.version
             ));
         }
@@ -314,7 +314,7 @@ fn print_result(
     Ok(Exit::Program(1))
 }
 
-fn print_how_to_go_on(name: &str, served: &StandardStreams, context: &Context<'_>) {
+fn print_next_steps(name: &str, served: &StandardStreams, context: &Context<'_>) {
     let mut lines = vec![
         format!("See the flow with: polity stream describe {name}"),
         format!("It runs until you run: polity stream stop {name}"),

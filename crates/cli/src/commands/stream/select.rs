@@ -30,7 +30,7 @@ pub(in crate::commands) struct StageArgs {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct StreamArgs {
-    /// The flow, and after a slash perhaps the stream
+    /// The flow, optionally followed by a slash and the stream
     #[arg(value_name = "NAME[/STREAM]")]
     flow: String,
     /// The stream: a source, a stage, STAGE.late, STAGE.dead, SOURCE.dead or STAGE.trial. Default:

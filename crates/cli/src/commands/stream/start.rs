@@ -28,7 +28,8 @@ pub(super) fn prepare(draft: FlowDraft, context: &Context<'_>) -> Result<Prepare
     draft.prepare(&|path| open(path, context))
 }
 
-/// Sends the code that the node lacks, and returns the flow with the keys of the owners that it names.
+/// Sends the code that the node lacks, and returns the flow with the keys of the owners that it
+/// names.
 pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<FlowSpec, Failure> {
     let PreparedFlow { mut spec, owners, contents } = flow;
     let nodes = if owners.is_empty() { Vec::new() } else { node.nodes().await? };

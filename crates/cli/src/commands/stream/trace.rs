@@ -10,10 +10,11 @@ use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 use protocol::flow::StateFile;
 
 const AFTER: &str = "\
-The command shows the step that printed the line, the steps that made its input,
-and so on back to the sources. A result is final once the ledger has it, agreed
-once enough nodes have signed it, and unverified before that. Only the last
-step of a period becomes final; 'polity verify' shows that it covers the others.
+The command shows the step that printed the line, the steps that produced its
+input, and so on back to the sources. A result is final once the ledger has it,
+agreed once enough nodes have signed it, and unverified before that. Only the
+last step of a period becomes final; 'polity verify' shows that it covers the
+others.
 
 Examples:
   polity stream trace trades 1204
@@ -26,11 +27,11 @@ Examples:
 pub(in crate::commands) struct Args {
     #[command(flatten)]
     stream: StreamArgs,
-    /// The number of the line, as 'polity stream read -n' prints it, or a text that it contains. Of
-    /// several such lines the latest counts
+    /// The number of the line, as 'polity stream read -n' prints it, or a text that it contains. If
+    /// several lines match, the latest is used
     #[arg(value_name = "LINE")]
     line: String,
-    /// Search for LINE as a text, also if it is a number
+    /// Search for LINE as text, even if it is a number
     #[arg(long)]
     text: bool,
 }
@@ -51,7 +52,9 @@ fn trace_text(trace: &LineTrace, names: &OwnerNames) -> String {
     let mut parts = vec![format!("line {} of {}: {line}\n", trace.line, trace.stream)];
     parts.extend(trace.batches.iter().map(|batch| batch_text(batch, names)));
     if trace.incomplete {
-        parts.push("Further batches are left out: they are too many, or too old.\n".into());
+        parts.push(
+            "Further batches are left out: there are too many, or they are too old.\n".into(),
+        );
     }
     parts.join("\n")
 }

@@ -1,4 +1,4 @@
-//! `polity stream try`, `compare` and `swap`: changes the code of a running stage.
+//! `polity stream try`, `diff` and `swap`: changes the code of a running stage.
 
 use super::{
     super::Context,
@@ -54,7 +54,7 @@ Examples:
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 struct NewCode {
-    /// The new script, WebAssembly file, CID or ready-made program. Default: that of the stage
+    /// The new script, WebAssembly file, CID or ready-made program. Default: the stage's
     #[arg(long, value_name = "PROGRAM")]
     run: Option<String>,
     #[command(flatten)]
@@ -69,10 +69,11 @@ pub(in crate::commands) struct TryArgs {
     stage: StageArgs,
     #[command(flatten)]
     code: NewCode,
-    /// Begin with the step of this time: 30m, 2h, 2026-11-22T08:00+01:00. Default: with the next step
+    /// Start with the step at this time: 30m, 2h, 2026-11-22T08:00+01:00. Default: with the next
+    /// step
     #[arg(long, value_name = "T", value_parser = select::since)]
     since: Option<Time>,
-    /// Begin without a state, instead of the one that the stage had
+    /// Start with an empty state instead of the stage's
     #[arg(long)]
     fresh: bool,
     /// End the trial, and keep the stage as it is
@@ -152,7 +153,7 @@ fn comparison_text(comparison: &TrialComparison) -> String {
     let TrialComparison { steps, differing_steps, behind_lines, differences } = comparison;
     let [all, differing] = [*steps, *differing_steps].map(text::format_number);
     let mut text = match (steps, differing_steps) {
-        (0, _) => "The trial has done no step yet.\n".to_string(),
+        (0, _) => "The trial has not run a step yet.\n".to_string(),
         (_, 0) => format!("The outputs are the same. Compared steps: {all}.\n"),
         _ => format!("The outputs differ in {differing} of {all} steps (- stage, + trial).\n"),
     };
@@ -165,7 +166,7 @@ fn comparison_text(comparison: &TrialComparison) -> String {
             text.extend(lines.iter().map(|line| format!("{sign} {}\n", text::escape(line))));
         }
         if difference.only_running.is_empty() && difference.only_trial.is_empty() {
-            text.push_str("  the same lines in another order\n");
+            text.push_str("  the same lines in a different order\n");
         }
     }
     text

@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The time between two questions about a flow. They also keep a temporary flow alive.
+/// The polling interval. Polling also keeps a temporary flow alive.
 pub(super) const INTERVAL: Duration = Duration::from_millis(200);
-/// The least time between two lines about the progress.
+/// The minimum time between two lines about the progress.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How much a command shows of the progress. Problems are always shown.
@@ -32,7 +32,8 @@ pub(super) struct FlowDisplay<'a> {
     table: Option<ProgressBar>,
     /// When the last line about the progress was printed, and the input lines at that time.
     last_line: Cell<(Instant, u64)>,
-    /// The problems that were printed and still exist. Their texts may change, as counts in them do.
+    /// The problems that were printed and still exist. Their texts may change, as counts in them
+    /// do.
     reported: RefCell<BTreeSet<ProblemKey>>,
     /// Whether the user knows that the node is away.
     is_away: Cell<bool>,
@@ -86,7 +87,7 @@ impl<'a> FlowDisplay<'a> {
         }
     }
 
-    /// Tells the user that the node is away. A full buffer is no news.
+    /// Tells the user that the node is away. A full buffer is not worth reporting.
     pub(super) fn on_repeat(&self, error: &ApiError) {
         if error.code != Code::Busy && !self.is_away.replace(true) {
             self.message(&repeat_text(error));

@@ -8,8 +8,8 @@ use std::{env, fmt::Write, fs, path::PathBuf};
 const HEAD: &str = "\
 # Commands
 
-This page follows from the program: `polity COMMAND --help` shows the same with examples. Options of \
-`polity` itself can stand after every command.
+This page is generated. `polity COMMAND --help` shows the same text with examples. The options of \
+`polity` itself can follow any command.
 ";
 
 #[test]
@@ -24,7 +24,7 @@ fn the_reference_page_is_the_help_of_this_version() {
         fs::write(&path, &page).unwrap();
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == page, "write docs/reference.md anew with UPDATE_REFERENCE=1");
+    assert!(written == page, "regenerate docs/reference.md with UPDATE_REFERENCE=1");
 }
 
 /// Adds a command and everything below it.

@@ -15,7 +15,7 @@ fn a_change_is_proposed_shown_and_approved() {
     let proposal = &validators.proposals[0];
     assert_eq!(proposal.change.remove[0].to_string(), remove);
     let shown = crate::commands::validator::describe(&validators);
-    assert!(shown.contains("3 of 4 make a block, so 1 may be away"), "{shown}");
+    assert!(shown.contains("3 of 4 make a block, so 1 may be offline"), "{shown}");
     assert!(shown.contains(&format!("remove: {}", client::text::short_id(&remove))), "{shown}");
     let id = proposal.id.to_string();
     assert_eq!(world.run_polity(&format!("validator approve {}", &id[..8])), Exit::Success);

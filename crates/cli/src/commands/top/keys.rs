@@ -13,7 +13,7 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// The most unread keys. Further ones are dropped.
+/// The maximum number of unread keys. Further ones are dropped.
 const MAX_UNREAD: usize = 64;
 /// How long the thread waits for a key before it checks whether to stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

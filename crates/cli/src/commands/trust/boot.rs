@@ -55,12 +55,12 @@ pub(in crate::commands) enum Command {
     /// Tie a node to its TPM
     #[command(after_help = AFTER_ENROL, alias = "enroll")]
     Enrol {
-        /// The node, given by its name, its key, or either end of the key
+        /// The node: its name, its key, or either end of the key
         node: String,
         /// What 'polity trust boot show' prints on that node
         #[arg(long, value_name = "SHA256")]
         fingerprint: Option<String>,
-        /// Certificates with which a maker signs its TPMs, in PEM or DER; can be repeated
+        /// Certificates that a maker signs its TPMs with, in PEM or DER; can be repeated
         #[arg(long, value_name = "FILE")]
         maker: Vec<PathBuf>,
     },
@@ -73,7 +73,7 @@ pub(in crate::commands) enum Command {
         /// pinned before, or 0,2,4,7,8,9,11,12
         #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = parse_register)]
         pcrs: Vec<Register>,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },

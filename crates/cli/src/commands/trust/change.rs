@@ -26,7 +26,7 @@ pub(in crate::commands) struct SetArgs {
 /// `polity trust block`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct BlockArgs {
-    /// The owner, given by its name, its key, or either end of the key
+    /// The owner: its name, its key, or either end of the key
     #[arg(value_name = "OWNER")]
     owner: String,
     /// How long, such as 7d. Default: until you unblock it
@@ -37,7 +37,7 @@ pub(in crate::commands) struct BlockArgs {
 /// `polity trust unblock`
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct UnblockArgs {
-    /// The owner, given by its name, its key, or either end of the key
+    /// The owner: its name, its key, or either end of the key
     #[arg(value_name = "OWNER")]
     owner: String,
 }

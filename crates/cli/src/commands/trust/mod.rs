@@ -22,15 +22,15 @@ use protocol::trust::Subject;
 use std::sync::Arc;
 
 const AFTER: &str = "\
-Your machines judge the other owners by evidence, and by the opinions of those
-whom you trust. A further node checks the results of an observed node. One that
+Your machines judge the other owners by evidence, and by the opinions of owners
+you trust. An extra node checks the results of an observed node. One that
 is quarantined or banned gets none of your tasks, services or new shards.
 Every member of the network can read your opinions and blocks.
 
 Examples:
   polity trust list                     all owners, with level and trust
   polity trust describe carol           the evidence, and each change of level
-  polity trust set bob 3                trust bob, and those whom bob trusts
+  polity trust set bob 3                trust bob, and everybody bob trusts
   polity trust block carol --for 7d
   polity trust unblock carol            also lifts a ban";
 

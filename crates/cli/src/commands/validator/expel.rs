@@ -20,10 +20,10 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The owner, given by its name, its key, or the beginning or end of its key
+    /// The owner: its name, its key, or either end of the key
     #[arg(value_name = "OWNER")]
     owner: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 const AFTER: &str = "\
 The validators order everything on the ledger. They change when enough of them
 vote for the same change, each by its owner. If the machine of a validator is
-gone for good, replace it by another node.
+gone for good, replace it with another node.
 
 Examples:
   polity validator list                           the validators and proposals
@@ -43,7 +43,7 @@ Examples:
 pub(super) enum Command {
     /// List the validators, and the proposals to change them
     List,
-    /// Propose other validators, and vote for them with this node
+    /// Propose a change of validators, and vote for it with this node
     Propose(ProposeArgs),
     /// Vote for a proposal with this node
     Approve(ApproveArgs),
@@ -56,10 +56,10 @@ pub(super) enum Command {
 /// `polity validator propose`
 #[derive(Debug, clap::Args)]
 pub(super) struct ProposeArgs {
-    /// A node that becomes a validator, given by its name, its key, or either end of the key
+    /// A node to add as a validator: its name, its key, or either end of the key
     #[arg(long, value_name = "NODE", required_unless_present = "remove")]
     add: Vec<String>,
-    /// A validator that no longer is one
+    /// A validator to remove
     #[arg(long, value_name = "NODE")]
     remove: Vec<String>,
 }
@@ -131,11 +131,11 @@ fn names<'a>(keys: impl IntoIterator<Item = &'a PublicKey>, nodes: &[NodeInfo]) 
 fn describe_tolerance(validators: &[PublicKey], nodes: &[NodeInfo]) -> String {
     let (all, faults) = (validators.len(), Certificate::tolerated_faults(validators.len()));
     if faults == 0 {
-        return "With fewer than four validators, none may be away or lie.".into();
+        return "With fewer than four validators, none may be offline or lie.".into();
     }
     let voting = || nodes.iter().filter(|info| validators.contains(&info.node));
     let of_party = |info: &NodeInfo| voting().filter(|other| other.party == info.party).count();
-    let mut text = format!("{faults} of the {all} validators may then be away or lie.");
+    let mut text = format!("{faults} of the {all} validators may then be offline or lie.");
     if let Some(info) = voting().find(|info| of_party(info) > faults) {
         let (name, count) = (text::escape(&info.owner_name), of_party(info));
         text.push_str(&format!(
@@ -146,7 +146,8 @@ fn describe_tolerance(validators: &[PublicKey], nodes: &[NodeInfo]) -> String {
     text
 }
 
-/// Asks again for a moment if there is no such proposal: it may have just been made on another machine.
+/// Asks again for a moment if there is no such proposal: it may have just been made on another
+/// machine.
 async fn wait_for_proposal(
     node: &impl RequestHandler,
     mut info: ValidatorsInfo,
@@ -215,7 +216,7 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
     let validators = info.validators.len();
     let faults = Certificate::tolerated_faults(validators);
     shown.push_str(&format!(
-        "\n\n{} of {validators} make a block, so {faults} may be away.",
+        "\n\n{} of {validators} make a block, so {faults} may be offline.",
         info.quorum
     ));
     let connected = info.validators.iter().filter(|validator| validator.connected).count();

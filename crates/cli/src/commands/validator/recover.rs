@@ -20,13 +20,13 @@ use identity::PublicKey;
 use std::collections::BTreeSet;
 
 const AFTER: &str = "\
-Use this only when so many validators are gone for good that the others can make
-no block. Ask their owners first: if those machines are only cut off from you,
-and their owners recover too, there will be two networks.
+Use this only when so many validators are gone for good that the others cannot
+make a block. Ask their owners first: if those machines are only cut off from
+you, and their owners recover too, there will be two networks.
 
-The owner of one remaining validator types the command without an ID. The new
-validators are the connected ones, and those of --add. Then every member types
-the line that it prints, on each of its machines. A node follows the new
+The owner of one remaining validator runs the command without an ID. The new
+validators are the connected ones, and those of --add. Then every member runs
+the command that it prints, on each of its machines. A node follows the new
 validators only after that, and all later receipts name the break.
 
 Examples:
@@ -43,16 +43,16 @@ const RECOVERIES: ItemNames = ItemNames {
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The recovery to agree to, given by its id, or the beginning or end of it
+    /// The recovery to agree to, by its id or either end of it
     #[arg(value_name = "ID", conflicts_with_all = ["add", "remove"])]
     id: Option<String>,
-    /// A further node that becomes a validator
+    /// Another node to add as a validator
     #[arg(long, value_name = "NODE")]
     add: Vec<String>,
-    /// A connected validator that no longer is one
+    /// A connected validator to remove
     #[arg(long, value_name = "NODE")]
     remove: Vec<String>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -146,7 +146,7 @@ fn describe_progress(info: &RecoveryInfo) -> String {
                  once enough of them have agreed."
                 .into()
         }
-        false => format!("{needed} of the old validators must sign, and {signed} did so far."),
+        false => format!("{needed} of the old validators must sign, and {signed} have so far."),
     };
     format!(
         "{state}\nOn every other machine of the network, its owner agrees with:\n  polity validator \

@@ -1,6 +1,6 @@
 //! Explains what a job waits for at the ledger, and whether the ledger makes blocks.
 
-use super::{Explanation, JobFacts, NAMED, capital};
+use super::{Explanation, JobFacts, NAMED, capitalized};
 use api::{DisputeState, JobError, NodeInfo, Step, TaskDetail};
 use client::text;
 use protocol::Certificate;
@@ -10,17 +10,17 @@ impl JobFacts<'_> {
     pub(super) fn waiting_for_draw(&self) -> Explanation {
         if self.detail.order.payload.placement == protocol::Placement::Fast {
             return Explanation::new(
-                "It no longer waits for other jobs; its nodes are being chosen by lot.",
+                "It no longer waits for other jobs; its nodes are being drawn at random.",
             );
         }
         let text = match self.detail.ordered {
             None => {
-                "Its placement is sealed: once the ledger has the job, nodes are chosen by lot."
+                "Its placement is sealed: once the ledger has the job, nodes are drawn at random."
                     .to_string()
             }
             Some(height) => format!(
                 "Its placement is sealed: the ledger recorded the job in block {height}, and block \
-                 {} will choose the nodes by lot.",
+                 {} will draw the nodes at random.",
                 height.next(),
             ),
         };
@@ -65,12 +65,12 @@ impl JobFacts<'_> {
             let disconnected = disconnected.join(", ");
             let itself = if self.status.validator { " (itself included)" } else { "" };
             return Explanation::new(format!(
-                "The ledger has stopped: a new block needs {quorum} of the {all} validators, and \
+                "The ledger has stalled: a new block needs {quorum} of the {all} validators, and \
                  this node reaches only {seen}{itself}; {last}. Not connected: {disconnected}."
             ))
             .next("start them with 'polity up' on their machines; check them with: polity doctor");
         }
-        Explanation::new(format!("{}.", capital(&last))).and(self.last_failure(step))
+        Explanation::new(format!("{}.", capitalized(&last))).and(self.last_failure(step))
     }
 
     /// The validators that are connected, or those that are not.
@@ -90,7 +90,7 @@ impl JobFacts<'_> {
     /// Every task has ended, and the receipt is being written. A standing order can get more tasks.
     pub(super) fn waiting_for_receipt(&self) -> Explanation {
         if self.detail.summary.open {
-            let state = "This standing order is open: the tasks that it has are final, and the \
+            let state = "This standing order is open: its current tasks are final, and the \
                          program that opened it can add more.";
             let short = text::short_id(self.detail.summary.job);
             return Explanation::new(state).next(format!("end it with: polity job close {short}"));
@@ -125,8 +125,8 @@ impl JobFacts<'_> {
                      by {deadline}."
                 ));
                 let seen = self.validators(true).count();
-                let stands = (seen < *quorum as usize).then(|| self.ledger(Step::Dispute));
-                explanation.and(Some(more)).and(stands).or_next(open)
+                let stall = (seen < *quorum as usize).then(|| self.ledger(Step::Dispute));
+                explanation.and(Some(more)).and(stall).or_next(open)
             }
             Some(DisputeState::Decided { height, refuted, .. }) => {
                 let at = height.filter(|_| alone).map(|height| format!(" in block {height}"));

@@ -1,6 +1,6 @@
 //! Explains finished jobs, and tasks that ended without agreement.
 
-use super::{Explanation, JobFacts, capital};
+use super::{Explanation, JobFacts, capitalized};
 use api::{ReplicaState, TaskDetail, TaskState};
 use client::{job::job_progress, text};
 use protocol::NotAgreed;
@@ -70,7 +70,8 @@ impl JobFacts<'_> {
             return Explanation::new("Nodes gave different results. The job is private, so no validator can say which is right.".to_string())
 .or_next("run it on your own nodes alone: --private without --owner");
         }
-        let explanation = Explanation::new(format!("{}.", capital(job_progress::reason_text(why))));
+        let explanation =
+            Explanation::new(format!("{}.", capitalized(job_progress::reason_text(why))));
         match why {
             NotAgreed::Dissent | NotAgreed::Undecided | NotAgreed::Refuted => {
                 if task.dispute.is_some() {

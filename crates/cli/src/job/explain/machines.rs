@@ -46,7 +46,7 @@ impl JobFacts<'_> {
         let text = match ClockProblem::of(self.nodes, self.status)? {
             ClockProblem::Others(ahead_ms) => {
                 let off = direction(-ahead_ms);
-                format!("The clock of this machine is {off} those of other machines: set it.")
+                format!("The clock of this machine is {off} the clocks of other machines: set it.")
             }
             ClockProblem::Block(ahead_ms) => format!(
                 "The last block is {} the clock of this machine: jobs that end before the block's \

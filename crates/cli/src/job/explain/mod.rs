@@ -18,7 +18,7 @@ use protocol::{NotAgreed, Time};
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 
-/// The most names in one sentence.
+/// The maximum number of names in one sentence.
 const NAMED: usize = 6;
 
 /// An explanation with a suggestion.
@@ -163,7 +163,7 @@ impl<'a> JobFacts<'a> {
             let picked = text::plural(audits.picked as usize, "task");
             let audited = audits.audited;
             Explanation::new(format!(
-                "An audit runs {picked} again, chosen by lot; {audited} of them gave the same \
+                "An audit runs {picked} again, drawn at random; {audited} of them gave the same \
                  result."
             ))
         })
@@ -206,7 +206,7 @@ impl<'a> JobFacts<'a> {
 }
 
 /// The text with a capital first letter.
-fn capital(text: &str) -> String {
+pub(crate) fn capitalized(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map(|first| first.to_uppercase().chain(chars).collect()).unwrap_or_default()
 }

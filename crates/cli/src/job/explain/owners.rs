@@ -1,6 +1,6 @@
 //! Explains which owners could run a task, and why nodes were passed over.
 
-use super::{Explanation, JobFacts, NAMED, capital, private::NOT_NAMED};
+use super::{Explanation, JobFacts, NAMED, capitalized, private::NOT_NAMED};
 use crate::{
     job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
     reachability::{self, Reached},
@@ -41,7 +41,7 @@ impl JobFacts<'_> {
             count => format!("{count} are connected ({})", listed(&available)),
         };
         let (required_agreement, owners) =
-            (capital(&self.required_agreement()), text::plural(all.len(), word));
+            (capitalized(&self.required_agreement()), text::plural(all.len(), word));
         let mut text = format!("{required_agreement}, and of {owners} {has}.");
         let mut next = None;
         if !disconnected.is_empty() {
@@ -113,8 +113,8 @@ impl JobFacts<'_> {
         Some(Explanation { next: advice.or(sanctions), ..explanation })
     }
 
-    /// Explains a task that stopped for the same reason on every node that tried it, if the program or
-    /// its limits are to blame, not the nodes.
+    /// Explains a task that stopped for the same reason on every node that tried it, if the program
+    /// or its limits are to blame, not the nodes.
     pub(super) fn stopped_everywhere(&self, task: &TaskDetail) -> Option<Explanation> {
         let [reason] = self.no_results(task)[..] else { return None };
         let text = match reason {
@@ -188,7 +188,7 @@ impl JobFacts<'_> {
         }
     }
 
-    /// What helps against a missing result, if anything does.
+    /// Advice for a missing result, if there is any.
     fn no_result_advice(&self, reason: NoResult) -> Option<String> {
         Some(match reason {
             NoResult::StackOverflow => {

@@ -8,7 +8,7 @@ use identity::PublicKey;
 use protocol::draw::SkipReason;
 use std::collections::BTreeMap;
 
-/// The most rows of the table of nodes.
+/// The maximum number of rows of the table of nodes.
 const ROWS: usize = 40;
 
 impl JobFacts<'_> {
@@ -19,8 +19,8 @@ impl JobFacts<'_> {
         let tasks = text::plural(summary.tasks as usize, "task");
         let expires = text::format_time(self.detail.order.payload.expires);
         Explanation::new(format!(
-            "Paused: running tasks go on, and no new ones start; {done} of {tasks} ended. The job \
-             expires at {expires}.",
+            "Paused: running tasks continue, and no new ones start; {done} of {tasks} ended. \
+             The job expires at {expires}.",
         ))
         .next(format!("polity job resume {}", self.id()))
     }
@@ -99,7 +99,7 @@ impl JobFacts<'_> {
         late.then(|| {
             let deadline = text::format_time(deadline);
             Explanation::new(format!(
-                "Its deadline {deadline} has passed; it goes on until it expires."
+                "Its deadline {deadline} has passed; it continues until it expires."
             ))
         })
     }
@@ -128,12 +128,12 @@ impl JobFacts<'_> {
         for (misfit, nodes) in &reasons {
             text.push_str(&format!(
                 " {}: {}.",
-                super::capital(&self.ineligible_reason(misfit)),
+                super::capitalized(&self.ineligible_reason(misfit)),
                 self.list(nodes)
             ));
         }
         let enough = eligible >= usize::from(self.detail.order.payload.verification.k);
-        // More owners would see the data of a private job, so that is no advice for it.
+        // More owners would see the data of a private job, so the advice does not apply.
         let next = reasons
             .iter()
             .filter(|(_, nodes)| !nodes.iter().all(|node| self.is_outsider(node)))
@@ -174,7 +174,7 @@ impl JobFacts<'_> {
             },
             Ineligible::Arch => {
                 let arch = needs.arch.as_deref().unwrap_or("the one asked for");
-                format!("another processor than {arch}")
+                format!("a processor other than {arch}")
             }
             Ineligible::Cpus => {
                 format!("fewer than {}", text::plural(needs.cpus.into(), "core"))
@@ -192,7 +192,7 @@ impl JobFacts<'_> {
             Ineligible::Owner => NOT_NAMED.into(),
             Ineligible::Node => "not named by the job".into(),
             Ineligible::Far => match needs.near_ms {
-                Some(ms) => format!("answer more slowly than in {ms} ms"),
+                Some(ms) => format!("take longer than {ms} ms to answer"),
                 None => "answer too slowly".into(),
             },
             Ineligible::Blocked => "of owners that you blocked".into(),

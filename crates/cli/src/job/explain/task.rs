@@ -1,6 +1,6 @@
 //! Explains tasks that are running, or that ended with agreement.
 
-use super::{Explanation, JobFacts, capital};
+use super::{Explanation, JobFacts, capitalized};
 use crate::job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS};
 use api::{ReplicaDetail, ReplicaState, TaskDetail, TaskState};
 use client::text;
@@ -147,7 +147,8 @@ impl JobFacts<'_> {
                 self.list(&disconnected)
             ));
         }
-        (!parts.is_empty()).then(|| Explanation::new(format!("{}.", capital(&parts.join("; ")))))
+        (!parts.is_empty())
+            .then(|| Explanation::new(format!("{}.", capitalized(&parts.join("; ")))))
     }
 
     /// Formats the nodes of replicas, and marks disconnected ones.

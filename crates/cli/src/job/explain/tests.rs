@@ -240,7 +240,11 @@ fn a_paused_job_is_explained_with_the_resume_command() {
     let mut detail = queued(Vec::new());
     detail.summary.paused = true;
     let job = JobFacts::new(&detail, &nodes(), &status()).job();
-    check(&job, &["Paused: running tasks go on", "0 of 1 task ended"], Some("polity job resume"));
+    check(
+        &job,
+        &["Paused: running tasks continue", "0 of 1 task ended"],
+        Some("polity job resume"),
+    );
     check(&explain_task(&detail, &nodes()), &["No node was asked yet. Paused"], Some("job resume"));
 }
 
@@ -308,7 +312,7 @@ fn ineligible_nodes_are_listed_with_reason_and_suggestion() {
             "Less than 1.0 GiB free on their disks: …",
             Some("lower the requirements"),
         ),
-        (Ineligible::Far, "Answer more slowly than in 20 ms: …", Some("lower the requirements")),
+        (Ineligible::Far, "Take longer than 20 ms to answer: …", Some("lower the requirements")),
         (Ineligible::Class, "May not see internal data: …", Some("--owner NAME")),
         (Ineligible::Unknown, "Have not reported what they have: …", Some("polity node describe")),
         (Ineligible::Blocked, "Of owners that you blocked: …", Some("polity trust unblock")),
@@ -341,7 +345,7 @@ fn the_table_of_nodes_shows_every_factor_and_weight() {
     let (nodes, status) = (nodes(), status());
     let table = JobFacts::new(&detail, &nodes, &status).nodes_table();
     for part in
-        ["SCORE", "(weight)", "300", "712", "900", "cannot run it: another processor than aarch64"]
+        ["SCORE", "(weight)", "300", "712", "900", "cannot run it: a processor other than aarch64"]
     {
         assert!(table.contains(part), "{part} in {table}");
     }
@@ -442,12 +446,12 @@ fn a_stopped_ledger_is_explained_with_the_missing_validators() {
 
     let mut few = nodes();
     few[2].connected = false;
-    let stands = [
-        "The ledger has stopped: a new block needs 3 of the 4 validators, and this node reaches \
+    let stalled = [
+        "The ledger has stalled: a new block needs 3 of the 4 validators, and this node reaches \
          only 2 (itself",
         "Not connected: owner 3, owner 4.",
     ];
-    check(&explain_task(&detail, &few), &stands, Some("polity up"));
+    check(&explain_task(&detail, &few), &stalled, Some("polity up"));
 }
 
 #[test]
@@ -462,7 +466,7 @@ fn a_sealed_order_waits_for_a_beacon() {
         None,
     );
     detail.ordered = Some(Height(7));
-    let facts = ["recorded the job in block 7, and block 8 will choose"];
+    let facts = ["recorded the job in block 7, and block 8 will draw"];
     check(&explain_task(&detail, &nodes()), &facts, None);
 }
 
@@ -495,7 +499,7 @@ fn the_state_of_a_dispute_is_explained() {
     check(&explain_task(&disputed(open.clone()), &nodes()), &facts, Some("polity ledger disputes"));
     let mut few = nodes();
     few[2].connected = false;
-    check(&explain_task(&disputed(open), &few), &["The ledger has stopped"], Some("polity up"));
+    check(&explain_task(&disputed(open), &few), &["The ledger has stalled"], Some("polity up"));
     let refused = DisputeState::Filed { refused: Some("too many are open".into()) };
     check(
         &explain_task(&disputed(refused), &nodes()),
@@ -551,7 +555,7 @@ fn wrong_clocks_and_other_engines_are_reported() {
     check(&explain_task(&detail, &nodes), &odd, None);
     // The clock of this machine is wrong.
     let nodes = [own, about(2, 5, 7_200_000), about(3, 5, 7_200_100), about(4, 5, 0)];
-    let behind = ["The clock of this machine is 2 h behind those of other machines: set it."];
+    let behind = ["The clock of this machine is 2 h behind the clocks of other machines: set it."];
     check(&job(&detail, &nodes), &behind, Some("polity doctor"));
     // The order requires an engine that no node has.
     let order = Job { engine: Digest([9; 32]), ..detail.order.payload.clone() };

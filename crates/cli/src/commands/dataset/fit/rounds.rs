@@ -1,4 +1,4 @@
-//! Sends the rounds of one fit to the sites, and goes on without those that drop out.
+//! Sends the rounds of one fit to the sites, and continues without those that drop out.
 
 use super::{Args, Context, Report};
 use crate::connect;

@@ -1,5 +1,5 @@
 //! `polity demo --private`: a researcher studies the patients of five hospitals, with the commands
-//! that users type. The demo then searches what each node received and stored.
+//! that users run. The demo then searches what each node received and stored.
 
 mod observations;
 mod patients;
@@ -146,7 +146,7 @@ impl Demo<'_> {
 
     pub(super) fn print_private_next_steps(&self, is_kept: bool) {
         let (verb, dir) = (if is_kept { "keeps" } else { "removes" }, text::path(self.dir));
-        self.step(&format!("Done. The demo {verb} {dir}. What to type next"));
+        self.step(&format!("Done. The demo {verb} {dir}. What to run next"));
         self.print_indented(
             "polity dataset --help               the same with your own tables\n\
              polity key show --listen 4870       your own keys, to found a network",

@@ -6,7 +6,7 @@ use client::{job::names::OwnerNames, text};
 use identity::PublicKey;
 use std::collections::BTreeMap;
 
-/// The most nodes that are listed.
+/// The maximum number of nodes that are listed.
 const LISTED: usize = 20;
 
 /// The number of replicas that one node had, by their state.

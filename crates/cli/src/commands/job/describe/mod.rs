@@ -13,8 +13,8 @@ use protocol::Time;
 use std::time::Duration;
 
 const AFTER: &str = "\
-If a job has many tasks, the page counts them by state and lists only those that
-are slow or failed, or whose results differ. --tasks lists all.
+If a job has many tasks, the command counts them by state and lists only those
+that are slow or failed, or whose results differ. --tasks lists all.
 
 Examples:
   polity job describe               the last job
@@ -24,7 +24,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The job: its id, the beginning or end of its id, or 'last'
+    /// The job: its id, either end of its id, or 'last'
     #[arg(value_name = "ID|last", default_value = "last")]
     job: String,
     /// List every task
@@ -104,7 +104,7 @@ impl JobPage<'_> {
             let picked = text::plural(picked as usize, "task");
             head.push((
                 "audits",
-                format!("{picked} chosen by lot to run again, {audited} gave the same result"),
+                format!("{picked} drawn at random to run again, {audited} gave the same result"),
             ));
         }
         for trouble in &detail.troubles {
@@ -143,7 +143,7 @@ impl JobPage<'_> {
         }
     }
 
-    /// Who gets the files of a private job.
+    /// The owners that get the files of a private job.
     fn readers(&self) -> String {
         let owners = &self.detail.order.payload.terms.needs.owners;
         if owners.is_empty() {
@@ -189,7 +189,7 @@ impl JobPage<'_> {
     fn drawn(&self) -> String {
         let placement = self.detail.order.payload.placement;
         match (self.detail.drawn, self.detail.ordered) {
-            (Some(height), _) => format!("{placement}, by the lot of block {height}"),
+            (Some(height), _) => format!("{placement}, drawn at random with block {height}"),
             (None, Some(height)) => {
                 format!("{placement}, nodes not chosen yet; on the ledger since block {height}")
             }
