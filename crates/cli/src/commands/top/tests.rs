@@ -170,7 +170,7 @@ fn the_view_fits_eighty_columns_and_twenty_four_rows() {
     let expected = include_str!("golden.txt");
     let got = lines.join("\n") + "\n";
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/commands/top/golden.txt");
+        let path = std::env::var("CARGO_MANIFEST_DIR").unwrap() + "/src/commands/top/golden.txt";
         std::fs::write(path, &got).unwrap();
         return;
     }
