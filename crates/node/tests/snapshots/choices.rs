@@ -49,7 +49,7 @@ fn nothing_hides_or_pushes_out_a_good_snapshot() {
     network.polity(0, &["snapshot", "create", "t", "t", "--tag", "keep"]).ok();
     for (command, problem) in [
         (&["snapshot", "create", "t", "empty"][..], "is the disk mounted?"),
-        (&["snapshot", "create", "k", "t", "--passphrase-file", "key"], "no passphrase"),
+        (&["snapshot", "create", "k", "t", "--passphrase-file", "key"], "not a passphrase"),
         (&["name", "set", "t", "key", "--force"], "would hide"),
         (&["snapshot", "create", "t", "t", "--durability", "x3"], "too few nodes"),
     ] {
