@@ -3,7 +3,7 @@
 //! The packs cannot rebuild it, so it is a file of its own, and every change is durable.
 
 use super::{
-    super::index::{Backend, IndexError, Key, catch_panic, cid, key},
+    super::index::{Backend, IndexError, Key, catch_panic, cids_after, key},
     BlockState, BundleKey, BundleRecord, ColdCopy, PAGE_ROWS,
 };
 use crate::Error;
@@ -17,7 +17,7 @@ use redb::{
 use std::{
     collections::HashMap,
     io,
-    ops::{Bound, Range},
+    ops::Range,
     path::PathBuf,
     sync::{
         Arc, Mutex, RwLock,
@@ -156,16 +156,7 @@ impl ColdIndex {
         after: Option<Cid>,
         limit: usize,
     ) -> Result<Vec<Cid>, BlobError> {
-        self.with(|database| {
-            let table = database.begin_read()?.open_table(COPIES)?;
-            let after = after.as_ref().map(key);
-            let from = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-            let mut found = Vec::new();
-            for row in table.range::<&Key>((from, Bound::Unbounded))?.take(limit) {
-                found.extend(cid(row?.0.value()));
-            }
-            Ok(found)
-        })
+        self.with(|database| cids_after(database, COPIES, after, limit))
     }
 
     pub(super) fn each_page(&self, visit: PageVisitor<'_>) -> Result<(), BlobError> {

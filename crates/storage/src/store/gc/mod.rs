@@ -1,9 +1,9 @@
 //! Collects garbage: removes blobs from the index that no pin or root reaches and that were not put
 //! recently. Compaction frees their disk space later.
 //!
-//! A collection runs on its own thread while puts and gets go on. Marking only reads. Sweeping asks
-//! the writing thread, one slice at a time, because that thread knows what was pinned or put again
-//! in the meantime.
+//! A collection runs on its own thread while puts and gets continue. Marking only reads. Sweeping
+//! asks the writing thread, one slice at a time, because that thread knows what was pinned or put
+//! again in the meantime.
 
 mod links;
 mod live;
@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 const PINS: usize = 1024;
 /// Blobs in one slice of a sweep.
 const SLICE_RECORDS: usize = 4096;
-/// Least time for which the store remembers when blobs were put, in milliseconds.
+/// Minimum time for which the store remembers when blobs were put, in milliseconds.
 const KEEP_TIMES_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Options of a collection.
@@ -120,7 +120,7 @@ struct Collection<'a> {
     tail: Tail,
     /// Blobs that were put, or put again, after this time are kept. Milliseconds since 1970.
     since_ms: u64,
-    /// Pins that were made during the collection and are marked.
+    /// Pins that were added during the collection and are marked.
     seen_pins: usize,
 }
 
@@ -204,6 +204,22 @@ impl<'a> Collection<'a> {
         }
     }
 
+    /// Marks pins that were added during the sweep. False if the sweep must end: it was stopped,
+    /// or a damaged block hides what a new pin needs.
+    fn mark_new_pins(
+        &mut self,
+        pins: Vec<(Cid, PinMode)>,
+        report: &mut GcReport,
+    ) -> Result<bool, Error> {
+        self.seen_pins += pins.len();
+        for (root, mode) in pins {
+            if !self.mark.root(root, mode, report)? {
+                return Ok(false);
+            }
+        }
+        Ok(report.damaged == 0)
+    }
+
     fn sweep(&mut self, report: &mut GcReport) -> Result<bool, Error> {
         let mut after = None;
         loop {
@@ -226,7 +242,7 @@ impl<'a> Collection<'a> {
     /// Sweeps the blocks that are only in tiers. Their last use stands for the time of their put.
     fn sweep_cold(&mut self, report: &mut GcReport) -> Result<bool, Error> {
         let mut after = None;
-        while !(self.must_stop)() && (report.damaged == 0 || self.is_dry) {
+        while !(self.must_stop)() {
             let cids = self.shared.cold.list(after, SLICE_RECORDS)?;
             if cids.is_empty() {
                 return Ok(true);
@@ -249,11 +265,8 @@ impl<'a> Collection<'a> {
                     |reply| MaintenanceJob::SweepCold(dead, self.since_ms, self.seen_pins, reply);
                 match self.writer.ask(|reply| Job::Maintenance(sweep(reply)))? {
                     SweepResult::Pinned(pins) => {
-                        self.seen_pins += pins.len();
-                        for (root, mode) in pins {
-                            if !self.mark.root(root, mode, report)? {
-                                return Ok(false);
-                            }
+                        if !self.mark_new_pins(pins, report)? {
+                            return Ok(false);
                         }
                         continue;
                     }
@@ -296,11 +309,8 @@ impl<'a> Collection<'a> {
                     .ask(|reply| Job::Maintenance(MaintenanceJob::Sweep(dead, seen, reply)))?
                 {
                     SweepResult::Pinned(pins) => {
-                        self.seen_pins += pins.len();
-                        for (root, mode) in pins {
-                            if !self.mark.root(root, mode, report)? {
-                                return Ok(false);
-                            }
+                        if !self.mark_new_pins(pins, report)? {
+                            return Ok(false);
                         }
                         continue;
                     }

@@ -9,8 +9,8 @@ mod tables;
 
 pub(super) use backend::Backend;
 pub(super) use change::Reclaimed;
-pub(super) use query::PackUsage;
-pub(super) use tables::{Key, cid, key};
+pub(super) use query::{PackUsage, cids_after};
+pub(super) use tables::{Key, key};
 
 use crate::Error;
 use concurrency::{read_lock, write_lock};

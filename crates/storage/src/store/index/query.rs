@@ -11,7 +11,7 @@ use super::{
 };
 use identity::canonical;
 use objects::Cid;
-use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata};
+use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 use std::ops::Bound;
 
 /// The live blobs of one pack.
@@ -147,16 +147,7 @@ impl Index {
         after: Option<Cid>,
         limit: usize,
     ) -> Result<Vec<Cid>, IndexError> {
-        self.with(|database| {
-            let table = database.begin_read()?.open_table(DAMAGED)?;
-            let after = after.as_ref().map(key);
-            let from = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-            let mut found = Vec::new();
-            for row in table.range::<&Key>((from, Bound::Unbounded))?.take(limit) {
-                found.extend(cid(row?.0.value()));
-            }
-            Ok(found)
-        })
+        self.with(|database| cids_after(database, DAMAGED, after, limit))
     }
 
     /// Whether a blob is on the list of damaged blobs.
@@ -218,6 +209,23 @@ impl Index {
             Ok(table.get(name)?.map(|row| row.value()))
         })
     }
+}
+
+/// Up to `limit` keys of a table that follow `after`.
+pub(in crate::store) fn cids_after<V: redb::Value + 'static>(
+    database: &Database,
+    table: TableDefinition<'_, &'static Key, V>,
+    after: Option<Cid>,
+    limit: usize,
+) -> Result<Vec<Cid>, IndexError> {
+    let table = database.begin_read()?.open_table(table)?;
+    let after = after.as_ref().map(key);
+    let from = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+    let mut found = Vec::new();
+    for row in table.range::<&Key>((from, Bound::Unbounded))?.take(limit) {
+        found.extend(cid(row?.0.value()));
+    }
+    Ok(found)
 }
 
 fn location((pack, offset, length): (u32, u64, u32)) -> Location {
