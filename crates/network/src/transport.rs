@@ -33,9 +33,10 @@ pub(crate) fn transport(config: &Config, key: &Keypair) -> Result<Boxed<Muxed>, 
     match dns::tokio::Transport::system(by_ip(config, key)?) {
         Ok(transport) => Ok(transport.boxed()),
         Err(error) => {
-            // A machine without a resolver still reaches peers by IP.
-            tracing::warn!(%error, "this machine resolves no names; only IP addresses work");
-            let (servers, options) = (dns::ResolverConfig::default(), dns::ResolverOpts::default());
+            tracing::warn!(%error, "this machine has no DNS resolver; only IP addresses work");
+            // No fallback to a public resolver, which would learn the names of the peers.
+            let servers = dns::ResolverConfig::from_name_servers(Vec::new());
+            let options = dns::ResolverOpts::default();
             let inner = by_ip(config, key)?;
             Ok(dns::tokio::Transport::custom(inner, servers, options).boxed())
         }
