@@ -90,7 +90,7 @@ fn diversity(table: &Table, rows: &[u32]) -> Option<usize> {
 
 fn write_group(table: &Table, labels: &Texts, mut rows: Vec<u32>) -> String {
     rows.sort_unstable_by(|a, b| table.copied(*a).cmp(table.copied(*b)));
-    // All rows share what stands before, between and after their copied cells.
+    // All rows share the text before, between and after their copied cells.
     let (mut shared, mut end) = (Texts::default(), String::new());
     for (at, (_, role)) in
         table.columns.iter().filter(|(_, role)| *role != Role::Dropped).enumerate()

@@ -1,4 +1,4 @@
-//! What anonymising has achieved, what it has cost, and what it does not promise.
+//! The result of anonymising: its guarantees, its information loss and its limits.
 
 use crate::{
     Kind,

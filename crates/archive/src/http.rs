@@ -93,7 +93,7 @@ fn failure(error: reqwest::Error) -> ArchiveError {
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
-    let text = format!("The request to {host} has failed: {}.", excerpt(&cause.to_string()));
+    let text = format!("The request to {host} failed: {}.", excerpt(&cause.to_string()));
     if text.contains("peer certificate") {
         return ArchiveError::Refused(format!(
             "{text} Check the server's certificate, or start the node with its issuer in SSL_CERT_FILE."

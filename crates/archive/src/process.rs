@@ -76,10 +76,10 @@ pub(crate) async fn run(
         }
         Ok(String::from_utf8_lossy(&end).into_owned())
     };
-    let failed = format!("The tier's program {:?} has failed to {}", command[0], arguments[0]);
+    let failed = format!("The tier's program {:?} failed to {}", command[0], arguments[0]);
     let ended =
         tokio::time::timeout(TIMEOUT, async { tokio::try_join!(exit, output, message) }).await;
-    let ended = ended.unwrap_or_else(|_| Err(io::Error::other("it has not ended within an hour")));
+    let ended = ended.unwrap_or_else(|_| Err(io::Error::other("it did not finish within an hour")));
     let (status, output, mut message) =
         ended.map_err(|error| ArchiveError::Unavailable(format!("{failed}: {error}.")))?;
     if status.success() {

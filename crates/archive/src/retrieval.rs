@@ -164,7 +164,7 @@ impl Retrieval {
             ArchiveError::Damaged(_) => {
                 format!("The provider {host} sends wrong bytes for {piece}.")
             }
-            _ => format!("The provider {host} has failed. {error}"),
+            _ => format!("The provider {host} failed. {error}"),
         };
         tracing::warn!("{text}");
         text

@@ -15,9 +15,9 @@ use std::{
 /// specification, "Peer Ids and Keys".
 const ED25519_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
-/// Most addresses that are kept for one peer.
+/// Maximum number of addresses that are kept for one peer.
 pub(crate) const MAX_ADDRESSES: usize = 16;
-/// Most of them that lead over relays.
+/// Maximum number of relayed addresses among them.
 const MAX_RELAYED: usize = 4;
 
 /// A peer's key and a multiaddr. The text form is `/ip4/…/udp/…/quic-v1/p2p/12D3Koo…`.
@@ -45,9 +45,10 @@ impl FromStr for Address {
         let Some(Protocol::P2p(id)) = at.pop() else {
             return Err(wrong("it does not end in /p2p/ and the peer's id"));
         };
-        let peer = public_key(&id).ok_or_else(|| wrong("the peer's id holds no Ed25519 key"))?;
+        let peer = public_key(&id)
+            .ok_or_else(|| wrong("the peer's id does not contain an Ed25519 key"))?;
         if at.is_empty() {
-            return Err(wrong("it names a peer but no place"));
+            return Err(wrong("it has a peer id but no host or port"));
         }
         Ok(Self { peer, at: at.to_string() })
     }
@@ -106,7 +107,7 @@ pub(crate) fn is_quic(address: &Multiaddr) -> bool {
     address.iter().any(|part| matches!(part, Protocol::QuicV1))
 }
 
-/// Whether the address leads over a relay.
+/// Whether the address goes through a relay.
 pub(crate) fn is_relayed(address: &Multiaddr) -> bool {
     address.iter().any(|part| matches!(part, Protocol::P2pCircuit))
 }

@@ -11,7 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How often a peer that others reach is dialled in vain before this node asks a relay for help.
+/// How often a peer that others reach is dialled without success before this node asks a relay for
+/// help.
 const UNREACHED_FAILURES: u32 = 2;
 /// Ends a dial during which new addresses keep arriving. A peer has four lists of addresses.
 const MAX_TRIED: usize = 4 * MAX_ADDRESSES;
@@ -240,7 +241,8 @@ impl AddressBook {
         }
     }
 
-    /// Notes who is a member, forgets strangers that are long gone, and lists the candidates.
+    /// Updates the membership of each peer, forgets strangers that are long gone, and lists the
+    /// candidates.
     pub(crate) fn review(
         &mut self,
         now: Instant,
@@ -321,8 +323,8 @@ impl AddressBook {
         if entry.attempt.take().is_some()
             && let Some(addresses) = entry.next_attempt(is_sparse)
         {
-            // If both took the way over a relay at once, both would also begin to make a hole, and
-            // two such attempts disturb each other. So the peer with the lower key is first. In a
+            // If both dialled through a relay at once, both would also start hole punching, and two
+            // such attempts disturb each other. So the peer with the lower key is first. In a
             // sparse network usually only one of them dials.
             if entry.attempt != Some(Attempt::Relayed)
                 || is_lower

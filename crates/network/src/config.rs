@@ -29,17 +29,18 @@ pub struct Config {
     pub neighbours: usize,
     /// Any other connection closes after this time without a stream, in milliseconds. Default: 60000.
     pub idle_connection_ms: u64,
-    /// Most connections to all peers together. Default: 4096.
+    /// Maximum number of connections to all peers together. Default: 4096.
     pub max_connections: u32,
-    /// Most connections to one peer. There are two for a moment when both sides dial. Default: 4.
+    /// Maximum number of connections to one peer. There are two for a moment when both sides dial.
+    /// Default: 4.
     pub max_connections_per_peer: u32,
-    /// Most handshakes at the same time, for each direction. Default: 256.
+    /// Maximum number of handshakes at the same time, for each direction. Default: 256.
     pub max_pending_connections: u32,
-    /// Most open streams with one peer, for each direction. Default: 512.
+    /// Maximum number of open streams with one peer, for each direction. Default: 512.
     pub max_streams_per_peer: u32,
-    /// Most streams of one protocol that wait to be accepted. Default: 64.
+    /// Maximum number of streams of one protocol that wait to be accepted. Default: 64.
     pub accept_queue: usize,
-    /// Most peers whose addresses are remembered. Default: 16384.
+    /// Maximum number of peers whose addresses are remembered. Default: 16384.
     pub max_known_peers: usize,
 
     /// Timeout for opening a stream, and for a new connection to identify its network, in
@@ -66,25 +67,25 @@ pub struct Config {
     pub quic_idle_ms: u32,
     /// A peer gets a ping after this much silence, in milliseconds. Default: 1000.
     pub quic_keep_alive_ms: u64,
-    /// Most unread bytes of one QUIC stream. Default: 4194304.
+    /// Maximum number of unread bytes of one QUIC stream. Default: 4194304.
     pub quic_stream_window_bytes: u32,
-    /// Most unread bytes of one QUIC connection. This should be several stream windows, or unread
-    /// streams block the others. Default: 67108864.
+    /// Maximum number of unread bytes of one QUIC connection. This should be several stream
+    /// windows, or unread streams block the others. Default: 67108864.
     pub quic_connection_window_bytes: u32,
-    /// Most streams of one TCP connection, for both directions together and including the network's
-    /// own; at most 4096. With fewer streams, their windows can grow: by 256 KiB in all for each
-    /// stream less. Default: 4093.
+    /// Maximum number of streams of one TCP connection, for both directions together and including
+    /// the network's own; at most 4096. Each stream fewer lets the windows grow by 256 KiB in
+    /// total. Default: 4093.
     pub yamux_max_streams: usize,
 
     /// Largest gossip payload, in bytes. All nodes must have the same value. Default: 65536.
     pub gossip_max_bytes: usize,
-    /// Most messages that wait to be published. Default: 256.
+    /// Maximum number of messages that wait to be published. Default: 256.
     pub gossip_queue: usize,
     /// Messages that are published per second, on average. Default: 100.
     pub gossip_rate_per_s: u32,
-    /// Most messages that are published at once after a quiet time. Default: 64.
+    /// Maximum number of messages that are published at once after a quiet time. Default: 64.
     pub gossip_burst: u32,
-    /// Most messages of one topic that wait for a slow listener. Default: 256.
+    /// Maximum number of messages of one topic that wait for a slow listener. Default: 256.
     pub gossip_listener_queue: usize,
     /// The same bytes from the same source on the same topic count as one message for this long, in
     /// milliseconds. Default: 60000.
@@ -155,8 +156,8 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The node dials peers by itself until it has so many connections. A quarter stays free for peers
-    /// that it requests and for incoming ones.
+    /// The node dials peers by itself until it has this many connections. A quarter stays free for
+    /// peers that it requests and for incoming ones.
     pub(crate) fn dialed_connections(&self) -> usize {
         self.max_connections as usize * 3 / 4
     }
@@ -178,16 +179,16 @@ impl Config {
             return fault("quic_keep_alive_ms", "must be less than quic_idle_ms".into());
         }
         if self.quic_connection_window_bytes < self.quic_stream_window_bytes {
-            let least = self.quic_stream_window_bytes;
-            return fault("quic_connection_window_bytes", format!("must be {least} or more"));
+            let min = self.quic_stream_window_bytes;
+            return fault("quic_connection_window_bytes", format!("must be {min} or more"));
         }
-        let most = (YAMUX_STREAMS - OWN_STREAMS as usize) / 2;
-        if self.max_streams_per_peer as usize > most {
-            return fault("max_streams_per_peer", format!("must be {most} or less"));
+        let max = (YAMUX_STREAMS - OWN_STREAMS as usize) / 2;
+        if self.max_streams_per_peer as usize > max {
+            return fault("max_streams_per_peer", format!("must be {max} or less"));
         }
-        let least = 2 * self.max_streams_per_peer as usize + OWN_STREAMS as usize;
-        if !(least..=YAMUX_STREAMS).contains(&self.yamux_max_streams) {
-            return fault("yamux_max_streams", format!("must be {least} to {YAMUX_STREAMS}"));
+        let min = 2 * self.max_streams_per_peer as usize + OWN_STREAMS as usize;
+        if !(min..=YAMUX_STREAMS).contains(&self.yamux_max_streams) {
+            return fault("yamux_max_streams", format!("must be {min} to {YAMUX_STREAMS}"));
         }
         if self.dial_backoff_max_ms < self.dial_interval_ms {
             return fault("dial_backoff_max_ms", "must be dial_interval_ms or more".into());
@@ -196,8 +197,8 @@ impl Config {
             return fault("providers.again_ms", format!("must be {MIN_AGAIN_MS} or more"));
         }
         if self.bootstrap.len() > self.max_known_peers {
-            let least = self.bootstrap.len();
-            return fault("max_known_peers", format!("must be {least} or more"));
+            let min = self.bootstrap.len();
+            return fault("max_known_peers", format!("must be {min} or more"));
         }
         for text in self.listen.iter().chain(&self.announce) {
             multiaddr(text)?;
@@ -249,9 +250,9 @@ impl Config {
             ("gossip_max_bytes", self.gossip_max_bytes, MAX_GOSSIP_BYTES),
             ("relay.max_connections_per_member", per_member, MAX_RELAYED_PER_MEMBER),
         ];
-        match fields.into_iter().find(|(_, value, most)| value > most) {
-            Some((field, _, most)) => {
-                Err(Error::Config { field, reason: format!("must be {most} or less") })
+        match fields.into_iter().find(|(_, value, max)| value > max) {
+            Some((field, _, max)) => {
+                Err(Error::Config { field, reason: format!("must be {max} or less") })
             }
             None => Ok(()),
         }
@@ -276,7 +277,8 @@ impl Config {
 
 /// Streams for identify, ping and gossip on each connection, with some to spare.
 pub(crate) const OWN_STREAMS: u32 = 32;
-/// The most streams of a TCP connection for which yamux can promise the least window.
+/// The maximum number of streams of a TCP connection for which yamux can guarantee the minimum
+/// window.
 const YAMUX_STREAMS: usize = 4_096;
 const MAX_QUEUE: usize = 1 << 20;
 const MAX_GOSSIP_BYTES: usize = 1 << 30;
@@ -323,8 +325,8 @@ mod tests {
         assert!(matches!(wrong.check(), Err(Error::Config { field: "yamux_max_streams", .. })));
         let wrong = Config { max_streams_per_peer: 2_033, ..Config::default() };
         assert!(matches!(wrong.check(), Err(Error::Config { field: "max_streams_per_peer", .. })));
-        let most =
+        let max =
             Config { max_streams_per_peer: 2_032, yamux_max_streams: 4_096, ..Config::default() };
-        assert_eq!(most.check(), Ok(()));
+        assert_eq!(max.check(), Ok(()));
     }
 }

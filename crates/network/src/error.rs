@@ -20,9 +20,9 @@ pub(crate) fn causes(
 /// instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// A text is no address, or no transport of this node can use it.
+    /// A text is not an address, or no transport of this node can use it.
     #[error(
-        "{address} is no address to use here: {reason}; write /ip4/0.0.0.0/udp/4870/quic-v1 or \
+        "{address} is not a usable address: {reason}; write /ip4/0.0.0.0/udp/4870/quic-v1 or \
          /ip4/0.0.0.0/tcp/4870 to listen, and add /p2p/… to name a peer"
     )]
     Address { address: String, reason: String },

@@ -23,7 +23,7 @@ use tokio::sync::{
     watch,
 };
 
-/// Most topics that one peer may subscribe to.
+/// Maximum number of topics that one peer may subscribe to.
 const MAX_TOPICS_PER_PEER: usize = 64;
 /// Longest full name of a topic, in bytes. This node remembers the topics of its peers, so they
 /// must be short.

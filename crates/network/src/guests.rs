@@ -18,13 +18,13 @@ pub struct GuestConfig {
     /// protocol for them. Default: false.
     #[serde(skip)]
     pub allowed: bool,
-    /// Most guests at the same time, in addition to `max_connections`, which is for members only.
-    /// Default: 32.
+    /// Maximum number of guests at the same time, in addition to `max_connections`, which is for
+    /// members only. Default: 32.
     pub max: u32,
-    /// Most open streams with one guest, for each direction. Default: 64.
+    /// Maximum number of open streams with one guest, for each direction. Default: 64.
     pub max_streams_per_guest: u32,
-    /// Most guests whose addresses are remembered after this node was told about them. Default:
-    /// 256.
+    /// Maximum number of guests whose addresses are remembered after this node was told about them.
+    /// Default: 256.
     pub max_known: usize,
     /// The connection to a guest is closed after this time without any stream, in milliseconds.
     /// Default: 120000.

@@ -192,7 +192,7 @@ impl Network {
         lock(&self.shared.refused).clone()
     }
 
-    /// Says who is a member. Nobody else can use this node as a relay, or gets more than
+    /// Sets the membership test. Only members can use this node as a relay, or get more than
     /// [`Config::for_strangers`].
     pub fn set_members(&self, is_member: IsMember) {
         self.shared.gate.set_members(is_member);
@@ -236,7 +236,7 @@ impl Network {
         lock(&self.shared.book).addresses_of(peer).iter().map(Multiaddr::to_string).collect()
     }
 
-    /// What this node can use after a restart, to find its peers again.
+    /// The addresses that this node can use after a restart to find its peers again.
     pub fn known_addresses(&self) -> KnownAddresses {
         let text = |address: &Multiaddr| address.to_string();
         let own = self.listening.borrow().addresses.iter().map(text).collect();
@@ -250,7 +250,7 @@ impl Network {
         lock(&self.shared.book).reviews()
     }
 
-    /// Uses what this node knew before a restart.
+    /// Restores the addresses from before a restart.
     pub fn recall(&self, known: KnownAddresses) {
         let parse = |text: &String| text.parse::<Multiaddr>().ok();
         let is_gone = |address: Multiaddr| socket(&address).is_some_and(|(ip, ..)| !is_own(ip));
@@ -276,7 +276,7 @@ impl Network {
     }
 
     /// Remembers the address of a peer that belongs to no polity, so that [`Streams::open`] reaches
-    /// it with a protocol that is not the polity's. The first stream makes the connection, and an
+    /// it with a protocol that is not the polity's. The first stream opens the connection, and an
     /// unused connection is closed.
     ///
     /// # Errors
@@ -468,7 +468,7 @@ impl Streams for Network {
         if !lock(&self.shared.book).know(peer, parsed, Instant::now()) {
             tracing::warn!(
                 peer = %peer.short(),
-                "no room for one more peer to know; raise network.max_known_peers in config.toml"
+                "too many known peers; raise network.max_known_peers in config.toml"
             );
         }
         self.shared.note_new_addresses();

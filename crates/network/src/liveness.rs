@@ -12,7 +12,7 @@ const FULL_RATE_PEERS: usize = 4;
 const SHARED_RATE_PEERS: u32 = 3;
 /// Beyond this many peers the pause stops growing, so that a dead TCP connection ends in minutes.
 const MAX_SHARING_PEERS: usize = 600;
-/// A network that is no full mesh depends less on each neighbour, so it waits this many pauses.
+/// A network that is not a full mesh depends less on each neighbour, so it waits this many pauses.
 const SPARSE_PAUSES: u32 = 9;
 /// The largest factor by which many peers or slow answers extend the timeout.
 const MAX_TIMEOUT_FACTOR: u32 = 5;
@@ -45,7 +45,7 @@ impl Timers {
         Self { pause: stretch(self.pause), timeout }
     }
 
-    /// Like [`Self::shared_by`], in a network that is no full mesh.
+    /// Like [`Self::shared_by`], in a network that is not a full mesh.
     pub(crate) fn shared_sparsely_by(self, peers: usize) -> Self {
         if peers <= FULL_RATE_PEERS {
             return self;

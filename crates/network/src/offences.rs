@@ -8,7 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Most peers whose offences are remembered. When there are more, the lowest score is forgotten.
+/// Maximum number of peers whose offences are remembered. When there are more, the lowest score is
+/// forgotten.
 const MAX_RECORDS: usize = 4_096;
 
 /// The offences of one peer.

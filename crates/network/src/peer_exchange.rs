@@ -25,14 +25,14 @@ use tokio::task::{AbortHandle, JoinSet};
 
 /// The protocol in which nodes tell each other the addresses of their peers.
 pub const PEERS: Protocol = Protocol("/polity/peers/1");
-/// Most peers in one frame.
+/// Maximum number of peers in one frame.
 const MAX_PEERS: usize = 64;
-/// Most characters of one address.
+/// Maximum number of characters of one address.
 const MAX_ADDRESS: usize = 128;
-/// Most frames of one update.
+/// Maximum number of frames of one update.
 const MAX_FRAMES: usize = 1_024;
-/// Most updates that are read at the same time. Further ones wait in the accept queue or are
-/// refused as busy.
+/// Maximum number of updates that are read at the same time. Further ones wait in the accept queue
+/// or are refused as busy.
 const MAX_READERS: usize = 32;
 /// Largest frame. The limits above never give as much.
 const MAX_FRAME_BYTES: usize = 256 * 1024;

@@ -1,8 +1,8 @@
 //! Pings that keep working with a peer that does not answer them.
 //!
 //! libp2p's ping handler stops when the peer does not support the protocol, and then no longer
-//! answers the peer's pings either. An IPFS node that pings without answering would take this node
-//! for dead. So this wrapper hides the error from the handler, which keeps waiting for its first
+//! answers the peer's pings either. An IPFS node that pings without answering would consider this
+//! node dead. So this wrapper hides the error from the handler, which keeps waiting for its first
 //! stream and keeps answering.
 //!
 //! These pings are for guests and older nodes. They stop when a peer announces the control stream.

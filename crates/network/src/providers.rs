@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 const DHT_PROTOCOL: &str = "kad/1.0.0";
 /// Bytes of a CID before its multihash: version and codec.
 const BEFORE_HASH: usize = 2;
-/// Most searches at the same time.
+/// Maximum number of searches at the same time.
 const MAX_SEARCHES: usize = 64;
 
 /// The distributed hash table that a node takes part in.
@@ -54,11 +54,11 @@ pub struct ProviderConfig {
     /// The table to use, set by the program. Default: off.
     #[serde(skip)]
     pub table: DhtNetwork,
-    /// Most objects that this node announces. Default: 4096.
+    /// Maximum number of objects that this node announces. Default: 4096.
     pub max_provided: usize,
-    /// Most objects of other nodes that are remembered. Default: 65536.
+    /// Maximum number of objects of other nodes that are remembered. Default: 65536.
     pub max_records: usize,
-    /// Most providers that are remembered for one object. Default: 20.
+    /// Maximum number of providers that are remembered for one object. Default: 20.
     pub max_per_object: usize,
     /// A record of another node expires after this time, in milliseconds. Default: 172800000.
     pub lasts_ms: u64,
@@ -99,7 +99,7 @@ pub(crate) fn behaviour(config: &ProviderConfig, names: &Names, me: PeerId) -> O
     };
     let ms = |ms: u64| Some(Duration::from_millis(ms));
     let mut settings = kad::Config::new(protocol);
-    // The table has one timeout for all. `Searches` ends what has to end earlier.
+    // The table has one timeout for all. `Searches` ends searches earlier.
     settings.set_query_timeout(Duration::from_millis(config.search_ms.max(config.announce_ms)));
     settings.set_provider_record_ttl(ms(config.lasts_ms));
     settings.set_provider_publication_interval(ms(config.again_ms));

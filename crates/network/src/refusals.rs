@@ -15,7 +15,7 @@ pub struct RefusedConnections {
     pub banned: u64,
     /// A limit on connections was reached.
     pub too_many: u64,
-    /// Another peer than the expected one answered at the address.
+    /// A peer other than the expected one answered at the address.
     pub wrong_peer: u64,
     /// The last peer that belonged to another network.
     pub last_foreign: Option<ForeignPeer>,

@@ -11,9 +11,9 @@ use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 /// The longest time that the specification can express, in milliseconds.
 const MAX_CIRCUIT_MS: u64 = u32::MAX as u64 * 1_000;
-/// How long a relay waits for connections to a node before the node has to ask again. It is as good as
-/// for ever, because libp2p-relay panics if a reservation ends while it is renewed. It ends with its
-/// connection in any case.
+/// How long a relay waits for connections to a node before the node has to ask again. It is
+/// effectively unlimited, because libp2p-relay panics if a reservation ends while it is renewed. It
+/// ends with its connection in any case.
 const RESERVATION: Duration = Duration::from_secs(365 * 86_400);
 /// Connections that one member may ask for at once, and the pause after which it may ask for one
 /// more. This is above what a member needs that looks for hundreds of unreachable peers.
@@ -26,20 +26,21 @@ const REQUEST_PAUSE: Duration = Duration::from_millis(100);
 pub struct RelayConfig {
     /// Whether this node is a relay for other members. Default: true.
     pub serve: bool,
-    /// Most relays at which this node can be reached while a router or a firewall keeps others out;
-    /// 0: none. Default: 2.
+    /// Maximum number of relays at which this node can be reached while a router or a firewall
+    /// keeps others out; 0: none. Default: 2.
     pub max_relays: usize,
     /// How often this node tries again to replace a relayed connection by a direct one, in
     /// milliseconds. Default: 300000.
     pub direct_again_ms: u64,
-    /// Most members that can be reached through this node. Default: 256.
+    /// Maximum number of members that can be reached through this node. Default: 256.
     pub max_members: usize,
-    /// Most connections that this node carries at the same time. Default: 16384.
+    /// Maximum number of connections that this node carries at the same time. Default: 16384.
     pub max_connections: usize,
-    /// Most connections of one member that this node carries at the same time. Default: 1024.
+    /// Maximum number of connections of one member that this node carries at the same time.
+    /// Default: 1024.
     pub max_connections_per_member: u32,
-    /// Most bytes that this node carries for one connection, in both directions together; 0: any
-    /// number. Default: 274877906944.
+    /// Maximum number of bytes that this node carries for one connection, in both directions
+    /// together; 0: any number. Default: 274877906944.
     pub max_connection_bytes: u64,
     /// Longest time for which this node carries one connection, in milliseconds. Default: 86400000.
     pub max_connection_ms: u64,
@@ -60,7 +61,7 @@ impl Default for RelayConfig {
     }
 }
 
-/// The behaviour of a relay; `None` if this node is none.
+/// The behaviour of a relay; `None` if this node does not relay.
 pub(crate) fn server(
     config: &RelayConfig,
     me: PeerId,

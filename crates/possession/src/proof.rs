@@ -20,7 +20,7 @@ const BATCH_POINTS: usize = 8_192;
 /// `entropy` must be new random bytes.
 ///
 /// # Errors
-/// [`Error::OtherData`] if the data or the secret is another one; [`Error::InvalidCommitment`] and
+/// [`Error::OtherData`] if the data or the secret is different; [`Error::InvalidCommitment`] and
 /// [`Error::Read`].
 pub fn prove(
     commitment: &Commitment,

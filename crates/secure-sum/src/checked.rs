@@ -13,12 +13,12 @@ use rand::{CryptoRng, RngExt, SeedableRng, rngs::StdRng};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, num::NonZero, panic, slice, sync::OnceLock, thread};
 
-pub const MAX_CHECKED_COUNTERS: usize = 1000;
+const MAX_CHECKED_COUNTERS: usize = 1000;
 /// The limit of all totals together, with their noise. Decryption has to search for them.
-pub const MAX_CHECKED_TOTAL: u128 = 1 << 48;
+const MAX_CHECKED_TOTAL: u128 = 1 << 48;
 /// A range proof needs a bound, so checked noise is clamped to this many times its scale, rounded up.
 /// That changes a sample with a probability below `exp(-32)`, or 1.3e-14.
-pub const NOISE_CUTOFF: u128 = 32;
+const NOISE_CUTOFF: u128 = 32;
 /// The library searches for the shortest proof of each range.
 const MAX_RANGES: usize = 128;
 

@@ -31,7 +31,6 @@ mod tests;
 mod total;
 
 pub use aggregator::Aggregator;
-pub use checked::{MAX_CHECKED_COUNTERS, MAX_CHECKED_TOTAL, NOISE_CUTOFF};
 pub use error::{Error, Fault};
 pub use noise::{Scale, interval, interval95};
 pub use sum::{Counter, Mode, Parameters, Share, Shares, Sum};

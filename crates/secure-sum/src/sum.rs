@@ -36,7 +36,7 @@ pub struct Counter {
     pub noise: Option<Scale>,
 }
 
-/// What all participants agree on before they begin.
+/// The settings that all participants agree on before they begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameters {
     pub mode: Mode,

@@ -87,7 +87,7 @@ pub(crate) async fn read_root(
 ) -> Result<Root, Failure> {
     if cid.codec() != Codec::DagCbor {
         return Err(Failure::usage(format!(
-            "{cid} is no snapshot that 'polity snapshot create' made"
+            "{cid} is not a snapshot from 'polity snapshot create'"
         ))
         .next(format!("write it to your disk with: polity get {cid}")));
     }

@@ -23,19 +23,19 @@ const FILE_BYTES: u64 = 1 << 20;
 /// a slower one could then refuse to restore.
 const WORK_FACTOR: u8 = 17;
 
-/// Who can read a new snapshot.
+/// The readers of a new snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Encryption {
     /// Every member of the network.
     #[default]
     None,
-    /// Public keys of age: `age1…`.
+    /// Public keys for age: `age1…`.
     Recipients(Vec<String>),
     PassphraseFile(PathBuf),
 }
 
-/// What a reader has to open a snapshot.
+/// The secret with which a reader opens a snapshot.
 #[derive(Clone, Default)]
 pub enum Unlock {
     #[default]
@@ -74,8 +74,8 @@ impl Encryption {
                         .or_else(|_| text.parse::<pq::Recipient>().map(|it| Box::new(it) as _));
                     // The text is not repeated, because it may be the secret key.
                     any.map_err(|_| {
-                        Failure::usage("a recipient is a public key of age, which begins with age1")
-                            .next("make a key with 'age-keygen -o key.txt'; 'age-keygen -y key.txt' prints its recipient")
+                        Failure::usage("a recipient must be an age public key, which begins with age1")
+                            .next("create a key with 'age-keygen -o key.txt'; 'age-keygen -y key.txt' prints its recipient")
                     })
                 };
                 all.iter().map(parse).collect()
@@ -97,7 +97,7 @@ impl Encryption {
         last: Option<&Bytes>,
         fresh: bool,
     ) -> Result<Option<SeriesKey>, Failure> {
-        let to_change = "to go on with another passphrase, add --fresh";
+        let to_change = "to continue with another passphrase, add --fresh";
         match (self, last) {
             (Self::None, _) => Ok(None),
             (Self::PassphraseFile(path), Some(wrapped)) => {
@@ -124,8 +124,8 @@ impl Encryption {
         Ok(SeriesKey { secret, wrapped: writer.finish().map_err(Failure::internal)?.into() })
     }
 
-    /// The key in a file: its 32 bytes, its wrapped form, and the hash of both. This makes the file if
-    /// there is none.
+    /// The key in a file: its 32 bytes, its wrapped form, and the hash of both. This creates the
+    /// file if there is none.
     fn kept_key(&self, path: &Path, fresh: bool) -> Result<SeriesKey, Failure> {
         let failed = |error: io::Error| Failure::file(path, &error);
         let kept = disk::if_present(whole_file::read_bounded(path, FILE_BYTES)).map_err(failed)?;
@@ -171,9 +171,9 @@ impl Unlock {
                     return Err(failure.next("add: --passphrase-file FILE"));
                 }
                 (_, false) => {
-                    let failure = Failure::usage("the snapshot is encrypted for recipients of age");
+                    let failure = Failure::usage("the snapshot is encrypted for age recipients");
                     return Err(
-                        failure.next("add the file with the secret key of one: --identity FILE")
+                        failure.next("add the file with a recipient's secret key: --identity FILE")
                     );
                 }
             };
@@ -188,7 +188,7 @@ impl Unlock {
 
 impl SecretFile {
     /// # Errors
-    /// If the file cannot be read, or is no text.
+    /// If the file cannot be read, or is not text.
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let mut bytes = Vec::with_capacity(4_096);
         let read = std::fs::File::open(path)
@@ -204,7 +204,7 @@ impl SecretFile {
         let path = text::path(&self.path);
         // The first line of a key file is a comment with the time, which is easy to guess.
         if self.text.contains("AGE-SECRET-KEY-") {
-            return Err(Failure::usage(format!("{path} has a key of age, and no passphrase"))
+            return Err(Failure::usage(format!("{path} contains an age key, not a passphrase"))
                 .next("encrypt with --recipient, and restore with --identity"));
         }
         let line = self.text.split(['\r', '\n']).next().filter(|line| !line.is_empty());

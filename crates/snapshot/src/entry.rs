@@ -46,12 +46,12 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// What an entry says. Other programs can have registered it with other metadata.
+    /// Reads the metadata of an entry. Other programs can have registered it with other metadata.
     pub fn of(entry: &EntryInfo) -> Self {
         serde_json::from_value(entry.metadata.clone().into()).unwrap_or_default()
     }
 
-    /// Says so if too few nodes were there for the durability that was asked for.
+    /// A warning if too few nodes were connected for the requested durability.
     pub fn shortfall(&self) -> Option<String> {
         let durability: Durability = self.durability.as_ref()?.parse().ok()?;
         let survives =
@@ -79,13 +79,13 @@ pub async fn find(node: &Node, name: &str) -> Result<EntryInfo, Failure> {
         Err(error) if error.code == Code::NotFound && !name.contains('@') => {
             let missing = format!("there is no snapshot {}", client::text::escape(name));
             return Err(Failure { message: missing, ..error.into() }
-                .next("see which there are with: polity snapshot list"));
+                .next("list them with: polity snapshot list"));
         }
         found => found?.entry,
     };
     if entry.entry_type != EntryType::Snapshot {
         return Err(Failure::usage(format!(
-            "{} has the type {}, and is no snapshot",
+            "{} has the type {} and is not a snapshot",
             entry.reference, entry.entry_type
         )));
     }

@@ -22,7 +22,7 @@ impl Exclude {
                 (String::new(), if pattern.starts_with("./") { &pattern[1..] } else { pattern })
             });
             let mut lines = vec![format!("{sign}{directory}{}", as_line(rest))];
-            // A name with brackets or backslashes is also meant as it stands.
+            // A name with brackets or backslashes also matches literally.
             if rest.contains(['[', '\\']) {
                 lines.push(format!("{sign}{directory}{}", escape(rest)));
             }

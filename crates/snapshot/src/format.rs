@@ -18,9 +18,9 @@ use serde_bytes::ByteBuf;
 pub(crate) const FORMAT: u32 = 1;
 /// A segment takes no chunk that would make it larger.
 pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
-/// A segment takes no further chunk beyond so many pieces, so that its table fits into a block.
+/// A segment takes no further chunk beyond this many pieces, so that its table fits into a block.
 pub(crate) const SEGMENT_PIECES: usize = 65_536;
-/// The most bytes of a chunk, a table or a header before it is compressed.
+/// The maximum number of bytes of a chunk, a table or a header before it is compressed.
 pub(crate) const PLAIN_BYTES: usize = (4 << 20) - 1_024;
 /// The largest index: that of about five million files.
 pub(crate) const INDEX_BYTES: u64 = 1 << 30;
@@ -36,7 +36,7 @@ pub(crate) struct Root {
     pub(crate) series: Digest,
     /// Of two segments with the same piece, the later one counts.
     pub(crate) segments: Vec<Cid>,
-    /// The key of the snapshot as a file of age.
+    /// The key of the snapshot as an age file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<Bytes>,
     pub(crate) header: Bytes,
@@ -135,7 +135,7 @@ pub(crate) struct FileContent {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Extent {
     Piece(Digest),
-    /// So many zeros, which take no space on the disk.
+    /// This many zeros, which take no space on the disk.
     Hole(u64),
 }
 

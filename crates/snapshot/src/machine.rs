@@ -16,7 +16,7 @@ pub struct Machine {
     /// The key of its node, which stays when the owner's key changes. A machine that only uses the
     /// node of another one goes by its host name.
     id: String,
-    /// Keeps those who read the catalog from guessing paths.
+    /// Keeps readers of the catalog from guessing paths.
     salt: Digest,
 }
 
@@ -74,7 +74,7 @@ pub fn taken_by(entry: &EntryInfo) -> String {
     Summary::of(entry).taken_by.unwrap_or_else(|| entry.holder.unwrap_or(entry.writer).to_string())
 }
 
-/// That machine as people read and type it.
+/// That machine as people read and enter it.
 pub fn machine_label(entry: &EntryInfo) -> String {
     let id = taken_by(entry);
     id.parse::<PublicKey>().map_or_else(|_| text::escape(&id).into_owned(), |key| key.short())

@@ -32,7 +32,7 @@ impl Patterns {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
         let matches = |rule: &&Rule| {
             let text = if rule.from_top { &path } else { name };
-            // A name with brackets is also meant as it stands.
+            // A name with brackets also matches literally.
             (is_directory || !rule.only_directories)
                 && (rule.literal == text || rule.pattern.matches_with(text, options))
         };

@@ -106,8 +106,8 @@ pub fn group_by_source(entries: Vec<EntryInfo>) -> Vec<Vec<EntryInfo>> {
     groups.into_values().collect()
 }
 
-/// Deletes the snapshots of a group that a policy does not keep, and returns them. The group has the
-/// oldest first. Entries whose version is no time stay.
+/// Deletes the snapshots of a group that a policy does not keep, and returns them. The group has
+/// the oldest first. Entries whose version is not a time stay.
 ///
 /// # Errors
 /// If the node refuses.

@@ -1,7 +1,7 @@
 //! Snapshots that a node takes every day.
 //!
-//! A schedule is a file in the node's data directory and no request of the API: it reads files and runs
-//! commands as the node's user, which no token allows.
+//! A schedule is a file in the node's data directory and not an API request: it reads files and
+//! runs commands as the node's user, which no token allows.
 
 use crate::{
     Node, Plan, Source, Summary, create,
@@ -46,7 +46,7 @@ pub struct Schedule {
     /// The hour and the minute, in the time zone of the node's machine.
     pub at: (u32, u32),
     pub keep: Policy,
-    /// When the schedule was made.
+    /// When the schedule was created.
     pub since: Time,
     /// Whether the first snapshot is due at once.
     pub begins_now: bool,
@@ -78,11 +78,11 @@ impl Schedule {
         }
     }
 
-    /// What has gone wrong in the last run, or that the next one is overdue.
+    /// The problem of the last run, or a warning that the next one is overdue.
     pub fn problem(&self, now: Time) -> Option<String> {
         let overdue = now.since_ms(self.next_run(now)) > OVERDUE_MS;
         let overdue =
-            overdue.then(|| "overdue: the node does not run, or has not finished it yet".into());
+            overdue.then(|| "overdue: the node is not running, or has not finished it yet".into());
         overdue.or_else(|| self.last_run.as_ref()?.problem.clone())
     }
 
@@ -133,7 +133,7 @@ impl Schedule {
             plan.tags.push(TAG.into());
             let created = create(node, data, &plan, Arc::new(|_, _| {})).await?;
             run.snapshot = Some(created.entry.reference.clone());
-            // Pruning goes on after a failure, because it makes room for the next record.
+            // Pruning continues after a failure, because it makes room for the next record.
             let record_failure = match plan.record {
                 true => crate::record::add(node, &created.entry).await.err(),
                 false => None,

@@ -36,7 +36,7 @@ pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<VerifyRepo
             let (mut hasher, mut chunk) = (Sha256::new(), 0);
             for cids in segment.chunks.chunks(CHUNKS_AT_ONCE) {
                 for sealed in snapshot.blocks.get(cids)? {
-                    // What is wrong with a chunk shows in the hash, and in the files that need it.
+                    // Damage to a chunk shows in the hash, and in the files that need it.
                     let sealed = sealed.unwrap_or_default();
                     hasher.update(&sealed);
                     progress(sealed.len() as u64, Some(total));

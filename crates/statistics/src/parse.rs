@@ -1,4 +1,4 @@
-//! Reads the parts of a query as users type them. Each error says what to write instead.
+//! Reads the parts of a query as users write them. Each error says what to write instead.
 
 use protocol::datasets::question::{
     Axis, Bins, BoundedColumn, Categories, Decimal, MAX_CELLS, RowFilter, Statistic,

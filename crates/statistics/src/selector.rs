@@ -15,7 +15,7 @@ pub(crate) struct Values<'a> {
 pub(crate) type Selector = Box<dyn Fn(&Values<'_>) -> Option<usize>>;
 pub(crate) type Condition = Box<dyn Fn(&Values<'_>) -> bool>;
 
-/// Makes the selectors for a table, and collects the columns that must hold numbers.
+/// Creates the selectors for a table, and collects the columns that must hold numbers.
 pub(crate) struct Columns<'a, R> {
     pub(crate) reader: &'a Reader<R>,
     pub(crate) numbers: Vec<(String, NumberColumn)>,

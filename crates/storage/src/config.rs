@@ -14,14 +14,15 @@ pub struct Config {
     pub pack_bytes: u64,
     /// Free space that is left to the journals, in bytes. Default: 268435456.
     pub reserve_bytes: u64,
-    /// Most bytes that are written together before one sync. Default: 33554432.
+    /// Maximum number of bytes that are written together before one sync. Default: 33554432.
     pub batch_bytes: u64,
     /// Bytes after which the index is made durable. After a crash the store reads at most that much
     /// of the packs again. Default: 268435456.
     pub checkpoint_bytes: u64,
     /// Memory for the cache of the index, in bytes. Default: 67108864.
     pub index_cache_bytes: usize,
-    /// Most bytes that all blobs together may take; 0 for no limit but the disk. Default: 0.
+    /// Maximum number of bytes that all blobs together may take; 0 for no limit but the disk.
+    /// Default: 0.
     pub quota_bytes: u64,
     /// Compaction after a collection rewrites packs whose live share is below this, in percent.
     /// Default: 70.
@@ -61,11 +62,11 @@ impl Config {
     /// # Errors
     /// [`Error::Config`].
     pub fn check(&self) -> Result<(), Error> {
-        let in_range = |field, value: u64, least: u64, most: u64| {
-            if (least..=most).contains(&value) {
+        let in_range = |field, value: u64, min: u64, max: u64| {
+            if (min..=max).contains(&value) {
                 return Ok(());
             }
-            let reason = format!("{value} is not between {least} and {most}");
+            let reason = format!("{value} is not between {min} and {max}");
             Err(Error::Config { field, reason })
         };
         in_range("max_blob_bytes", self.max_blob_bytes as u64, 1, 1 << 30)?;
@@ -87,7 +88,7 @@ pub struct JournalConfig {
     /// Size at which a segment is closed and the next one begins, in bytes. The journal frees disk
     /// space by whole segments. Default: 67108864.
     pub segment_bytes: u64,
-    /// Most bytes that are written together before one sync. Default: 16777216.
+    /// Maximum number of bytes that are written together before one sync. Default: 16777216.
     pub batch_bytes: u64,
     /// Calls that may wait in a queue, counted separately for reading and writing. Default: 256.
     pub queue: usize,

@@ -20,7 +20,7 @@ pub enum Error {
     )]
     Newer { path: PathBuf, found: u32, known: u32 },
     /// The directory holds files that are not ours.
-    #[error("{dir} holds other files and is no {kind} of polity; use an empty directory")]
+    #[error("{dir} holds other files and is not a polity {kind}; use an empty directory")]
     Foreign {
         dir: PathBuf,
         /// What was to be opened: a store or a journal.
@@ -39,10 +39,12 @@ pub enum Error {
     #[error("{path}: {reason}; check the disk and the permissions of the directory")]
     Io { path: PathBuf, reason: String },
     /// The text is not a valid pin label.
-    #[error("{0:?} is no label of a pin: use 1 to 128 ASCII letters, digits and any of - _ . : /")]
+    #[error(
+        "{0:?} is not a valid pin label: use 1 to 128 ASCII letters, digits and any of - _ . : /"
+    )]
     Label(String),
     /// The note of a pin is too long.
-    #[error("a note of {size_bytes} bytes, at most {limit_bytes} are allowed")]
+    #[error("the note has {size_bytes} bytes, and at most {limit_bytes} are allowed")]
     Note { size_bytes: usize, limit_bytes: usize },
     /// The blob that is to be pinned is not in the store.
     #[error("{0} is not here and cannot be pinned; put or fetch it first")]

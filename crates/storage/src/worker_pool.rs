@@ -66,7 +66,7 @@ impl<J: Send + 'static> WorkerPool<J> {
     }
 
     /// Another way into the queue, for threads of this crate. The sender must be dropped before the
-    /// pool, or dropping the pool waits for ever.
+    /// pool, or dropping the pool waits forever.
     pub(crate) fn sender(&self) -> mpsc::Sender<J> {
         match &self.queue {
             JobQueue::Threads(queue) => queue.clone(),

@@ -3,7 +3,7 @@
 use crate::{Category, Defect, Error, Reader, Row, is_missing};
 use std::{borrow::Cow, io::Read};
 
-/// What may stand before decimals or between thousands.
+/// The decimal marks and thousands separators.
 const MARKS: [char; 6] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\''];
 /// Below this, an `f64` holds every whole number.
 const EXACT_LIMIT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;

@@ -21,7 +21,7 @@ const POLL: Duration = Duration::from_millis(5);
 /// The index at which makers store the certificate of the RSA endorsement key.
 const CERTIFICATE_INDEX: &str = "0x1C00002";
 
-/// What a TPM says about itself.
+/// The keys and the certificate that a TPM presents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {

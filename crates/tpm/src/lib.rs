@@ -37,7 +37,7 @@ pub enum Error {
     EndorsementKey,
     #[error("the signing key is not a restricted P-256 key that cannot leave its TPM")]
     SigningKey,
-    #[error("the signing key was made for another node or network")]
+    #[error("the signing key was created for another node or network")]
     ForeignKey,
     #[error("the credential is malformed")]
     Credential,

@@ -1,7 +1,7 @@
 //! The listeners of this node, and their replacement after a failure.
 //!
 //! A listener on all interfaces (`0.0.0.0`, `::`) asks the kernel for the list of interfaces. If
-//! that fails once, libp2p's listener repeats the error for ever and accepts no connection. So this
+//! that fails once, libp2p's listener repeats the error forever and accepts no connection. So this
 //! module closes it and binds the address again.
 
 use super::driver::Driver;

@@ -47,7 +47,7 @@ const MAX_TICK: Duration = Duration::from_millis(250);
 /// How long a shutdown waits for connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long streams may stay on a relay after there is a direct connection. Most transfers end
-/// before, and what is open for ever moves.
+/// before, and long-lived streams then move.
 const RELAY_GRACE: Duration = Duration::from_secs(600);
 /// How long the last packets may take to leave after that.
 const LINGER: Duration = Duration::from_millis(50);

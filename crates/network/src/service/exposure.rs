@@ -5,7 +5,7 @@ use crate::{Reach, address::is_private, links::Link};
 use concurrency::lock;
 use std::time::{Duration, Instant};
 
-/// How long a member waits to be dialled, and then for a relay, before it helps itself.
+/// How long a member waits to be dialled, and then for a relay, before it dials all members itself.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// How far away a peer is.

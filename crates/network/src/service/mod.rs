@@ -38,10 +38,10 @@ use std::{
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-/// Most requests for streams that wait for the network's thread. Further callers wait.
+/// Maximum number of requests for streams that wait for the network's thread. Further callers wait.
 const OPEN_REQUESTS: usize = 256;
 
-/// Most requests about providers that wait. Further callers wait.
+/// Maximum number of requests about providers that wait. Further callers wait.
 const PROVIDER_REQUESTS: usize = 64;
 
 /// Ends the network on a shutdown or when it is dropped.

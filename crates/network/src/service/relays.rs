@@ -134,8 +134,8 @@ fn reason(error: &io::Error) -> &'static str {
         Some(ReserveError::ResourceLimitExceeded | ReserveError::Refused) => {
             "it has no room, or does not know this node as a member yet"
         }
-        Some(ReserveError::Unsupported) => "it is no relay any more",
-        Some(ReserveError::Protocol(_)) => "its answer makes no sense",
+        Some(ReserveError::Unsupported) => "it is no longer a relay",
+        Some(ReserveError::Protocol(_)) => "its answer is malformed",
         Some(ReserveError::Io(_)) | None => "it does not answer",
     }
 }
@@ -298,7 +298,7 @@ impl Driver {
         self.report_reachability();
     }
 
-    /// Handles the end of a listener. Returns false if it was none at a relay.
+    /// Handles the end of a listener. Returns false if it was not listening at a relay.
     pub(super) fn on_relay_lost(&mut self, id: ListenerId, ended: &Result<(), io::Error>) -> bool {
         let Some(AskedRelay { relay, .. }) = self.relays.asked.remove(&id) else { return false };
         match ended {
@@ -313,7 +313,7 @@ impl Driver {
         true
     }
 
-    /// Makes a second relayed connection to each peer that is reached only over a relay. Both sides
+    /// Opens a second relayed connection to each peer that is reached only over a relay. Both sides
     /// begin each one with an attempt to connect directly.
     pub(super) fn try_holes_again(&mut self, now: Instant) {
         let pause = Duration::from_millis(self.shared.config.relay.direct_again_ms);
@@ -357,7 +357,7 @@ impl Driver {
     /// Tells the handle how others reach this node.
     pub(super) fn report_reachability(&mut self) {
         let behind = self.links.router();
-        // What a peer that left had refused does not matter.
+        // Refusals by peers that have left do not matter.
         self.relays.refused.retain(|relay, _| self.links.has_link(relay));
         let refused = self.relays.refused.iter();
         let refused: Vec<_> = refused

@@ -159,7 +159,7 @@ impl Behaviour {
 
 /// The peer id contains no Ed25519 key.
 #[derive(Debug, thiserror::Error)]
-#[error("the id of {0} holds no Ed25519 key")]
+#[error("the id of {0} does not contain an Ed25519 key")]
 struct NoKey(PeerId);
 
 impl NetworkBehaviour for Behaviour {

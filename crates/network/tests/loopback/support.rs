@@ -67,7 +67,7 @@ pub(crate) async fn pair(config: Config) -> (Node, Node) {
     (a, b)
 }
 
-/// Fails after a generous timeout instead of hanging. It is no measure of speed.
+/// Fails after a generous timeout instead of hanging. It is not a measure of speed.
 pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(Duration::from_secs(60), future).await {
         Ok(value) => value,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use fastcdc::v2020::{FastCDC, Normalization};
 use std::io::{self, Read};
 
-/// The least, the usual and the most bytes of a piece.
+/// The minimum, average and maximum size of a piece, in bytes.
 #[derive(Clone, Copy)]
 pub(super) struct Sizes(usize, usize, usize);
 
@@ -51,20 +51,20 @@ impl<R: Read> Cutter<R> {
     }
 
     pub(super) fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
-        let Sizes(least, usual, most) = self.sizes;
-        if self.buffer.len() < most && !self.has_ended {
-            let mut filled = Vec::with_capacity(4 * most);
+        let Sizes(min, average, max) = self.sizes;
+        if self.buffer.len() < max && !self.has_ended {
+            let mut filled = Vec::with_capacity(4 * max);
             filled.extend_from_slice(&self.buffer);
-            let room = 4 * most - filled.len();
+            let room = 4 * max - filled.len();
             self.has_ended =
                 self.reader.by_ref().take(room as u64).read_to_end(&mut filled)? < room;
             self.buffer = filled.into();
         }
         let mut cuts = FastCDC::with_level_and_seed(
             &self.buffer,
-            least,
-            usual,
-            most,
+            min,
+            average,
+            max,
             Normalization::Level1,
             self.seed,
         );

@@ -22,7 +22,7 @@ const MOUNTS: &str = "/proc/self/mounts";
 const TRANSIENT_TYPES: [&[u8]; 3] = [b"overlay", b"fuse.fuse-overlayfs", b"squashfs"];
 const TRANSIENT_PLACES: [&str; 5] = ["/proc", "/sys", "/dev", "/run/user", "/run/credentials"];
 
-/// What a new snapshot must have if the last one has it.
+/// The parts of the last snapshot that must not be missing from a new one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Guard {
     Off,
@@ -90,7 +90,7 @@ impl Guard {
 }
 
 pub(super) fn missing(message: String) -> Failure {
-    Failure::usage(message).next("is the disk mounted? To go on without it, add --allow-missing")
+    Failure::usage(message).next("is the disk mounted? To continue without it, add --allow-missing")
 }
 
 /// Reports the paths that vanished during the run. Programs delete files all the time, so a path counts

@@ -55,7 +55,7 @@ impl OpenFile {
         let file = File::from(opened?);
         let before = file.metadata()?;
         if !before.is_file() {
-            return Err(io::Error::other("it is no regular file any more"));
+            return Err(io::Error::other("it is no longer a regular file"));
         }
         let is_settled = is_settled(changed_at(&before), machine::now());
         Ok(Self { file, before, is_settled })

@@ -74,7 +74,7 @@ pub struct Plan {
     pub encryption: Encryption,
     pub durability: Option<Durability>,
     pub tags: Vec<String>,
-    /// Whether the caller of [`create()`] goes on with [`crate::record::add`].
+    /// Whether the caller of [`create()`] continues with [`crate::record::add`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub record: bool,
 }
@@ -96,7 +96,7 @@ pub struct Created {
     pub unchanged: u64,
     /// Files that are not in the snapshot.
     pub left_out: Vec<Problem>,
-    /// What the user should know about files that are in it, or that were skipped on purpose.
+    /// Warnings about files that are in it, or that were skipped on purpose.
     pub notes: Vec<Problem>,
     /// The snapshot is whole, but the command `after` has failed.
     pub after_failure: Option<Failure>,
@@ -106,13 +106,13 @@ pub struct Created {
 struct Series {
     id: Digest,
     codec: Arc<ChunkCodec>,
-    /// The key of the codec, wrapped for those who may read the snapshot.
+    /// The key of the codec, wrapped for the readers of the snapshot.
     wrapped_key: Option<bytes::Bytes>,
     parent: Parent,
     guard: Guard,
 }
 
-/// What reading and storing have made.
+/// The result of reading and storing.
 struct Stored {
     cid: Cid,
     root: Root,
@@ -139,7 +139,7 @@ impl Plan {
         };
         entry.check_tags().map_err(|error| Failure::usage(error.to_string()))?;
         Exclude::check(&self.exclude)?;
-        // The command `before` may make the paths.
+        // The command `before` may create the paths.
         if let (Source::Paths(paths), None) = (&self.source, &self.before) {
             walk::resolve(paths)?;
         }
@@ -243,7 +243,7 @@ async fn last_entry(node: &Node, name: &str) -> Result<Option<EntryInfo>, Failur
     };
     // An entry without a version would hide every snapshot of its name.
     if entry.entry_type != EntryType::Snapshot || entry.version.is_none() {
-        let message = format!("{} is the name of something else", entry.reference);
+        let message = format!("{} already names something that is not a snapshot", entry.reference);
         return Err(Failure::usage(message).next("choose another name"));
     }
     Ok(Some(entry))
@@ -256,7 +256,7 @@ fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
     match last.filter(|_| earliest > machine::now().after_ms(CLOCK_DRIFT_MS)) {
         None => Ok(earliest),
         Some(last) => Err(Failure::usage(format!(
-            "the last snapshot, {}, lies in the future",
+            "the last snapshot, {}, is dated in the future",
             last.reference
         ))
         .next("set the clock, or delete that snapshot")),
@@ -275,7 +275,7 @@ async fn prepare(
     let unusable =
         |failure: Failure| Problem::new(b"", format!("all files are read, because {failure}"));
     let (mut notes, mut root) = (Vec::new(), None);
-    // Whoever has made the last snapshot could choose what unchanged files have in this one.
+    // The author of the last snapshot could otherwise choose the content of unchanged files.
     let me = node.status().await?.owner;
     let own = last.filter(|entry| entry.holder.unwrap_or(entry.owner) == me);
     if let Some(cid) = own.and_then(|entry| entry.cid) {
@@ -286,7 +286,7 @@ async fn prepare(
     }
     if plan.encryption == Encryption::None && predecessor.is_encrypted {
         return Err(Failure::usage("the last snapshot of this name is encrypted")
-            .next("add --recipient or --passphrase-file; or --fresh, to go on without a key"));
+            .next("add --recipient or --passphrase-file; or --fresh, to continue without a key"));
     }
     let blocks = BlockReader::new(node);
     let data = data.clone();

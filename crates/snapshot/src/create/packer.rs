@@ -1,4 +1,4 @@
-//! Packs new pieces into chunks, chunks into segments, and at last makes the root.
+//! Packs new pieces into chunks, chunks into segments, and finally creates the root.
 
 use super::{
     cutter::{Cutter, INDEX_PIECES},
@@ -21,7 +21,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use std::{collections::HashSet, sync::Mutex};
 
-/// Small pieces gather in a chunk until it has so many bytes, or so many pieces.
+/// Small pieces gather in a chunk until it has this many bytes or pieces.
 pub(super) const BUNDLE_BYTES: usize = 1 << 20;
 pub(super) const BUNDLE_PIECES: usize = 1_024;
 

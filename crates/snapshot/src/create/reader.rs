@@ -65,7 +65,7 @@ enum ReadWork {
     Piece(usize, usize, Bytes),
 }
 
-/// What the threads have found.
+/// The results of the threads.
 #[derive(Default)]
 struct Results {
     files: Vec<(usize, io::Result<ReadFile>)>,
@@ -318,9 +318,8 @@ fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
     let source = if plan.source == Source::Stdin { "stdin" } else { "the output of --stdout-of" };
     content.size = read.map_err(|error| Failure::file(source.as_ref(), &error))?;
     if content.size == 0 {
-        return Err(
-            Failure::usage("there is no data to save").next("did the program that makes it fail?")
-        );
+        return Err(Failure::usage("there is no data to save")
+            .next("did the program that produces it fail?"));
     }
     let uid = rustix::process::geteuid().as_raw();
     let gid = rustix::process::getegid().as_raw();

@@ -24,7 +24,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The most bytes of an attribute's value, and of the list of a file's attributes, on Linux.
+/// The maximum number of bytes of an attribute's value, and of the list of a file's attributes, on
+/// Linux.
 const XATTR_BYTES: usize = 64 << 10;
 
 /// The real places of the paths, sorted, and the deepest directory that has or is all of them.
@@ -149,7 +150,7 @@ impl Walk<'_> {
             }
             (true, false) if is_stream => {
                 return Err(io::Error::other(
-                    "it is no file or directory; pass its content to --stdin",
+                    "it is not a file or directory; pass its content to --stdin",
                 ));
             }
             (false, true) => self.scan.notes.push(Problem::new(

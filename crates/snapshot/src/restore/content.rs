@@ -81,7 +81,7 @@ fn layout(
     if offset == content.size {
         Ok(pieces)
     } else {
-        Err(malformed("a file has another size than its pieces"))
+        Err(malformed("a file's size does not match its pieces"))
     }
 }
 
@@ -171,7 +171,7 @@ impl<'a> Transfer<'a> {
         Ok(())
     }
 
-    /// The most space in use if the chunks are written in their order. A file frees the one that it
+    /// The peak space in use if the chunks are written in their order. A file frees the one that it
     /// replaces only when it is whole.
     fn peak_bytes(&self) -> Result<u64, Failure> {
         let replaced = |file: usize| self.target.replaced_bytes(self.files[file].item);

@@ -45,11 +45,11 @@ pub struct Restored {
     pub bytes: u64,
     /// Files that were there already, with the same content.
     pub unchanged: u64,
-    /// Paths at which something else is, and stays.
+    /// Paths that are occupied by something else, which is left alone.
     pub in_the_way: Vec<String>,
-    /// What is not restored for another reason.
+    /// Items that were not restored for another reason.
     pub problems: Vec<Problem>,
-    /// What is restored without some of its metadata.
+    /// Items that were restored without some of their metadata.
     pub notes: Vec<Problem>,
 }
 
@@ -132,7 +132,7 @@ impl<'a> Restorer<'a> {
         let mut specials = Vec::new();
         let mut first_names = HashMap::<_, &Item>::new();
         for item in items.iter().copied().filter(|item| !item.path.is_empty()) {
-            // What is in the way of the directory is reported.
+            // The obstacle to the directory has been reported already.
             let Some(parent) = self.directories.get(item.parent()).copied() else { continue };
             let inode = item.file().and_then(|content| content.linked);
             // An inode can have been used again while the snapshot was taken.
@@ -157,8 +157,8 @@ impl<'a> Restorer<'a> {
         self.finish_directories(items)
     }
 
-    /// Looks at the place of an item, and makes it if it is a directory. Returns what is there, unless
-    /// nothing more can be done for the item.
+    /// Looks at the place of an item, and creates it if it is a directory. Returns what is there,
+    /// unless nothing more can be done for the item.
     fn prepare(
         &mut self,
         item: &'a Item,
@@ -191,7 +191,7 @@ impl<'a> Restorer<'a> {
         Ok(Some(present))
     }
 
-    /// Makes links, pipes and devices. A hard link comes with the item that has its content.
+    /// Creates links, pipes and devices. A hard link comes with the item that has its content.
     fn make_specials(&mut self, specials: Vec<(&Item, Option<&Item>)>) -> Result<(), Failure> {
         let failed: HashSet<_> = self.report.problems.iter().map(|it| it.path.clone()).collect();
         for (item, first) in specials {
@@ -224,7 +224,7 @@ impl<'a> Restorer<'a> {
         Ok(())
     }
 
-    /// Says so if an item that was there already has another mode or owner than the saved one.
+    /// Adds a note if an item that was there already differs from the saved mode or owner.
     fn note_kept_rights(&self, item: &Item) -> io::Result<()> {
         let present = self.target.path(item).symlink_metadata()?;
         self.target.metadata.note_difference(item, &present);

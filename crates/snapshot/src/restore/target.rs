@@ -24,7 +24,7 @@ use std::{
 };
 
 /// The mode of a directory until its content is there. Nobody else can enter it, and the sticky bit
-/// tells the next attempt that this one made it.
+/// tells the next attempt that this one created it.
 const UNFINISHED: u32 = 0o1700;
 
 pub(super) struct Target<'a> {
@@ -44,7 +44,7 @@ pub(super) enum Present {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Directory {
-    /// This run has made it, so it is empty.
+    /// This run created it, so it is empty.
     New,
     Unfinished,
     Existing,
@@ -69,7 +69,8 @@ impl<'a> Target<'a> {
         parent.join(format!(".polity-part-{:.16}", id.to_string()))
     }
 
-    /// Makes the target itself. Only if the snapshot has its metadata does it get the unfinished mode.
+    /// Creates the target itself. Only if the snapshot has its metadata does it get the unfinished
+    /// mode.
     pub(super) fn make_top(&self, has_metadata: bool) -> Result<Directory, Failure> {
         let path = &self.options.target;
         let make = || match fs::metadata(path) {
@@ -131,7 +132,7 @@ impl<'a> Target<'a> {
         DirBuilder::new().mode(UNFINISHED).create(&path).map(|()| Directory::New)
     }
 
-    /// Makes a link, a pipe or a device. `first` is the item of which this one is a further name.
+    /// Creates a link, a pipe or a device. `first` is the item of which this one is a further name.
     pub(super) fn make_special(&self, item: &Item, first: Option<&Item>) -> io::Result<()> {
         let partial = self.partial_path(item);
         remove_if_present(&partial)?;

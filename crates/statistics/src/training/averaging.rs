@@ -16,7 +16,7 @@ const MAX_ROWS: f64 = (1 << 24) as f64;
 const STEPS: f64 = (1 << 27) as f64;
 const HEADER: usize = 3 + WIDE;
 
-/// What every site gets in a round of a script.
+/// The input of every site in a round of a script.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Model {
     /// The maximum Euclidean length of a site's update.
@@ -24,7 +24,7 @@ pub struct Model {
     parameters: Vec<f64>,
 }
 
-/// What the asker learns in a round, besides the model.
+/// The figures that the asker learns in a round, besides the model.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Progress {
     pub rows: u64,

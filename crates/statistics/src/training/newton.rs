@@ -61,7 +61,7 @@ impl Newton {
         Ok(Self { design, l2, coefficients, scales: Vec::new(), previous: None })
     }
 
-    /// What every site gets in the next round.
+    /// The input of every site in the next round.
     pub fn model(&self) -> Vec<u8> {
         self.design.encode(&self.coefficients)
     }

@@ -14,8 +14,9 @@ pub struct Config {
     pub streams: usize,
     /// Streams of one peer that are read at the same time; more are an offence. Default: 32.
     pub streams_per_peer: usize,
-    /// Most wants of one peer that wait for an answer, and most that wait until this node gets the
-    /// block. More of them are passed over, the lowest priorities first. Default: 4096.
+    /// Maximum number of wants of one peer that wait for an answer, and of those that wait until
+    /// this node gets the block. More of them are dropped, the lowest priorities first.
+    /// Default: 4096.
     pub wants_per_peer: usize,
     /// Time for which a want is remembered if this node does not have the block, in milliseconds.
     /// Default: 600000.

@@ -23,7 +23,7 @@ use std::{
 };
 use tokio::sync::{Notify, Semaphore};
 
-/// Most peers that are remembered. When there are more, the idle ones are removed.
+/// Maximum number of peers that are remembered. When there are more, the idle ones are removed.
 const MAX_PEERS: usize = 1024;
 /// One unit of the memory budgets, in bytes.
 const UNIT_BYTES: usize = 64 << 10;
@@ -112,8 +112,8 @@ impl Engine {
         std::mem::take(&mut lock(&self.state).to_write)
     }
 
-    /// Marks that the writer of a peer ends. False if there is something to send: then it must go
-    /// on.
+    /// Marks that the writer of a peer ends. False if there is something to send: then it must
+    /// continue.
     pub(super) fn stop_writing(&self, key: PublicKey) -> bool {
         let mut state = lock(&self.state);
         let Some(peer) = state.peers.get_mut(&key) else { return true };
@@ -155,7 +155,7 @@ impl Engine {
 
     pub(super) fn request(&self, key: PublicKey, cid: Cid, request: Request) {
         if self.with_peer(key, |peer| peer.request(cid, request)).is_none() {
-            let busy = Refusal::Broken("too many peers are under way".into());
+            let busy = Refusal::Broken("too many peers are active".into());
             self.peer_failed(key, vec![(cid, request)], &busy);
         }
     }
@@ -222,7 +222,7 @@ impl Engine {
     }
 
     /// Passes blocks to the sessions that want them. A block that was not requested from the peer
-    /// is an offence. Damaged blocks look the same, because their CID is another one.
+    /// is an offence. Damaged blocks look the same, because they hash to a different CID.
     fn process_blocks(&self, key: PublicKey, blocks: Vec<Payload>) {
         for Payload { prefix, data } in blocks {
             let fits = data.len() <= self.config.block_bytes;
@@ -266,9 +266,9 @@ impl Engine {
         }
     }
 
-    /// Takes out what a peer cancels, then notes what it wants. Busy peers of other implementations
-    /// send very long lists without ill intent, so the wants with the lowest priorities are passed
-    /// over without blame.
+    /// Removes the wants that a peer cancels, then records its new ones. Busy peers of other
+    /// implementations send very long lists in good faith, so the wants with the lowest priorities
+    /// are dropped without a penalty.
     async fn process_wants(&self, key: PublicKey, full: bool, entries: Vec<Entry>) {
         let limit = self.config.wants_per_peer;
         let (cancelled, mut wants): (Vec<_>, Vec<_>) =

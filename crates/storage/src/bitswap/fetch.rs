@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 
-/// Most bytes of blocks that are stored together.
+/// Maximum number of bytes of blocks that are stored together.
 const STORE_BYTES: usize = 8 << 20;
 
 /// Fetches blocks from IPFS peers into the store. Clones share their state.
@@ -55,7 +55,7 @@ impl Bitswap {
 
     /// Makes sure that a block and everything below it is in the store, and returns the size of all
     /// blocks. Blocks in the store are not fetched again, and blocks that came before a failure
-    /// stay, so a repeated call goes on where the last one ended.
+    /// stay, so a repeated call continues where the last one ended.
     ///
     /// # Errors
     /// As [`Self::fetch`], [`FetchError::Content`] for malformed blocks, and
@@ -201,7 +201,7 @@ impl<T: FnMut(u64, u64)> Dag<T> {
             cids.reverse();
             let mut found = self.engine.blobs.get_some(cids.clone(), STORE_BYTES).await?;
             if found.is_empty() {
-                // Asking again for the same blocks could go on for ever.
+                // Asking again for the same blocks could continue forever.
                 found.push(None);
             }
             let unread = cids.split_off(found.len().min(cids.len()));

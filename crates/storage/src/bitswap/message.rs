@@ -14,10 +14,11 @@ use std::io;
 
 /// Size of the largest message, without its length, in bytes.
 pub(super) const MESSAGE_BYTES: usize = 4 << 20;
-/// Most blocks and most presences in one message, and most wants that are read of one. More of them
-/// would take far more memory than the message itself.
+/// Maximum number of blocks, of presences, and of wants that are read from one message. More of
+/// them would take far more memory than the message itself.
 pub(super) const MAX_ITEMS: usize = 16 << 10;
-/// Most cancelled wants that are read of one message: more than fit into it with usual CIDs.
+/// Maximum number of cancelled wants that are read from one message: more than fit into it with
+/// usual CIDs.
 pub(super) const MAX_CANCELLED: usize = 128 << 10;
 /// Bytes that are read at a time.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -73,7 +74,7 @@ pub(super) enum Malformed {
     Protobuf(#[from] DecodeError),
     #[error("a name is missing, or is not a CID")]
     Name,
-    #[error("too much in one message")]
+    #[error("too many items in one message")]
     TooMany,
 }
 
@@ -202,7 +203,7 @@ fn read_presence(bytes: Bytes) -> Result<Option<Presence>, Malformed> {
 /// Reads the length of the next message; `None` at a clean end of the stream.
 ///
 /// # Errors
-/// `InvalidData` if the length is over [`MESSAGE_BYTES`] or no varint, `UnexpectedEof` if the
+/// `InvalidData` if the length is over [`MESSAGE_BYTES`] or not a varint, `UnexpectedEof` if the
 /// stream ends inside it, or the error of the stream.
 pub(super) async fn read_length(
     stream: &mut (impl AsyncRead + Unpin + ?Sized),
@@ -218,7 +219,7 @@ pub(super) async fn read_length(
             break;
         }
         if have == VARINT_BYTES {
-            return Err(invalid("a length that is no varint".into()));
+            return Err(invalid("a length that is not a varint".into()));
         }
     }
     match read_varint(&bytes[..have]) {

@@ -29,7 +29,7 @@ impl Name {
         bytes.len() > MAX_BYTES
     }
 
-    /// Reads a CID of any kind; `None` if the bytes are no CID. Copies the bytes, which would
+    /// Reads a CID of any kind; `None` if the bytes are not a CID. Copies the bytes, which would
     /// otherwise keep the whole message in memory.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         digest_bytes(bytes).map(|_| Self(Bytes::copy_from_slice(bytes)))
@@ -51,13 +51,13 @@ impl Name {
         head.to_vec()
     }
 
-    /// Cheap: the bytes are shared.
+    /// Cheap, because the bytes are shared.
     pub(super) fn to_bytes(&self) -> Bytes {
         self.0.clone()
     }
 }
 
-/// The length of the digest at the end of a CID; `None` if the bytes are no CID.
+/// The length of the digest at the end of a CID; `None` if the bytes are not a CID.
 fn digest_bytes(bytes: &[u8]) -> Option<usize> {
     if bytes.starts_with(&V0) {
         return (bytes.len() == V0_BYTES).then_some(V0_BYTES - V0.len());

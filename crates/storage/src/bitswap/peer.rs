@@ -31,15 +31,17 @@ pub(super) struct Want {
     pub(super) send_dont_have: bool,
 }
 
-/// Most requests to one peer that are remembered, so that late answers are no offence.
+/// Maximum number of requests to one peer that are remembered, so that late answers are not an
+/// offence.
 const MAX_REMEMBERED_REQUESTS: usize = 4096;
-/// Most requests that wait to be sent to one peer. Sessions never come near that number.
+/// Maximum number of requests that wait to be sent to one peer. Sessions never come near that
+/// number.
 const MAX_QUEUED_REQUESTS: usize = 16 << 10;
-/// Most requests in one message.
+/// Maximum number of requests in one message.
 const MAX_MESSAGE_REQUESTS: usize = 512;
-/// Most presences in one message.
+/// Maximum number of presences in one message.
 const MAX_MESSAGE_PRESENCES: usize = 2048;
-/// Most blocks that are read for one message.
+/// Maximum number of blocks that are read for one message.
 const MAX_MESSAGE_BLOCKS: usize = 64;
 
 /// The position in the queue: blocks with a higher priority first, then in order of arrival.

@@ -14,7 +14,7 @@ use std::{
     sync::Arc,
 };
 
-/// Most peers that are asked at the same time whether they have a block.
+/// Maximum number of peers that are asked at the same time whether they have a block.
 const MAX_PROBES: usize = 16;
 
 /// The state of a peer in this fetch.
@@ -185,7 +185,7 @@ impl Session {
             let peer = peer_state.peer;
             let silent_ms = now.since_ms(self.last_activity(peer_state));
             if silent_ms >= patience_ms {
-                let refusal = Refusal::Broken(format!("nothing came for {patience_ms} ms"));
+                let refusal = Refusal::Broken(format!("nothing arrived for {patience_ms} ms"));
                 self.drop_peer(peer, refusal);
             } else if silent_ms >= again_ms && now.since_ms(peer_state.again) >= again_ms {
                 self.peers[at].slow = true;
@@ -293,7 +293,7 @@ impl Session {
         self.peers.iter_mut().find(|peer_state| peer_state.peer == *peer)
     }
 
-    /// Counts one outstanding block less for a peer.
+    /// Decrements the outstanding blocks of a peer.
     fn reduce_outstanding(&mut self, at: Option<PublicKey>) {
         if let Some(peer_state) = at.and_then(|peer| self.peer_state(&peer)) {
             peer_state.outstanding = peer_state.outstanding.saturating_sub(1);

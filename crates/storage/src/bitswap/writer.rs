@@ -17,7 +17,7 @@ use protocol::port::{Stream, StreamError};
 use std::{io, sync::Arc};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
-/// Most bytes of blocks in one message. One larger block is allowed.
+/// Maximum number of bytes of blocks in one message. One larger block is allowed.
 const BLOCKS_BYTES: usize = 1 << 20;
 /// Longest wait for closing a stream, in milliseconds.
 const CLOSING_MS: u64 = 1_000;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Most bytes that this node stores for other nodes. Default: 10737418240.
+    /// Maximum number of bytes that this node stores for other nodes. Default: 10737418240.
     pub lend_bytes: u64,
     /// Streams that the server accepts at the same time. Default: 64.
     pub streams: usize,
@@ -29,8 +29,9 @@ pub struct Config {
     pub batches_at_once: usize,
     /// Time after which a holder that left is replaced, in milliseconds. Default: 900000.
     pub grace_ms: u64,
-    /// Most bytes per second that repair makes a node fetch; 0 for no limit. Less than 1048576
-    /// counts as 1048576, because a slower node would seem to make no progress. Default: 67108864.
+    /// Maximum number of bytes per second that repair makes a node fetch; 0 for no limit. Less than
+    /// 1048576 counts as 1048576, because a slower node would seem to make no progress.
+    /// Default: 67108864.
     pub pace_bytes: u64,
     /// Time after which repair retries a failed action, in milliseconds. Default: 60000.
     pub retry_ms: u64,

@@ -14,14 +14,14 @@ pub enum Error {
     #[error("no code has {data} data shards of {total}")]
     Code { data: usize, total: usize },
     /// Too few shards are left to reconstruct the others.
-    #[error("{have} shards are left where {need} are needed")]
+    #[error("{have} shards are left, but {need} are needed")]
     Lost { have: usize, need: usize },
     /// Too few shards of a group can be fetched.
     #[error(
-        "group {group} cannot be read: {have} of the {need} shards that it takes are to be had. \
-         {} more would do; they are with {}. Start one of these nodes again, or import the \
+        "group {group} cannot be read: only {have} of the {need} required shards are available. \
+         {} more would do; they are held by {}. Restart one of these nodes, or import the \
          object from another copy",
-        need - have, Away(away)
+        need - have, Reasons(away)
     )]
     TooFew {
         group: u64,
@@ -37,7 +37,7 @@ pub enum Error {
     #[error("{root} has more than {limit_blocks} blocks or {limit_bytes} bytes below it")]
     TooLarge { root: Cid, limit_blocks: usize, limit_bytes: u64 },
     /// This node does not know the manifest, or knows no placement of it.
-    #[error("{0} is no protected object that is known here")]
+    #[error("{0} is not a protected object that this node knows")]
     Unknown(Cid),
     /// The parity in the manifest does not belong to its data.
     #[error("group {group} of {manifest} is not what its manifest says; protect the object again")]
@@ -79,12 +79,12 @@ impl From<Interrupted> for Error {
 }
 
 /// Nodes and the reason of each, for an error message.
-struct Away<'a>(&'a [(PublicKey, String)]);
+struct Reasons<'a>(&'a [(PublicKey, String)]);
 
-impl fmt::Display for Away<'_> {
+impl fmt::Display for Reasons<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
-            return f.write_str("nobody that is known");
+            return f.write_str("no known node");
         }
         for (at, (node, reason)) in self.0.iter().enumerate() {
             let comma = if at == 0 { "" } else { ", " };
@@ -100,7 +100,7 @@ impl fmt::Display for Refused<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             [] => Ok(()),
-            refused => write!(f, ": {}", Away(refused)),
+            refused => write!(f, ": {}", Reasons(refused)),
         }
     }
 }

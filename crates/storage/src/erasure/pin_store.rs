@@ -14,7 +14,7 @@ pub trait PinStore: Send + Sync + 'static {
     /// that they link to are not pinned.
     fn keep(&self, label: String, blocks: Vec<Cid>) -> Answer<'static, Result<(), BlobError>>;
 
-    /// Removes all pins under a label. It is no error if there are none.
+    /// Removes all pins under a label. It is not an error if there are none.
     fn release(&self, label: String) -> Answer<'static, Result<(), BlobError>>;
 
     /// The pins under all labels with this prefix, in the order of the labels.

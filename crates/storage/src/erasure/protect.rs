@@ -1,4 +1,4 @@
-//! Makes the parity and the manifest of an object that is in the store.
+//! Creates the parity and the manifest of an object that is in the store.
 
 use super::{
     Error,
@@ -42,7 +42,7 @@ struct ManifestBuilder<'a> {
 }
 
 impl ShardManager {
-    /// Makes the parity, the pages and the signed manifest of an object whose blocks are all in
+    /// Creates the parity, the pages and the signed manifest of an object whose blocks are all in
     /// this store. They stay pinned until the object is distributed. `limits` bound the size of the
     /// object. Takes the memory of a few groups. If this node protected the object in the same way
     /// before, it keeps that manifest.

@@ -111,7 +111,7 @@ impl RequestHandler {
 
     fn malformed(&self) -> io::Error {
         self.inner.parts.streams.penalise(self.peer, Offence::Malformed);
-        io::Error::new(io::ErrorKind::InvalidData, "more than one question may name")
+        io::Error::new(io::ErrorKind::InvalidData, "too many items in one request")
     }
 
     async fn show(&self, challenge: Digest, cids: &[Cid]) -> Vec<Option<Digest>> {

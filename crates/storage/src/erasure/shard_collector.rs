@@ -14,7 +14,7 @@ use std::{
 };
 
 /// Shards that one request asks for.
-const SHARDS_PER_REQUEST: usize = 16;
+pub(super) const SHARDS_PER_REQUEST: usize = 16;
 
 /// Shards of one group that are to be reconstructed.
 pub(super) struct LostShards {
@@ -155,7 +155,7 @@ impl<'a> ShardCollector<'a> {
                 holder != me && !away.contains_key(&holder)
             })
             .collect();
-        // Even if too few shards are left, all that can be had are fetched first, so that the error
+        // Even if too few shards are left, all available ones are fetched first, so that the error
         // names every missing holder.
         if places.is_empty() {
             let away = self.reasons(one, &away);

@@ -84,7 +84,7 @@ pub struct LocateOptions<'a> {
     /// Shards of each holder and page that are fetched as a test, besides those that this node can
     /// check because it has the bytes.
     pub sample: usize,
-    /// Most shards that [`ShardLocations::shards`] lists.
+    /// Maximum number of shards that [`ShardLocations::shards`] lists.
     pub list: usize,
     pub owner_of: &'a (dyn Fn(&PublicKey) -> PublicKey + Sync),
 }

@@ -27,7 +27,7 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// What a [`ShardManager`] works with.
+/// The dependencies of a [`ShardManager`].
 pub struct Parts {
     pub blobs: Arc<dyn Blobs>,
     pub streams: Arc<dyn Streams>,

@@ -3,7 +3,7 @@
 use super::{
     Error, LendingQuota,
     pages::{Pages, max_pages_bytes, shards, slot_bytes},
-    shard_collector::{LostShards, ShardCollector, batches},
+    shard_collector::{LostShards, SHARDS_PER_REQUEST, ShardCollector, batches},
     shard_manager::Inner,
     shard_registry::{self, Record},
     wire,
@@ -25,9 +25,6 @@ use std::{
     },
 };
 
-/// Shards that one request asks for.
-const SHARDS_PER_REQUEST: usize = 16;
-
 /// A request to this node to store the shards of its slots.
 pub(super) struct StoreRequest<'a> {
     pub(super) node: PublicKey,
@@ -36,7 +33,7 @@ pub(super) struct StoreRequest<'a> {
     pub(super) lending: Option<&'a dyn LendingQuota>,
     /// Nodes that may have the same shards.
     pub(super) from: Vec<PublicKey>,
-    /// Most bytes per second.
+    /// Maximum number of bytes per second.
     pub(super) pace: Option<u64>,
     /// The stream on which progress is reported.
     pub(super) stream: Option<&'a mut Stream>,
@@ -68,7 +65,7 @@ impl ProgressMeter<'_> {
             let under = KeepReply::Under { bytes: self.stored, of: self.of };
             let limit_ms = self.inner.parts.config.request_ms;
             wire::send(clock, limit_ms, stream, &under).await.map_err(|error| {
-                let reason = format!("whoever asked is gone: {error}");
+                let reason = format!("the requesting node is gone: {error}");
                 protocol::port::BlobError::Io(reason)
             })?;
         }

@@ -73,7 +73,7 @@ pub(super) async fn ask(
         let reply = receive(clock, streams, node, progress_ms, &mut stream).await;
         match reply.map_err(broken)? {
             // Each progress report must name more bytes than the last one. Otherwise a node could
-            // delay the final reply for ever.
+            // delay the final reply forever.
             Some(KeepReply::Under { bytes, of }) if Some(bytes) > done && bytes <= of => {
                 done = Some(bytes);
             }
@@ -96,5 +96,5 @@ pub(super) async fn ask(
 /// The error for a node whose reply does not fit the request, which is an offence.
 pub(super) fn unexpected_reply(streams: &dyn Streams, node: PublicKey) -> Error {
     streams.penalise(node, Offence::Malformed);
-    Error::Peer { node, reason: "its answer was to another question".into() }
+    Error::Peer { node, reason: "its reply does not match the request".into() }
 }

@@ -25,9 +25,9 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Number of peers with a counter of streams from which on unused counters are removed.
+/// Unused stream counters are removed once this many peers have one.
 const MAX_COUNTED_PEERS: usize = 1024;
-/// Most streams that stay open while no fetch uses them.
+/// Maximum number of streams that stay open while no fetch uses them.
 const MAX_IDLE_STREAMS: usize = 256;
 /// How long such a stream stays open.
 const IDLE_STREAM_LIFETIME: Duration = Duration::from_secs(2);
@@ -68,7 +68,7 @@ pub struct DagLimits {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
     /// No peer gave the blob.
-    #[error("{cid} is not to be had: {}", Tried(tried))]
+    #[error("{cid} is not available: {}", Tried(tried))]
     NotFound {
         cid: Cid,
         /// The peers that were asked, each with its refusal.
@@ -348,7 +348,7 @@ pub(crate) async fn read_all(
     let mut found = Vec::with_capacity(cids.len());
     while found.len() < cids.len() {
         let some = blobs.get_some(cids[found.len()..].to_vec(), usize::MAX).await?;
-        // Asking again for the same blobs could go on for ever.
+        // Asking again for the same blobs could continue forever.
         if some.is_empty() {
             break;
         }

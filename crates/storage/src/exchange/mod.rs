@@ -42,7 +42,7 @@ pub(crate) async fn within<T>(
     match select(pin!(work), end).await {
         Either::Left((result, _)) => result,
         Either::Right(_) => {
-            let reason = format!("nothing came for {limit_ms} ms");
+            let reason = format!("nothing arrived for {limit_ms} ms");
             Err(io::Error::new(io::ErrorKind::TimedOut, reason))
         }
     }

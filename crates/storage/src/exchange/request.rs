@@ -181,7 +181,7 @@ async fn read_answer(
     };
     decode_any_answer(frame, inner.config.fetch_blob_bytes).map_err(|()| {
         inner.streams.penalise(peer, Offence::Malformed);
-        Refusal::Broken("it sent no answer that can be read".into())
+        Refusal::Broken("it sent a malformed answer".into())
     })
 }
 

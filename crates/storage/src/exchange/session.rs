@@ -1,7 +1,8 @@
 //! One fetch: asks peers in turn, and the next one as well while the earlier ones are silent.
 //!
-//! The connection to a dead peer stays open for seconds, and a fetch cannot tell that peer from a slow
-//! one. So a request to a silent peer goes on beside the next request, and the first answer counts.
+//! The connection to a dead peer stays open for seconds, and a fetch cannot tell that peer from a
+//! slow one. So a request to a silent peer continues beside the next request, and the first answer
+//! counts.
 
 use super::{
     Refusal,

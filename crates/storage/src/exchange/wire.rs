@@ -10,7 +10,7 @@ use futures::io::{AsyncWrite, AsyncWriteExt};
 use objects::Cid;
 use std::io;
 
-/// Most CIDs in one request.
+/// Maximum number of CIDs in one request.
 pub const MAX_WANTS: usize = 256;
 const CID_BYTES: usize = 36;
 /// Bytes of the largest request.

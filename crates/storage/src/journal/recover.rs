@@ -42,7 +42,7 @@ pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path, values: &Values) -> Result<R
     let mut segments = Vec::new();
     for (at, (first, path)) in files.iter().enumerate() {
         let end = files.get(at + 1).map_or(*first, |(next, _)| *next);
-        let damaged = || Error::Damaged { path: path.clone(), reason: "it has no head".into() };
+        let damaged = || Error::Damaged { path: path.clone(), reason: "it has no header".into() };
         segments.push(Segment::open(&disk, path, *first..end)?.ok_or_else(damaged)?);
     }
     let first = segments.first().map_or(0, |segment| segment.range.start);
@@ -92,7 +92,7 @@ fn open_last(segment: &mut Segment) -> Result<ActiveSegment, Error> {
     while let Some((prefix, bytes)) = entry_at(segment, &*file, segment.end).map_err(&io)? {
         let expected = segment.range.end;
         if prefix.index != expected {
-            let reason = format!("entry {} stands where {expected} should", prefix.index);
+            let reason = format!("found entry {} instead of {expected}", prefix.index);
             return Err(Error::Damaged { path: path.clone(), reason });
         }
         if last.is_none_or(|last| last.batch != prefix.batch) {

@@ -84,7 +84,7 @@ impl Segment {
             return Err(Error::Newer { path, found: header.version, known: VERSION });
         }
         if header.number != range.start {
-            let reason = "its name and its head do not agree".into();
+            let reason = "its name does not match its header".into();
             return Err(Error::Damaged { path: path.to_path_buf(), reason });
         }
         let end = file.length().map_err(&io)?;

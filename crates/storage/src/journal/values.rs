@@ -25,7 +25,7 @@ pub(super) fn check_name(name: &str) {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     assert!(
         (1..=64).contains(&name.len()) && name.chars().all(is_plain),
-        "{name:?} is no name for a value: use lower-case letters, digits and -"
+        "{name:?} is not a valid name for a value: use lower-case letters, digits and -"
     );
 }
 
@@ -74,7 +74,7 @@ impl Values {
         let Some(value) = self.read(START).map_err(|e| damaged(e.to_string()))? else {
             return Ok(None);
         };
-        let bytes = value[..].try_into().map_err(|_| damaged("it is no index".into()))?;
+        let bytes = value[..].try_into().map_err(|_| damaged("it is not an index".into()))?;
         Ok(Some(u64::from_le_bytes(bytes)))
     }
 }

@@ -11,7 +11,7 @@ use objects::Cid;
 use protocol::{StoreStats, port::BlobError};
 use tokio::sync::oneshot;
 
-/// Most rows in one answer.
+/// Maximum number of rows in one answer.
 const MAX_PAGE_ROWS: usize = 10_000;
 
 impl Store {
@@ -71,8 +71,8 @@ impl Store {
     }
 
     /// Collects garbage: frees the blobs that no pin and none of `roots` reaches and that were not
-    /// put recently. Puts and gets go on in the meantime. Only one collection or compaction runs at
-    /// a time. Dropping the future ends it.
+    /// put recently. Puts and gets continue in the meantime. Only one collection or compaction runs
+    /// at a time. Dropping the future ends it.
     ///
     /// # Errors
     /// [`Error::Marking`] if the pinned blocks do not fit the memory, [`Error::Busy`] if too much

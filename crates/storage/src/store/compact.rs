@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 /// Bytes that are written before other writers get a turn.
 const SLICE_BYTES: u64 = 4 << 20;
-/// Most records of one slice.
+/// Maximum number of records of one slice.
 const SLICE_RECORDS: usize = 4096;
 
 /// Options of a compaction.
@@ -30,7 +30,7 @@ const SLICE_RECORDS: usize = 4096;
 pub struct CompactOptions {
     /// Rewrite packs whose live share is below this, in percent. Default: as configured.
     pub below_percent: u8,
-    /// Most bytes that are read per second; 0 for no limit. Default: 134217728.
+    /// Maximum number of bytes that are read per second; 0 for no limit. Default: 134217728.
     pub bytes_per_second: u64,
     /// Time after which no further pack is begun, in milliseconds; 0 for no limit. Default: 0.
     pub budget_ms: u64,
@@ -264,7 +264,7 @@ impl PackRewrite<'_> {
     }
 }
 
-/// Waits so long that no more than `bytes_per_second` were read since a moment.
+/// Sleeps long enough to keep the read rate within `bytes_per_second`.
 pub(super) fn pace(shared: &Shared, bytes: u64, bytes_per_second: u64, since: Instant) {
     if bytes_per_second > 0 {
         let time = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);

@@ -295,13 +295,13 @@ impl Inner {
     }
 }
 
-/// Splits blobs, in order, into shares that cost at least `least_bytes` each, except for the last
+/// Splits blobs, in order, into shares that cost at least `min_bytes` each, except for the last
 /// one.
-fn shares<B>(blobs: Vec<B>, least_bytes: usize, cost_bytes: fn(&B) -> usize) -> Vec<Vec<B>> {
+fn shares<B>(blobs: Vec<B>, min_bytes: usize, cost_bytes: fn(&B) -> usize) -> Vec<Vec<B>> {
     let mut shares = Vec::new();
-    let mut share_bytes = least_bytes;
+    let mut share_bytes = min_bytes;
     for blob in blobs {
-        if share_bytes >= least_bytes {
+        if share_bytes >= min_bytes {
             shares.push(Vec::new());
             share_bytes = 0;
         }

@@ -27,7 +27,7 @@ use std::{
 const KIND: &[u8; 8] = b"plt-pack";
 /// The version of the pack format. Version 1 had no control records.
 pub(super) const VERSION: u32 = 2;
-/// Most packs that stay open for reading.
+/// Maximum number of packs that stay open for reading.
 const MAX_OPEN_PACKS: usize = 64;
 /// Size of the record of a blob without the blob.
 pub(super) const OVERHEAD_BYTES: u64 = HEADER_BYTES + CID_BYTES as u64;
@@ -163,7 +163,7 @@ impl Packs {
             None => {
                 tracing::warn!(
                     pack = number,
-                    "the head of a pack is damaged; its records are read"
+                    "the header of a pack is damaged; reading its records anyway"
                 );
                 Ok(None)
             }

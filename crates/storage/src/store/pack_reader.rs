@@ -9,7 +9,7 @@ use bytes::Bytes;
 use objects::Cid;
 use std::{io, sync::Arc};
 
-/// Least number of bytes that are read at a time.
+/// Minimum number of bytes that are read at a time.
 const WINDOW_BYTES: u64 = 1 << 20;
 
 /// The next part of a pack.

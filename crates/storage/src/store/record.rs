@@ -19,7 +19,7 @@ const CONTROL: u8 = 2;
 const CONTROL_VERSION: u8 = 1;
 /// Size of the longest control record.
 pub(super) const CONTROL_BYTES: usize = 64 << 10;
-/// Most CIDs in one touch record.
+/// Maximum number of CIDs in one touch record.
 pub(super) const TOUCH_CIDS: usize = 1024;
 
 /// Information about blobs, apart from their content.

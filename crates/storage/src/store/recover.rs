@@ -42,7 +42,7 @@ fn read_packs(packs: &Packs, index: &Index) -> Result<Tail, Error> {
     if let Some(tail) = known {
         let length = packs.length(tail.pack).unwrap_or_default();
         if length < tail.end {
-            tracing::warn!(pack = tail.pack, "the index knows more than the packs; rebuilding it");
+            tracing::warn!(pack = tail.pack, "the index is ahead of the packs; rebuilding it");
             index.clear().map_err(index_failed)?;
             known = None;
         }

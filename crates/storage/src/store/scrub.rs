@@ -2,7 +2,7 @@
 //!
 //! Each record is compared with its checksum, and each blob with its CID. A damaged blob is marked
 //! as damaged; the damaged record of a pin is written again. The position is stored, so that an
-//! interrupted scrub goes on from there.
+//! interrupted scrub continues from there.
 
 use super::{
     compact::pace,
@@ -30,7 +30,7 @@ const LIVE: &str = "scrub-live";
 const FINISHED: &str = "scrub-finished-ms";
 /// Records that are looked up at a time.
 const SLICE_RECORDS: usize = 1024;
-/// Most bytes that are read between two waits.
+/// Maximum number of bytes that are read between two waits.
 const SLICE_BYTES: u64 = 4 << 20;
 /// Bytes after which the position is stored again.
 const SAVE_EVERY_BYTES: u64 = 64 << 20;
@@ -38,9 +38,9 @@ const SAVE_EVERY_BYTES: u64 = 64 << 20;
 /// Options of a scrub.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScrubOptions {
-    /// Most bytes that are read per second; 0 for no limit. Default: 16777216.
+    /// Maximum number of bytes that are read per second; 0 for no limit. Default: 16777216.
     pub bytes_per_second: u64,
-    /// Time after which the scrub stops, in milliseconds; the next one goes on from there. 0 to
+    /// Time after which the scrub stops, in milliseconds; the next one continues from there. 0 to
     /// read to the end of the last pack. Default: 0.
     pub budget_ms: u64,
 }

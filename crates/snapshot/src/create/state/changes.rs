@@ -67,7 +67,7 @@ pub(super) struct Comparison<'a> {
     pub(super) sizes: Sizes,
 }
 
-/// What one thread has found, by the position of the item.
+/// The results of one thread, by the position of the item.
 #[derive(Default)]
 pub(super) struct Found {
     stored: Vec<(usize, Piece)>,
@@ -174,7 +174,7 @@ impl Comparison<'_> {
         })
     }
 
-    /// Stores what waits, and returns the sorted pieces of each item.
+    /// Stores the waiting changes, and returns the sorted pieces of each item.
     pub(super) fn store(&self, all: Vec<Found>) -> Result<HashMap<usize, Vec<Piece>>, Failure> {
         let mut pieces = HashMap::<_, Vec<Piece>>::new();
         for mut found in all {

@@ -39,7 +39,7 @@ use std::{
 /// If files have grown by more than this, they are stored once while the program still runs.
 const DRAFT_BYTES: u64 = 32 << 20;
 
-/// Freezes the program, and blocks until it stands still. Dropping the result thaws it.
+/// Freezes the program, and blocks until it has stopped. Dropping the result thaws it.
 pub type Freeze = Box<dyn FnOnce() -> Result<Box<dyn Send>, Failure> + Send>;
 
 pub struct StatePlan {
@@ -155,8 +155,8 @@ impl Run<'_> {
         Ok((items, pause))
     }
 
-    /// Does what needs no frozen program. Nothing of this listing enters the snapshot: the program can
-    /// swap a directory for a link meanwhile.
+    /// Does the work that is possible while the program runs. Nothing of this listing enters the
+    /// snapshot: the program can swap a directory for a link meanwhile.
     fn prepare(&self, stamps: &mut Stamps, runs: bool) -> Result<(Comparison<'_>, Draft), Failure> {
         let items = self.list()?.items;
         let files = self.changed_files(&items, stamps, &mut Draft::new());

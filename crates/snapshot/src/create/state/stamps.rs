@@ -12,8 +12,9 @@ use client::machine;
 use protocol::Time;
 use std::{collections::HashSet, fs::File, io, path::Path};
 
-/// The types of ext4, XFS, Btrfs and F2FS, from statfs(2). Others, such as tmpfs, can leave the times of
-/// a mapped file as they are for ever. An overlay may lie on tmpfs, or be `volatile` and ignore flushes.
+/// The types of ext4, XFS, Btrfs and F2FS, from statfs(2). Others, such as tmpfs, can leave the
+/// times of a mapped file as they are forever. An overlay may lie on tmpfs, or be `volatile` and
+/// ignore flushes.
 const RELIABLE_FILE_SYSTEMS: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010];
 /// For more files, one flush of the whole file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 256;

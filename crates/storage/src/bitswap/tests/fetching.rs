@@ -48,7 +48,7 @@ async fn the_peer_with_the_block_is_found_and_a_missing_block_fails_at_once() {
     nodes[4].store(&[blob(0)]).await;
     let from: Vec<_> = (1..=6).map(key).collect();
     assert_eq!(nodes[0].bitswap.fetch(blob(0).0, &from).await, Ok(blob(0).1));
-    // The test clock stands still, so the fetch did not wait for a timeout.
+    // The test clock never advances, so the fetch did not wait for a timeout.
     let failed = nodes[0].bitswap.fetch(blob(1).0, &from).await.expect_err("no peer has it");
     let expected: Vec<_> = (2..=6).map(|seed| (key(seed), Refusal::Missing)).collect();
     assert_eq!(refusals(failed), expected);
@@ -116,7 +116,7 @@ async fn a_silent_peer_is_asked_again_and_then_replaced() {
         a.clock.advance(config.fetch_again_ms);
     }
     a.clock.advance(config.fetch_patience_ms);
-    let failed = refusals(fetch.await.expect_err("nothing came"));
+    let failed = refusals(fetch.await.expect_err("nothing arrived"));
     assert!(matches!(&failed[..], [(peer, Refusal::Broken(_))] if *peer == key(3)), "{failed:?}");
 
     let b = node(&mesh, 2, config.clone());
@@ -176,7 +176,7 @@ async fn a_dropped_fetch_cancels_its_requests() {
     drop(fetch);
     let cancelled = peer.receive().await.wants;
     assert_eq!(cancelled.iter().map(|entry| entry.cancel).collect::<Vec<_>>(), [true]);
-    // A block that was on its way already is no offence.
+    // A block that was on its way already is not an offence.
     peer.send(1, &Message { blocks: vec![payload(&blob(0))], ..Message::default() }).await;
     let have = Presence { name: Name::of(&blob(0).0), here: true };
     peer.send(1, &Message { presences: vec![have], ..Message::default() }).await;

@@ -31,7 +31,7 @@ use tokio::{sync::mpsc, task::JoinHandle};
 
 /// Inputs from callers that may wait.
 const INPUT_QUEUE: usize = 256;
-/// Most actions under way at the same time. Further audits and notes are dropped.
+/// Maximum number of actions under way at the same time. Further audits and notes are dropped.
 const MAX_ACTIONS: usize = 64;
 /// The shortest pause between two turns of dials.
 const MIN_TURN_MS: u64 = 100;

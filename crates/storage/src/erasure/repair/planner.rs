@@ -8,8 +8,8 @@ use protocol::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most former holders of one object that are remembered. They get the new placement when they
-/// connect again.
+/// Maximum number of former holders of one object that are remembered. They get the new placement
+/// when they connect again.
 const MAX_FORMER_HOLDERS: usize = 256;
 
 /// The settings of repair.
@@ -17,7 +17,7 @@ const MAX_FORMER_HOLDERS: usize = 256;
 pub struct Policy {
     /// Time after which a holder that left is replaced, in milliseconds.
     pub grace_ms: u64,
-    /// Most bytes per second that are transferred; 0 for no limit.
+    /// Maximum number of bytes per second that are transferred; 0 for no limit.
     pub pace_bytes: u64,
     /// Time after which a failed action is retried, in milliseconds.
     pub retry_ms: u64,
@@ -77,7 +77,7 @@ pub enum Action {
         node: PublicKey,
         /// Nodes that may have these shards as they are. Copying is cheaper than reconstructing.
         from: Vec<PublicKey>,
-        /// Most bytes per second.
+        /// Maximum number of bytes per second.
         pace: Option<u64>,
     },
     /// Send the present placement to a node that is not a holder any more.
@@ -106,7 +106,7 @@ struct Object {
 struct Move {
     manifest: Cid,
     node: PublicKey,
-    /// Whether the node gets a new slot, and not only shards again that it lost.
+    /// Whether the node gets a new slot, rather than only the shards that it lost.
     is_new: bool,
     bytes: u64,
     since: Time,
@@ -127,7 +127,7 @@ pub struct RepairPlanner {
     /// Nodes that refused shards, and when each may be asked again.
     refused: BTreeMap<PublicKey, Time>,
     current_move: Option<Move>,
-    /// The time from which on the pace allows the next move.
+    /// The earliest time at which the pace allows the next move.
     next_at: Time,
     /// When the planner last decided.
     decided_at: Time,
@@ -400,7 +400,7 @@ impl RepairPlanner {
         Some((self.action(placement, node, from), bytes))
     }
 
-    /// Plans to send a holder the shards again that it lost.
+    /// Plans to resend the shards that a holder lost.
     fn refill(&self, object: &Object) -> Option<(Action, u64)> {
         let node = *object.lacking.keys().find(|node| self.connected.contains(*node))?;
         let placement = object.placement.clone();

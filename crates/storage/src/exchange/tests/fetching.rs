@@ -152,7 +152,9 @@ async fn a_fetch_gives_up_on_a_peer_that_never_answers() {
     clock.is_over.store(true, Ordering::Relaxed);
     let failed = fetcher.fetch(blob(0).0, &from).await.expect_err("the peer did not answer");
     let FetchError::NotFound { tried, .. } = failed else { panic!("{failed}") };
-    assert!(matches!(&tried[..], [(_, Refusal::Broken(why))] if why.starts_with("nothing came")));
+    assert!(
+        matches!(&tried[..], [(_, Refusal::Broken(why))] if why.starts_with("nothing arrived"))
+    );
     silent.abort();
 }
 

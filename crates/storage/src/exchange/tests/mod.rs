@@ -27,7 +27,7 @@ fn key(seed: u8) -> PublicKey {
     SecretKey::from_seed([seed; 32]).public()
 }
 
-/// A clock that stands still. Once `is_over` is set, every wait ends at once.
+/// A stopped clock. Once `is_over` is set, every wait ends at once.
 #[derive(Default)]
 struct TestClock {
     is_over: AtomicBool,

@@ -16,7 +16,7 @@ use std::{ops::Range, path::Path};
 const SEEDS: u64 = 2_000;
 /// Number of processes on each disk, one after the other.
 const PROCESSES: usize = 6;
-/// Most changes of one process.
+/// Maximum number of changes of one process.
 const CHANGES: usize = 40;
 
 const VOTE: &str = "vote";

@@ -1,8 +1,8 @@
 //! Blocks that have left the packs for colder tiers.
 //!
-//! The store records where their copies are, and counts them as present. Whoever implements
-//! [`Tiering`] moves the bytes. Only leaves ever leave the packs, so pins and garbage collection never
-//! need a tier.
+//! The store records where their copies are, and counts them as present. An implementation of
+//! [`Tiering`] moves the bytes. Only leaves ever leave the packs, so pins and garbage collection
+//! never need a tier.
 
 mod access;
 mod index;

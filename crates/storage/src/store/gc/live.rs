@@ -2,8 +2,8 @@
 //!
 //! Each block with links (a node of the graph) is remembered by a salted 128-bit hash, because a
 //! missed one would free everything below it. Leaves are in a salted Bloom filter with 16 bits for
-//! each blob of the store. In a large store it takes about one dead leaf in two thousand for live;
-//! the next collection has another salt.
+//! each blob of the store. In a large store it mistakes about one dead leaf in two thousand for a
+//! live one; the next collection has another salt.
 
 use crate::Error;
 use objects::{Cid, Codec};
@@ -14,13 +14,13 @@ use std::{
 
 /// Bits of the Bloom filter for each blob of the store.
 const BITS_PER_BLOB: u64 = 16;
-/// Least size of the filter in words of 64 bits: 1 MiB. With it, a store of some thousand blobs
+/// Minimum size of the filter in words of 64 bits: 1 MiB. With it, a store of some thousand blobs
 /// frees every dead leaf, as its user expects.
-const LEAST_WORDS: u64 = 1 << 17;
+const MIN_WORDS: u64 = 1 << 17;
 /// Bits that each leaf sets.
 const PROBES: u64 = 8;
-/// Most memory for one node: its hash with the spare capacity of the set, and its place in the list
-/// of pending nodes.
+/// Maximum memory for one node: its hash with the spare capacity of the set, and its place in the
+/// list of pending nodes.
 const NODE_BYTES: usize = 96;
 
 /// The blobs that were marked as live.
@@ -28,7 +28,7 @@ const NODE_BYTES: usize = 96;
 pub(super) struct LiveSet {
     salts: (RandomState, RandomState),
     nodes: HashSet<u128>,
-    most_nodes: usize,
+    max_nodes: usize,
     memory_bytes: usize,
     /// The Bloom filter. Its number of bits is a power of two.
     leaves: Vec<u64>,
@@ -38,19 +38,16 @@ impl LiveSet {
     /// Creates an empty set for a store with this number of blobs. Leaves and nodes get at most
     /// half of the memory each.
     pub(super) fn new(blobs: u64, memory_bytes: usize) -> Self {
-        let most_words = (memory_bytes / 2 / 8).max(1);
-        let most_words = if most_words.is_power_of_two() {
-            most_words
-        } else {
-            most_words.next_power_of_two() / 2
-        };
-        let words = (blobs.saturating_mul(BITS_PER_BLOB) / 64).max(LEAST_WORDS);
-        let words = words.min(most_words as u64);
-        let words = (words as usize).next_power_of_two().min(most_words);
+        let max_words = (memory_bytes / 2 / 8).max(1);
+        let max_words =
+            if max_words.is_power_of_two() { max_words } else { max_words.next_power_of_two() / 2 };
+        let words = (blobs.saturating_mul(BITS_PER_BLOB) / 64).max(MIN_WORDS);
+        let words = words.min(max_words as u64);
+        let words = (words as usize).next_power_of_two().min(max_words);
         Self {
             salts: (RandomState::new(), RandomState::new()),
             nodes: HashSet::new(),
-            most_nodes: memory_bytes / 2 / NODE_BYTES,
+            max_nodes: memory_bytes / 2 / NODE_BYTES,
             memory_bytes,
             leaves: vec![0; words],
         }
@@ -60,7 +57,7 @@ impl LiveSet {
     pub(super) fn add_node(&mut self, cid: &Cid) -> Result<bool, Error> {
         let (a, b) = self.hashes(cid);
         let is_new = self.nodes.insert(u128::from(a) << 64 | u128::from(b));
-        if self.nodes.len() > self.most_nodes {
+        if self.nodes.len() > self.max_nodes {
             return Err(Error::Marking { nodes: self.nodes.len(), limit_bytes: self.memory_bytes });
         }
         Ok(is_new)

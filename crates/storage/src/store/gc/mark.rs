@@ -10,7 +10,7 @@ use crate::Error;
 use objects::{Cid, Codec};
 use protocol::port::BlobError;
 
-/// Most log messages about missing blobs in one collection.
+/// Maximum number of log messages about missing blobs in one collection.
 const MAX_WARNINGS: u64 = 10;
 
 /// Marks the live blobs of one collection.

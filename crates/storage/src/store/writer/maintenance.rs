@@ -13,9 +13,9 @@ use objects::Cid;
 use protocol::port::BlobError;
 use std::collections::HashSet;
 
-/// Most blobs put again during one collection that are remembered.
+/// Maximum number of blobs put again during one collection that are remembered.
 const MAX_TOUCHED: usize = 1 << 20;
-/// Most pins made during one collection that are remembered.
+/// Maximum number of pins added during one collection that are remembered.
 const MAX_PINNED: usize = 1 << 18;
 
 /// The pins and puts that happened since a collection began.

@@ -26,11 +26,12 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Most blobs that are written before the index is made durable, even if they are small.
+/// Maximum number of blobs that are written before the index is made durable, even if they are
+/// small.
 const CHECKPOINT_BLOBS: u64 = 16_384;
 /// Time after which a repeated put of the same blob is recorded again, in milliseconds.
 const TOUCH_MS: u64 = 10 * 60_000;
-/// Most blobs for which the last recorded repeated put is remembered.
+/// Maximum number of blobs for which the last recorded repeated put is remembered.
 const MAX_TOUCHED: usize = 16_384;
 
 pub(super) struct Writer {
