@@ -15,11 +15,11 @@ use rumqttc::v5::mqttbytes::{
 use std::net::IpAddr;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// The most messages that [`BrokerLink::receive`] returns.
+/// The maximum number of messages that [`BrokerLink::receive`] returns.
 const BATCH_MESSAGES: usize = 256;
 /// Room in a packet for its topic and properties.
 const HEADER_BYTES: usize = 4 << 10;
-/// The most bytes of a packet besides its topic and payload, if it has no properties.
+/// The maximum size of a packet besides its topic and payload, if it has no properties.
 const PUBLISH_BYTES: usize = 8;
 const PREFIX_BYTES: usize = 1 << 10;
 const DEFAULT_PREFIX: &str = "polity";
@@ -31,7 +31,7 @@ impl BrokerAddress {
     /// Reads `mqtt://USER@HOST:PORT/TOPIC` or `mqtts://…`. Only the host is required.
     ///
     /// # Errors
-    /// What is wrong. The message does not repeat the URL.
+    /// If the URL is invalid. The message does not repeat the URL.
     pub fn parse(url: &str) -> Result<Self, Error> {
         let url = url.trim_end_matches('/');
         let address = match url.split_once("://") {
@@ -66,25 +66,25 @@ pub struct BrokerLink {
     connection: Connection,
     /// With a final `/`.
     prefix: String,
-    /// The broker counts as away unless it sends a packet or answers a ping by then.
+    /// The broker counts as unreachable unless it sends a packet or answers a ping by then.
     deadline: Instant,
     answered_pings: u64,
 }
 
 impl BrokerLink {
     /// Connects and subscribes to `filter`. The broker withholds retained messages, and those that are
-    /// much larger than `most_payload_bytes`. `client_id` has at most 23 letters and digits.
+    /// much larger than `max_payload_bytes`. `client_id` has at most 23 letters and digits.
     ///
     /// # Errors
-    /// If the broker is away, or refuses the user or the subscription.
+    /// If the broker is unreachable, or refuses the user or the subscription.
     pub async fn open(
         BrokerAddress(address): &BrokerAddress,
         client_id: &str,
         password: &str,
         filter: &str,
-        most_payload_bytes: usize,
+        max_payload_bytes: usize,
     ) -> Result<Self, Error> {
-        let max_packet_size = u32::try_from(most_payload_bytes + HEADER_BYTES).ok();
+        let max_packet_size = u32::try_from(max_payload_bytes + HEADER_BYTES).ok();
         let properties = ConnectProperties { max_packet_size, ..ConnectProperties::new() };
         let (mut connection, _) =
             Connection::open_as(address, client_id.into(), password, properties).await?;
@@ -99,7 +99,7 @@ impl BrokerLink {
         Ok(Self { connection, prefix, deadline: Instant::now() + ANSWER_TIME, answered_pings: 0 })
     }
 
-    /// The address of this machine on the way to the broker.
+    /// The local address of the connection to the broker.
     ///
     /// # Errors
     /// If the connection has ended.
@@ -110,7 +110,7 @@ impl BrokerLink {
     /// Whether the broker accepts a message of this size. [`Self::publish`] fails for a larger one.
     pub fn accepts(&self, BrokerMessage { topic, payload }: &BrokerMessage) -> bool {
         let size_bytes = PUBLISH_BYTES + self.prefix.len() + topic.len() + payload.len();
-        self.connection.most_packet_bytes.is_none_or(|most| size_bytes <= most as usize)
+        self.connection.max_packet_bytes.is_none_or(|max| size_bytes <= max as usize)
     }
 
     /// # Errors

@@ -15,13 +15,13 @@ use tables::{
     },
 };
 
-/// Bytes of a header as a JSON text. A position contains it.
+/// The maximum size of a header as a JSON string, because a position contains it.
 const HEADER_BYTES: usize = POSITION_BYTES / 2;
 
 /// The columns of a table.
 pub(crate) struct Table {
     delimiter: u8,
-    /// What stands before the value of each column, such as `,"price":`.
+    /// The text before the value of each column, such as `,"price":`.
     keys: Vec<Vec<u8>>,
 }
 
@@ -39,7 +39,7 @@ impl Table {
             if name.is_empty() {
                 name = format!("column_{number}").into_bytes();
             }
-            // Of two equal keys, a reader of JSON would lose one.
+            // A JSON parser would drop one of two equal keys.
             while !names.insert(name.clone()) {
                 name.extend_from_slice(format!("_{number}").as_bytes());
             }
@@ -56,9 +56,9 @@ impl Table {
         output: &mut Output,
     ) -> &'a [u8] {
         let mut cells = Vec::new();
-        let most_cells = 2 * self.keys.len();
+        let max_cells = 2 * self.keys.len();
         while !rest.is_empty() && !output.is_full() {
-            let length = match split_row(rest, self.delimiter, complete, most_cells, &mut cells) {
+            let length = match split_row(rest, self.delimiter, complete, max_cells, &mut cells) {
                 Row::Whole(length) => {
                     self.add_row(&rest[..length], &cells, output);
                     length
@@ -207,7 +207,7 @@ fn escape(mut text: &[u8], quoted: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// Whether the text is a JSON number that a reader with 64 bits does not turn into another one.
+/// Whether the text is a JSON number that keeps its value in a parser with 64-bit numbers.
 fn is_number(text: &[u8]) -> bool {
     fn after_digits(text: &[u8]) -> Option<&[u8]> {
         let count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();

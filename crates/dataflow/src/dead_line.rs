@@ -11,7 +11,7 @@ pub struct DeadLine {
     pub reason: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
-    /// In place of a line that is no text.
+    /// Replaces `line` if the line is not text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base64: Option<String>,
     /// Whether only the start of the line is kept.
@@ -26,7 +26,7 @@ impl DeadLine {
         let kept = &line[..line.len().min(KEPT_BYTES)];
         let text = match std::str::from_utf8(kept) {
             Ok(text) => Some(text),
-            // The cut fell inside of a character.
+            // The cut fell inside a character.
             Err(error) if truncated && error.error_len().is_none() => {
                 std::str::from_utf8(&kept[..error.valid_up_to()]).ok()
             }

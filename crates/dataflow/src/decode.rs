@@ -9,10 +9,10 @@ use protocol::flow::{Format, LINE_BYTES};
 use serde::{Deserialize, Serialize};
 use tables::encoding::BOM;
 
-/// What a dead line counts for in the size of a chunk, besides its texts.
+/// The overhead of a dead line in the size of a chunk.
 const DEAD_LINE_BYTES: usize = 32;
 
-/// Lines for a stream, and what cannot be one.
+/// Lines for a stream, and the rejected input.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decoded {
     /// Each line is UTF-8 without NUL, has at most [`protocol::flow::LINE_BYTES`], and ends with `\n`.
@@ -32,17 +32,17 @@ pub fn decode_message(bytes: &[u8], format: Format, header: &mut Option<String>)
 /// The content of a chunk while it grows.
 pub(crate) struct Output {
     pub(crate) content: Decoded,
-    most_bytes: usize,
+    max_bytes: usize,
     dead_bytes: usize,
 }
 
 impl Output {
-    pub(crate) fn new(most_bytes: usize) -> Self {
-        Self { content: Decoded::default(), most_bytes: most_bytes.max(1), dead_bytes: 0 }
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self { content: Decoded::default(), max_bytes: max_bytes.max(1), dead_bytes: 0 }
     }
 
     pub(crate) fn free_bytes(&self) -> usize {
-        self.most_bytes.saturating_sub(self.content.lines.len() + self.dead_bytes)
+        self.max_bytes.saturating_sub(self.content.lines.len() + self.dead_bytes)
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -59,7 +59,7 @@ impl Output {
         self.content.dead.push(dead);
     }
 
-    /// Runs `add`, and removes what it has added if it fails. The position of a source does not cover
+    /// Runs `add`, and rolls its output back if it fails. The position of a source does not cover
     /// such lines, so they would come again.
     pub(crate) fn all_or_nothing<T, E>(
         &mut self,
@@ -74,32 +74,32 @@ impl Output {
         })
     }
 
-    /// Adds all of a message, also if the chunk becomes too large.
+    /// Adds all of a message, even if the chunk becomes too large.
     pub(crate) fn add_message(
         &mut self,
         bytes: &[u8],
         format: Format,
         header: &mut Option<String>,
     ) {
-        let most_bytes = std::mem::replace(&mut self.most_bytes, usize::MAX);
+        let max_bytes = std::mem::replace(&mut self.max_bytes, usize::MAX);
         let mut decoder = Decoder { header: header.take(), ..Decoder::default() };
         if let Err(reason) = decoder.decode(bytes, format, true, self) {
             self.reject(bytes, format!("The message {reason}"));
         }
         *header = decoder.header;
-        self.most_bytes = most_bytes;
+        self.max_bytes = max_bytes;
     }
 }
 
-/// What the decoding of one file, object or output remembers. Positions contain it.
+/// The decoding state of one file, object or output. Positions contain it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Decoder {
     #[serde(skip_serializing_if = "Option::is_none")]
     header: Option<String>,
-    /// Whether the first bytes are behind it.
+    /// Whether the first bytes have been decoded.
     started: bool,
-    /// Whether it is inside of a line that is too long, and already dead.
+    /// Whether the decoder is inside a line that is too long, and already dead.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     skipping: bool,
 }
@@ -116,7 +116,7 @@ impl Undecodable {
 }
 
 impl Decoder {
-    /// The input goes on with a new beginning, which may repeat the header.
+    /// The input starts over, and may repeat the header.
     pub(crate) fn restart(&mut self) {
         self.started = false;
     }

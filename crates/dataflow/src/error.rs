@@ -6,19 +6,19 @@ use std::time::Duration;
 /// The message is a sentence for the owner of the flow. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It may work later, as when a server is away.
+    /// It may work later, such as when a server is down.
     #[error("{0}")]
     Unavailable(String),
     /// It cannot work until somebody changes something, which the message names.
     #[error("{0}")]
     Failed(String),
-    /// The server takes no request now, whatever its content. A sink stays usable.
+    /// The server accepts no request now, whatever its content. A sink stays usable.
     #[error("{message}")]
     Deferred { message: String, retry_after: Option<Duration> },
     /// The receiver refuses the size of a write, or one of its lines. The sink stays usable.
     #[error("{0}")]
     Rejected(String),
-    /// The server has not finished in time. It may with fewer lines.
+    /// The server timed out. Fewer lines may succeed.
     #[error("{0}")]
     TooSlow(String),
 }

@@ -9,9 +9,9 @@ use url::{Host, Url};
 const CONNECT_TIME: Duration = Duration::from_secs(10);
 /// How long a request may take, besides the time for its bytes.
 const ANSWER_TIME: Duration = Duration::from_secs(30);
-/// The slowest transfer that is no failure.
-const LEAST_BYTES_PER_SECOND: usize = 64 << 10;
-/// Bytes of a refusal that are read.
+/// A slower transfer times out.
+const MIN_BYTES_PER_SECOND: usize = 64 << 10;
+/// The maximum number of bytes read from an error response.
 pub(crate) const REFUSAL_BYTES: usize = 4 << 10;
 
 pub(crate) fn parse_url(url: &str) -> Result<Url, Error> {
@@ -47,19 +47,19 @@ pub(crate) async fn client_for(url: &Url) -> Result<Client, Error> {
 
 /// `bytes` is the size of the request or of its answer.
 pub(crate) async fn send(request: RequestBuilder, bytes: usize) -> Result<Response, Error> {
-    let transfer = Duration::from_secs((bytes / LEAST_BYTES_PER_SECOND) as u64);
+    let transfer = Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64);
     request.timeout(ANSWER_TIME + transfer).send().await.map_err(failed)
 }
 
-/// The first `most_bytes` of the body.
-pub(crate) async fn body_of(mut response: Response, most_bytes: usize) -> Result<Vec<u8>, Error> {
+/// The first `max_bytes` of the body.
+pub(crate) async fn body_of(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, Error> {
     let mut body = Vec::new();
-    while body.len() <= most_bytes
+    while body.len() <= max_bytes
         && let Some(piece) = response.chunk().await.map_err(failed)?
     {
         body.extend_from_slice(&piece);
     }
-    body.truncate(most_bytes);
+    body.truncate(max_bytes);
     Ok(body)
 }
 

@@ -41,7 +41,7 @@ use zeroize::Zeroizing;
 #[derive(Clone)]
 pub struct Part {
     pub flow: String,
-    /// 16 hexadecimal digits that no other flow has, also no earlier one of the same name.
+    /// 16 hexadecimal digits, unique even among flows of the same name.
     pub flow_id: String,
     pub name: String,
     /// A directory on this machine for the connector alone. It may not exist yet, and the node removes

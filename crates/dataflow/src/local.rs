@@ -1,4 +1,4 @@
-//! What the connectors for local files share: blocking calls, locks, errors and fingerprints.
+//! Helpers of the connectors for local files: blocking calls, locks, errors and fingerprints.
 
 use crate::Error;
 use concurrency::try_blocking;
@@ -14,11 +14,11 @@ use std::{
 
 /// Bytes at each end of a file's content that its fingerprint covers.
 pub(crate) const FINGERPRINT_BYTES: u64 = 512;
-/// A lock is tried so often, for five seconds in all.
+/// Attempts to take a lock, five seconds in all.
 const LOCK_TRIES: u32 = 500;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
-/// A value whose methods block, and so run outside of the async threads.
+/// A value whose methods block, and so run outside the async threads.
 pub(crate) struct Blocking<T>(Arc<Mutex<T>>);
 
 impl<T: Send + 'static> Blocking<T> {
@@ -56,7 +56,7 @@ pub(crate) fn lock(file: File) -> io::Result<File> {
     Err(io::Error::new(ErrorKind::WouldBlock, "another writer has locked it"))
 }
 
-/// Makes an error of the system into a sentence.
+/// Turns an I/O error into a sentence.
 pub(crate) fn cannot<'a>(verb: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Error + 'a {
     move |error| {
         let text = format!("The node cannot {verb} {path:?}: {error}.");

@@ -30,8 +30,8 @@ use url::{Host, Url};
 const KEEP_ALIVE_SECONDS: u16 = 30;
 /// How long a connection or a write may take, and how long the broker may be silent.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(30);
-/// The slowest write that is no failure.
-const LEAST_BYTES_PER_SECOND: usize = 64 << 10;
+/// A slower write times out.
+const MIN_BYTES_PER_SECOND: usize = 64 << 10;
 const READ_BYTES: usize = 256 << 10;
 /// MQTT allows 65,535 bytes, and a sink adds `/undo`.
 const TOPIC_BYTES: usize = 65_000;
@@ -141,7 +141,7 @@ pub(crate) struct Connection {
     received: BytesMut,
     writes: mpsc::Sender<WriteRequest>,
     writer: JoinSet<()>,
-    pub(crate) most_packet_bytes: Option<u32>,
+    pub(crate) max_packet_bytes: Option<u32>,
     /// Pings that the broker has answered. It has handled all that was sent before them.
     pub(crate) answered_pings: u64,
 }
@@ -186,19 +186,19 @@ impl Connection {
             received: BytesMut::new(),
             writes,
             writer: JoinSet::new(),
-            most_packet_bytes: None,
+            max_packet_bytes: None,
             answered_pings: 0,
         };
         let answer = connection.receive_answer().await?;
         let limits = answer.properties.as_ref();
-        connection.most_packet_bytes = limits.and_then(|limits| limits.max_packet_size);
+        connection.max_packet_bytes = limits.and_then(|limits| limits.max_packet_size);
         let seconds = limits.and_then(|limits| limits.server_keep_alive).filter(|s| *s > 0);
         let seconds = seconds.unwrap_or(KEEP_ALIVE_SECONDS).min(KEEP_ALIVE_SECONDS);
         connection.writer.spawn(write(writer, requests, Duration::from_secs(seconds.into()) / 3));
         Ok((connection, answer))
     }
 
-    /// The address of this machine on the way to the broker.
+    /// The local address of the connection to the broker.
     pub(crate) fn local_ip(&self) -> Result<IpAddr, Error> {
         Ok(self.socket.local_addr().map_err(broken)?.ip())
     }
@@ -207,8 +207,8 @@ impl Connection {
     pub(crate) async fn send(&mut self, packets: &[Packet]) -> Result<u64, Error> {
         let (done, result) = oneshot::channel();
         let ends_with_ping = matches!(packets.last(), Some(Packet::PingReq(_)));
-        let bytes = encode(packets, self.most_packet_bytes)?;
-        let time = ANSWER_TIME + Duration::from_secs((bytes.len() / LEAST_BYTES_PER_SECOND) as u64);
+        let bytes = encode(packets, self.max_packet_bytes)?;
+        let time = ANSWER_TIME + Duration::from_secs((bytes.len() / MIN_BYTES_PER_SECOND) as u64);
         self.writes
             .send(WriteRequest { bytes, done, ends_with_ping })
             .await
@@ -281,9 +281,10 @@ impl Connection {
                 Err(mqttbytes::Error::InvalidConnectReturnCode(PACKET_TOO_LARGE)) => {
                     Err(too_large())
                 }
-                Err(error) => {
-                    Err(Error::of_connection("The broker has ended or broken off", &error))
-                }
+                Err(error) => Err(Error::of_connection(
+                    "The broker has disconnected or sent bad data",
+                    &error,
+                )),
             };
         }
     }
@@ -348,10 +349,10 @@ async fn write(
     }
 }
 
-fn encode(packets: &[Packet], most_bytes: Option<u32>) -> Result<BytesMut, Error> {
+fn encode(packets: &[Packet], max_bytes: Option<u32>) -> Result<BytesMut, Error> {
     let mut bytes = BytesMut::new();
     for packet in packets {
-        packet.write(&mut bytes, most_bytes).map_err(|error| {
+        packet.write(&mut bytes, max_bytes).map_err(|error| {
             Error::Failed(format!(
                 "The broker cannot take a packet: {error}. Raise its limit for the size of packets."
             ))

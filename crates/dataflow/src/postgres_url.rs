@@ -49,7 +49,7 @@ impl PostgresUrl {
             return Err(wrong("The URL has a password, which belongs in a secret."));
         }
         if config.get_hosts().is_empty() {
-            // The library makes no TLS connection without a host.
+            // The library opens no TLS connection without a host.
             for address in config.clone().get_hostaddrs() {
                 config.host(address.to_string());
             }
@@ -144,7 +144,7 @@ impl TlsOptions {
         let roots = self.get("sslrootcert");
         let check = if roots.is_some() { Check::Issuer } else { Check::Nothing };
         match (self.0.get("sslmode").map(String::as_str), roots) {
-            // Anybody can get a certificate from a public issuer, so there the name always counts.
+            // Anybody can get a certificate from a public issuer, so the name is always checked.
             (Some("verify-full"), _) | (Some("verify-ca"), None) | (None, Some("system")) => {
                 Ok((SslMode::Require, Check::IssuerAndName))
             }

@@ -30,7 +30,7 @@ pub(crate) struct Program {
     name: String,
 }
 
-/// A program that runs. Its process group is killed when it exits or is dropped.
+/// A running program. Its process group is killed when it exits or is dropped.
 pub(crate) struct Process {
     pub(crate) child: Child,
     name: String,
@@ -90,7 +90,7 @@ impl Program {
 }
 
 impl Process {
-    /// Waits for the exit. Any other than 0 is an error.
+    /// Waits for the exit. Any status but 0 is an error.
     pub(crate) async fn finish(&mut self) -> Result<(), Error> {
         let status = self.child.wait().await;
         self.kill_group();

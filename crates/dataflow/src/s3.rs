@@ -15,7 +15,7 @@ use std::{
 const SIGNATURE_TIME: Duration = Duration::from_secs(900);
 /// A page has 1,000 names of at most 1 KiB, each byte of which can be escaped.
 const LIST_BYTES: usize = 4 << 20;
-/// The only start of a listing that the library accepts.
+/// The only root element of a listing that the library accepts.
 const LIST_ROOT: &str = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
 const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
 
@@ -28,7 +28,7 @@ pub(crate) struct Bucket {
     pub(crate) prefix: String,
 }
 
-/// Names of objects in their order.
+/// Object names, sorted.
 pub(crate) struct Page {
     pub(crate) keys: Vec<String>,
     pub(crate) is_last: bool,

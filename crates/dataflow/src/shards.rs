@@ -10,7 +10,7 @@ pub fn count_lines(text: &[u8]) -> u64 {
     memchr::memchr_iter(b'\n', text).count() as u64
 }
 
-/// What each shard reads in one step.
+/// The input of each shard in one step.
 pub struct Shards {
     pub inputs: Vec<Vec<u8>>,
     /// The lines without a key.
@@ -51,7 +51,8 @@ fn key_of<'a>(line: &'a [u8], key: &str) -> Result<Cow<'a, str>, String> {
     let line = std::str::from_utf8(line).map_err(|_| "the line is not UTF-8")?;
     let line = line.trim_end_matches('\n');
     if let Ok(number) = key.parse::<usize>() {
-        // The column comes first even in an object, because running flows have their states by it.
+        // The column comes first even in an object, because the states of running flows depend on
+        // that.
         if let Some(cell) = column(line, number) {
             return Ok(cell);
         }
@@ -88,7 +89,8 @@ fn column(line: &str, number: usize) -> Option<Cow<'_, str>> {
     })
 }
 
-/// The JSON text of a field of an object. Of two fields with one name the last counts, as in Python.
+/// The JSON text of a field of an object. If a name occurs twice, the last field wins, as in
+/// Python.
 fn field<'a>(object: &'a str, name: &str) -> serde_json::Result<Option<&'a str>> {
     let mut reader = serde_json::Deserializer::from_str(object);
     let found = reader.deserialize_map(FindField(name))?;

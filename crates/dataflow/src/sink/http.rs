@@ -50,9 +50,9 @@ impl HttpSink {
             http::send(request.header("Content-Length", bytes).body(body), bytes).await?;
         let (status, retry_after) = (response.status(), http::retry_after(&response));
         // A token that is cut off would not be found and hidden.
-        let most_bytes = http::REFUSAL_BYTES + self.token.as_ref().map_or(0, |token| token.len());
+        let max_bytes = http::REFUSAL_BYTES + self.token.as_ref().map_or(0, |token| token.len());
         // The status decides. A body that is read lets the connection serve the next request.
-        let body = http::body_of(response, most_bytes).await.unwrap_or_default();
+        let body = http::body_of(response, max_bytes).await.unwrap_or_default();
         if status.is_success() {
             return Ok(());
         }

@@ -57,10 +57,10 @@ impl Delivery {
 }
 
 /// A correction is the number of a call of [`Sink::take_back`]; it grows, and is 0 before the first.
-/// Flow, sink, correction and the number of a line name that line for ever.
+/// Flow, sink, correction and the number of a line identify that line forever.
 pub trait Sink: Send {
-    /// For a sink that holds each line exactly once: how many it had when it was opened. The node goes
-    /// on from there, whatever the cluster's log says.
+    /// For a sink that holds each line exactly once: how many it had when it was opened. The node
+    /// resumes from there, whatever the cluster's log says.
     fn lines_held(&self) -> Option<u64> {
         None
     }
@@ -74,9 +74,9 @@ pub trait Sink: Send {
         Box::pin(async { Ok(None) })
     }
 
-    /// Writes batches that follow each other, and returns when they are durable. After a failure the
+    /// Writes consecutive batches, and returns when they are durable. After a failure the
     /// node may deliver them again, in other groups. A former leader of the cluster may still write
-    /// at the same time, also with an earlier correction.
+    /// at the same time, even with an earlier correction.
     fn write<'a>(
         &'a mut self,
         batches: &'a [Delivery],
@@ -106,7 +106,7 @@ pub trait Sink: Send {
 /// Checks an address without connecting to it.
 ///
 /// # Errors
-/// What is wrong with it, and what is expected.
+/// If the address is invalid. The message names the expected form.
 pub fn check_sink(address: &SinkAddress) -> Result<(), Error> {
     match address {
         SinkAddress::Files { path } => FileSink::check(path),
@@ -160,7 +160,7 @@ pub async fn open_csv_sink(
     Ok(Box::new(FileSink::open(path, Some(columns.to_vec()), part).await?))
 }
 
-/// Makes the keys by which a receiver recognises what it gets again. Lines count from 1.
+/// Builds the idempotency keys by which a receiver recognises duplicates. Lines count from 1.
 #[derive(Clone)]
 struct Keys(String);
 

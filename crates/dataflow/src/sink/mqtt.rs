@@ -27,9 +27,9 @@ pub(super) struct MqttSink {
     was_refused: bool,
     topic: String,
     keys: Keys,
-    most_in_flight: usize,
+    max_in_flight: usize,
     last_id: u16,
-    /// The longest payload that the broker has taken on this connection.
+    /// The longest payload that the broker has accepted on this connection.
     proven_bytes: Option<usize>,
     last_acknowledged: u64,
 }
@@ -53,7 +53,7 @@ impl MqttSink {
             ));
         }
         let allowed = limits.and_then(|limits| limits.receive_max).unwrap_or(IN_FLIGHT);
-        let most_in_flight = allowed.clamp(1, IN_FLIGHT).into();
+        let max_in_flight = allowed.clamp(1, IN_FLIGHT).into();
         Ok(Self {
             url: url.into(),
             part: part.clone(),
@@ -61,7 +61,7 @@ impl MqttSink {
             was_refused: false,
             topic: address.topic,
             keys: Keys::of(part),
-            most_in_flight,
+            max_in_flight,
             last_id: 0,
             proven_bytes: None,
             last_acknowledged: 0,
@@ -108,14 +108,14 @@ impl MqttSink {
         let is_safe = |last: &InFlight| {
             Some(last.payload_bytes) <= proven_bytes && !matches!(last.answer, Some(Err(_)))
         };
-        while in_flight.len() < self.most_in_flight
+        while in_flight.len() < self.max_in_flight
             && in_flight.back().is_none_or(is_safe)
             && let Some(message) = messages.next()
         {
             let (id, payload_bytes) = (self.next_id(), message.payload.len());
             let packet = Packet::Publish(Publish { pkid: id, ..message });
             let fits =
-                self.connection.most_packet_bytes.is_none_or(|max| packet.size() <= max as usize);
+                self.connection.max_packet_bytes.is_none_or(|max| packet.size() <= max as usize);
             packets.extend(fits.then_some(packet));
             let answer = (!fits).then(|| Err(too_large()));
             in_flight.push_back(InFlight { id, payload_bytes, answer });
@@ -188,7 +188,7 @@ impl Sink for MqttSink {
                 Packet::Disconnect(Disconnect::new(DisconnectReasonCode::NormalDisconnection));
             // The broker has all lines, so a connection that is gone does no harm.
             if let Err(error) = self.connection.send(&[end]).await {
-                tracing::debug!(%error, "a sink cannot take leave of its broker");
+                tracing::debug!(%error, "a sink could not disconnect from its broker");
             }
             Ok(())
         })

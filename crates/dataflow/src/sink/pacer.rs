@@ -1,4 +1,4 @@
-//! Decides for every kind of sink which lines go into the next write, and what follows a failure.
+//! Decides for every kind of sink which lines go into the next write, and how to handle a failure.
 
 use super::{Delivery, Sink, remove_lines};
 use crate::{Error, count_lines};
@@ -30,24 +30,24 @@ pub struct Pacer {
 #[derive(Clone, Copy)]
 struct FailedWrite {
     correction: u64,
-    /// A repetition ends at this line too, so that it has the same key.
+    /// A retry ends at this line too, so that it has the same key.
     last_line: u64,
-    /// Whether the receiver got this line alone, and did not take it.
+    /// Whether the receiver got this line alone, and did not accept it.
     is_isolated: bool,
 }
 
 /// The result of one write.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// The lines that are done, also if the rest failed. The caller records them first.
+    /// The lines that are done, even if the rest failed. The caller records them first.
     pub done: Offset,
     pub setback: Option<Setback>,
 }
 
-/// Why a sink cannot go on at once.
+/// Why a sink cannot continue immediately.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Setback {
-    /// The caller waits, and goes on with the same connection.
+    /// The caller waits, and keeps the connection.
     Wait { pause: Duration, reason: String },
     /// This line fails even alone. The caller opens the sink again later.
     Line { number: u64, bytes: u64, error: Error },
@@ -115,7 +115,7 @@ impl Pacer {
         Attempt { done: remove_lines(waiting, acknowledged), setback }
     }
 
-    /// What follows an error that fewer lines would not avoid, such as that of a correction.
+    /// Handles an error that fewer lines would not avoid, such as that of a correction.
     pub fn setback(&mut self, error: Error) -> Setback {
         let Error::Deferred { message, retry_after } = error else { return Setback::Broken(error) };
         let pause = retry_after.unwrap_or_default().clamp(self.pause, MAX_RETRY_AFTER);

@@ -26,7 +26,7 @@ const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeou
                      SET LOCAL idle_in_transaction_session_timeout = '30s'; \
                      SELECT set_config('synchronous_commit', 'local', true) \
                      WHERE current_setting('synchronous_commit') = 'off'";
-/// Ends the sessions of this very sink that have kept it waiting. No timeout of the server ends a
+/// Ends the sessions of this same sink that have kept it waiting. No timeout of the server ends a
 /// writer that has vanished in the middle of a `COPY`.
 const END_OTHER_WRITERS: &str = "ROLLBACK; SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
      WHERE application_name = current_setting('application_name') AND usename = session_user \
@@ -48,7 +48,7 @@ pub(super) struct PostgresSink {
     lines_held: u64,
 }
 
-/// What `polity_sinks` says about a sink.
+/// A sink's row in `polity_sinks`.
 struct Position {
     lines: u64,
     correction: u64,
@@ -150,7 +150,7 @@ impl PostgresSink {
             (Some(lines), Some(correction)) => Ok(Position { lines, correction }),
             _ => Err(Error::Failed(format!(
                 "The row of this sink in {positions} was deleted or changed. Restore it, or start the \
-                 flow anew."
+                 flow over."
             ))),
         }
     }
@@ -293,7 +293,7 @@ impl Sink for PostgresSink {
         Box::pin(async move {
             let stored = self.begin().await?;
             check_correction(correction, stored.correction)?;
-            // A late repetition must not delete the lines that have followed the correction.
+            // A late retry must not delete the lines that have followed the correction.
             if correction == stored.correction {
                 return self.commit(stored).await;
             }

@@ -1,6 +1,6 @@
 //! The sink that stores waiting batches as an object, which is named by its first line.
 //!
-//! A repetition may group lines differently, while a reader has seen the earlier object. So a sink
+//! A retry may group lines differently, while a reader has seen the earlier object. So a sink
 //! that was just opened keeps the objects that already have its lines.
 
 use super::{Delivery, Sink, joined, remove_lines};
@@ -31,7 +31,8 @@ enum Next {
     Missing,
     /// No earlier attempt has come this far.
     Untouched,
-    /// The key may not read. Each object gets one batch, so that a repetition is equal.
+    /// The access key has no read permission. Each object gets one batch, so that a retry writes
+    /// the same object.
     Unreadable,
 }
 
@@ -159,8 +160,8 @@ impl Sink for S3Sink {
     fn take_back(&mut self, kept_lines: u64, _correction: u64) -> Answer<'_, Result<(), Error>> {
         self.next = Next::Unknown;
         Box::pin(async move {
-            // A list goes only forward, so the search for the object with the last kept line begins
-            // further back each time.
+            // A listing goes only forward, so the search for the object with the last kept line
+            // begins further back each time.
             let mut distance = 256u64;
             loop {
                 let start = kept_lines.saturating_sub(distance);

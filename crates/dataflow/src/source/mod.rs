@@ -1,4 +1,4 @@
-//! Sources: they read lines from outside, and say how far they are.
+//! Sources: they read lines from outside, and report their position.
 
 mod files;
 mod mqtt;
@@ -17,11 +17,11 @@ use protocol::{
 use s3::S3Source;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// What a source has read since its previous chunk.
+/// The lines that a source has read since its previous chunk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
     pub content: Decoded,
-    /// With this text a source that is opened again goes on after this chunk. At most
+    /// A source that is reopened with this text resumes after this chunk. At most
     /// [`protocol::flow::POSITION_BYTES`]; the cluster's log gets it with every chunk.
     pub position: String,
     /// Where the chunk was read, for people, such as `trades.csv, from byte 4096`.
@@ -31,9 +31,9 @@ pub struct Chunk {
 }
 
 pub trait Source: Send {
-    /// Waits until there is something, and returns what is there then: about `most_bytes` at most, or
+    /// Waits for input, and returns all that has arrived: about `max_bytes` at most, or
     /// one longer line. The node drops the source if it stops waiting.
-    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>>;
+    fn next(&mut self, max_bytes: usize) -> Answer<'_, Result<Chunk, Error>>;
 
     /// The cluster has accepted the previous chunk with its position, so the sender may forget it. The
     /// node calls this between any two calls of [`Self::next`].
@@ -43,7 +43,7 @@ pub trait Source: Send {
 /// Checks an address without connecting to it.
 ///
 /// # Errors
-/// What is wrong with it, and what is expected.
+/// If the address is invalid. The message names the expected form.
 pub fn check_source(spec: &SourceSpec) -> Result<(), Error> {
     match &spec.from {
         SourceAddress::Files { path, .. } => Selection::new(path).map(drop),
@@ -54,7 +54,7 @@ pub fn check_source(spec: &SourceSpec) -> Result<(), Error> {
     }
 }
 
-/// Connects to a source, which goes on after the chunk with this position.
+/// Connects to a source, which resumes after the chunk with this position.
 ///
 /// # Errors
 /// Why the source cannot be read. A source of the kind `api` has no connector.
@@ -96,6 +96,6 @@ fn decode_position<P: DeserializeOwned + Default>(position: Option<&str>) -> Res
 
 fn damaged(error: impl std::fmt::Display) -> Error {
     Error::Failed(format!(
-        "The source cannot read its position ({error}). Upgrade this node, or start the flow anew."
+        "The source cannot read its position ({error}). Upgrade this node, or start the flow over."
     ))
 }

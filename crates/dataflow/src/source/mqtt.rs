@@ -170,9 +170,9 @@ impl MqttSource {
 }
 
 impl Source for MqttSource {
-    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
+    fn next(&mut self, max_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
         Box::pin(async move {
-            let mut output = Output::new(most_bytes);
+            let mut output = Output::new(max_bytes);
             if std::mem::take(&mut self.session_is_lost) {
                 let reason = "The broker has lost the session of this source, so messages may be \
                               missing here. Enable its persistence.";

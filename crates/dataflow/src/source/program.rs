@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::process::Stdio;
 use tokio::{io::AsyncReadExt, process::ChildStdout};
 
-/// What a pipe holds.
+/// The capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -87,10 +87,10 @@ impl ProgramSource {
 }
 
 impl Source for ProgramSource {
-    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
+    fn next(&mut self, max_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
         Box::pin(async move {
             let origin = format!("{}, from line {}", self.name, self.position.lines + 1);
-            let mut output = Output::new(most_bytes);
+            let mut output = Output::new(max_bytes);
             loop {
                 self.decode(&mut output)?;
                 if output.is_full() || self.has_succeeded {

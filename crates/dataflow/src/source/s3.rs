@@ -14,8 +14,8 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, time::Duration};
 
-/// The pause after a list without new objects. It doubles from the first to the second, because
-/// stores charge for each list.
+/// The minimum and maximum pause after a listing without new objects. It doubles each time, because
+/// stores charge for each listing.
 const POLL: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 const READ_BYTES: usize = 4 << 20;
 /// Steps after which a chunk with lines is returned, however small the objects are.
@@ -25,7 +25,7 @@ const STEPS: usize = 128;
 #[derive(Default, Serialize, Deserialize)]
 struct Position {
     key: String,
-    /// Whether something of it is left.
+    /// Whether part of it is still unread.
     is_open: bool,
     offset: u64,
     etag: Option<String>,
@@ -93,7 +93,7 @@ impl S3Source {
                 self.fetch(output).await?;
             }
         } else if let Some(key) = self.listed.pop_front() {
-            // Consoles make an empty object for each folder.
+            // Consoles create an empty object for each folder.
             self.begin(!key.ends_with('/'), key);
         } else if self.is_all_listed {
             return Ok(false);
@@ -134,9 +134,9 @@ impl S3Source {
 }
 
 impl Source for S3Source {
-    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
+    fn next(&mut self, max_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
         Box::pin(async move {
-            let (mut output, mut origin) = (Output::new(most_bytes), String::new());
+            let (mut output, mut origin) = (Output::new(max_bytes), String::new());
             let (mut pause, mut steps, mut ended) = (POLL.0, 0, false);
             while !ended && !output.is_full() && steps < STEPS {
                 if output.is_empty() {
@@ -153,7 +153,7 @@ impl Source for S3Source {
                         self.is_all_listed = false;
                     }
                     Err(error) if output.is_empty() => return Err(error),
-                    // The lines before an error go first. The next call meets the error again.
+                    // The lines before an error go first. The next call hits the error again.
                     Ok(false) | Err(_) => break,
                 }
             }

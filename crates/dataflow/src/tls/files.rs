@@ -107,10 +107,8 @@ fn read_regular_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let metadata = file.metadata()?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES {
-        let most_mib = FILE_BYTES >> 20;
-        return Err(io::Error::other(format!(
-            "it is not a regular file of at most {most_mib} MiB"
-        )));
+        let max_mib = FILE_BYTES >> 20;
+        return Err(io::Error::other(format!("it is not a regular file of at most {max_mib} MiB")));
     }
     let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize));
     file.take(metadata.len()).read_to_end(&mut bytes)?;

@@ -15,7 +15,7 @@ use rustls::{
 use std::sync::Arc;
 use verifier::{Roots, Verifier};
 
-/// What a client checks of the server's certificate.
+/// How strictly a client checks the server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
     Nothing,
@@ -62,7 +62,7 @@ pub(crate) async fn verifying() -> Result<ClientConfig, Error> {
     Settings::verifying(TlsFiles::default()).load().await
 }
 
-/// Trusts nobody, for a client that needs settings and makes no TLS connection.
+/// Trusts nobody, for a client that needs settings but opens no TLS connection.
 pub(crate) fn unused() -> ClientConfig {
     builder(DEFAULT_VERSIONS).with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }

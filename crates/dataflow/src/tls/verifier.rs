@@ -38,7 +38,7 @@ impl Roots {
         Self { certificates, anchors }
     }
 
-    /// webpki lets every anchor issue certificates for ever, and a user's file may also have
+    /// webpki lets every anchor issue certificates forever, and a user's file may also have
     /// expired certificates and those of single servers.
     pub(super) fn of_file(certificates: Vec<CertificateDer<'static>>) -> Self {
         let (mut anchors, now) = (RootCertStore::empty(), UnixTime::now());

@@ -20,7 +20,7 @@ fn lines_lose_a_byte_order_mark_and_carriage_returns_at_their_ends() {
 }
 
 #[test]
-fn a_line_that_is_no_text_dies_alone() {
+fn only_the_line_that_is_not_text_is_rejected() {
     let (lines, dead) = decode(b"a\n\xff\nb\nc\0\nd", Format::Lines);
     assert_eq!((lines.as_str(), dead.len()), ("a\nb\nd\n", 2));
     assert_has(&dead[0], "not UTF-8");
@@ -56,7 +56,7 @@ fn tables_of_all_dialects_give_the_same_objects() {
 }
 
 #[test]
-fn a_cell_is_a_number_only_if_that_says_the_same() {
+fn a_cell_is_a_number_only_if_it_keeps_its_value() {
     let value = |cell: &str| decode(format!("a;b\n{cell};x\n"), Format::Csv).0;
     for number in ["0", "-1", "1.50", "2e3", "-0.1E-2", "0e0", "18446744073709551615"] {
         assert_eq!(value(number), format!("{{\"a\":{number},\"b\":\"x\"}}\n"));

@@ -155,7 +155,7 @@ async fn a_torn_record_falls_back_to_the_one_before() {
 #[test]
 fn a_wrong_path_is_refused() {
     for (path, wanted) in
-        [("out", "not absolute"), ("/out/", "names no file"), ("/{day}", "{date}")]
+        [("out", "not absolute"), ("/out/", "is not a file"), ("/{day}", "{date}")]
     {
         assert_has(&failure(check_sink(&SinkAddress::Files { path: path.into() })), wanted);
     }

@@ -30,9 +30,9 @@ async fn a_table_is_the_same_in_chunks_of_any_size_and_after_every_reopening() {
     let table = format!("\u{feff}n;text\r\n{rows}0;\"{long}\"\r\nbad\r\n{rows}1;end");
     append(directory.path().join("t.csv"), &table);
     let whole = decode_message(table.as_bytes(), Format::Csv, &mut None);
-    for (most_bytes, reopens) in [(1, true), (100, false), (5_000, true)] {
+    for (max_bytes, reopens) in [(1, true), (100, false), (5_000, true)] {
         let mut feed = feed(&directory, "t.csv", false, Format::Csv);
-        feed.most_bytes = most_bytes;
+        feed.max_bytes = max_bytes;
         let (text, dead) = feed.read_to_end(reopens).await;
         assert_eq!((text.lines().count(), dead.len()), (82, 1));
         assert_eq!(text.as_bytes(), whole.lines);
@@ -44,7 +44,7 @@ async fn a_chunk_has_about_the_size_that_the_node_allows_and_names_its_origin() 
     let directory = TempDir::new().unwrap();
     append(directory.path().join("a"), "123456789\n".repeat(100));
     let mut feed = feed(&directory, "a", false, Format::Lines);
-    feed.most_bytes = 95;
+    feed.max_bytes = 95;
     feed.next().await.unwrap();
     let chunk = feed.next().await.unwrap();
     assert_eq!((chunk.content.lines.len(), chunk.origin.as_str()), (100, "a, from byte 100"));
@@ -127,7 +127,7 @@ async fn the_last_line_of_a_rotated_or_deleted_file_needs_no_newline() {
 }
 
 #[tokio::test]
-async fn a_truncated_file_is_read_anew_with_a_dead_line_and_a_longer_copy_goes_on() {
+async fn a_truncated_file_is_reread_with_a_dead_line_and_a_longer_copy_resumes() {
     let directory = TempDir::new().unwrap();
     let (log, copy) = (directory.path().join("log"), directory.path().join("copy"));
     append(&log, "first\n");
@@ -152,7 +152,7 @@ async fn thousands_of_files_resume_exactly_also_after_chunks_that_were_not_accep
     const FILES: u64 = 2_000;
     let directory = TempDir::new().unwrap();
     let mut feed = feed(&directory, "in", false, Format::Lines);
-    feed.most_bytes = 2_000;
+    feed.max_bytes = 2_000;
     for round in 0..4 {
         for file in 0..FILES {
             append(
@@ -174,7 +174,7 @@ async fn thousands_of_files_resume_exactly_also_after_chunks_that_were_not_accep
 }
 
 #[tokio::test]
-async fn a_line_without_end_dies_once() {
+async fn an_endless_line_is_rejected_once() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("log");
     append(&path, vec![b'x'; LINE_BYTES + 1]);
@@ -204,7 +204,7 @@ async fn a_wrong_path_fails_clearly() {
     for (path, wanted) in [
         ("missing", "There is no file"),
         ("*.csv", "There is no file"),
-        ("a[", "is no pattern"),
+        ("a[", "is not a pattern"),
         ("socket", "neither a file nor a directory"),
     ] {
         assert_has(&failure(feed(&directory, path, false, Format::Lines).next().await), wanted);
@@ -223,7 +223,7 @@ async fn a_bad_header_after_a_title_stops_the_source_and_the_title_dies_once() {
     assert_eq!((text.as_str(), dead.len()), ("{\"a\":1,\"b\":2,\"c\":3}\n", 1));
 }
 
-/// Each line break is between quotes, so the first row seems to go on for ever.
+/// Each line break is between quotes, so the first row seems to go on forever.
 #[tokio::test]
 async fn rows_without_their_outer_quotes_die_before_the_table_ends() {
     let directory = TempDir::new().unwrap();

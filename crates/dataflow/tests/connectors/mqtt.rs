@@ -31,7 +31,7 @@ async fn a_message_comes_until_the_cluster_has_it_and_never_after_that() {
     broker.publish_with(&["-t", "t/kept", "-r", "-m", "retained"], b"");
     let mut feed = subscribed(&broker, "t/#", Format::Lines).await;
     feed.expect("retained\n").await;
-    feed.most_bytes = 1;
+    feed.max_bytes = 1;
     broker.publish("t/a", "same\nsame\nsame\nlast\n");
     // The node dies before the cluster accepts the chunk, and then twice before it acknowledges.
     for is_accepted in [false, true, true] {

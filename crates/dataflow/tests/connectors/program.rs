@@ -26,12 +26,12 @@ async fn sink(home: &TempDir, script: &str) -> Box<dyn Sink> {
 }
 
 #[tokio::test]
-async fn a_program_goes_on_after_the_lines_that_were_accepted() {
+async fn a_program_resumes_after_the_lines_that_were_accepted() {
     let home = TempDir::new().unwrap();
     fs::write(home.path().join("table"), "a\r\n1\r\n\"x\r\ny\"\r\n1,2\r\n3").unwrap();
     let script = "tail -n +$((POLITY_ACCEPTED_LINES + 1)) table";
     let mut table = feed(&home, shell(script), Format::Csv);
-    table.most_bytes = 1;
+    table.max_bytes = 1;
     let (text, dead) = table.read_to_end(true).await;
     assert_eq!((text.as_str(), dead.len()), ("{\"a\":1}\n{\"a\":\"x\\ny\"}\n{\"a\":3}\n", 1));
     let mut lines = feed(&home, shell("seq $POLITY_ACCEPTED_LINES 49999"), Format::Lines);

@@ -24,9 +24,9 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
         server.put(key, text);
     }
     let objects = "{\"x\":0}\n{\"x\":1}\n{\"y\":\"2\\n\",\"z\":3}\n{\"x\":4}\n";
-    for (most_bytes, reopens) in [(1, true), (1 << 20, false)] {
+    for (max_bytes, reopens) in [(1, true), (1 << 20, false)] {
         let mut feed = feed(server.address("public/in/"), false, Format::Csv);
-        feed.most_bytes = most_bytes;
+        feed.max_bytes = max_bytes;
         assert_eq!(feed.read_to_end(reopens).await, (objects.into(), vec![]));
     }
 
@@ -40,7 +40,7 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
     server.put("later1", &format!("a\n{long}b\n"));
     followed.expect(&format!("a\n{long}b\n")).await;
     server.put("later2", "old\nolder\n");
-    followed.most_bytes = 1;
+    followed.max_bytes = 1;
     followed.expect("old\n").await;
     followed.close();
     server.put("later2", "replaced\n");

@@ -9,7 +9,7 @@ use std::{ops::Range, path::Path, process::Command, time::Duration};
 
 /// 2026-01-31 23:00 UTC.
 pub(crate) const EVENING: Time = Time(1_769_900_400_000);
-/// A test fails if an event takes so long.
+/// A test fails if an event takes this long.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 const CHILD_VARIABLE: &str = "CONNECTORS_TEST_CHILD";
 
@@ -81,14 +81,14 @@ pub(crate) struct Feed {
     pub(crate) spec: SourceSpec,
     pub(crate) part: Part,
     pub(crate) position: Option<String>,
-    pub(crate) most_bytes: usize,
+    pub(crate) max_bytes: usize,
     source: Option<Box<dyn Source>>,
 }
 
 impl Feed {
     pub(crate) fn new(from: SourceAddress, format: Format, directory: &Path) -> Self {
         let spec = SourceSpec { format, ..SourceSpec::of(from) };
-        Self { spec, part: part(directory), position: None, most_bytes: 1 << 20, source: None }
+        Self { spec, part: part(directory), position: None, max_bytes: 1 << 20, source: None }
     }
 
     pub(crate) async fn open(&mut self) -> Result<&mut Box<dyn Source>, Error> {
@@ -106,8 +106,8 @@ impl Feed {
 
     /// The next chunk, which the cluster does not accept.
     pub(crate) async fn peek(&mut self) -> Result<Chunk, Error> {
-        let most_bytes = self.most_bytes;
-        let next = self.open().await?.next(most_bytes);
+        let max_bytes = self.max_bytes;
+        let next = self.open().await?.next(max_bytes);
         let chunk = tokio::time::timeout(DEADLINE, next).await.expect("a chunk comes");
         if let Ok(chunk) = &chunk {
             assert!(chunk.position.len() <= POSITION_BYTES);

@@ -23,7 +23,7 @@ impl FileSink {
         check_absolute(path)?;
         if path.ends_with('/') {
             let example = format!("{path}{{date}}.txt");
-            return Err(Error::Failed(format!("{path:?} names no file. Write {example:?}.")));
+            return Err(Error::Failed(format!("{path:?} is not a file. Write {example:?}.")));
         }
         if path_at(path, Time(0)).contains(['{', '}']) {
             return Err(Error::Failed(format!(

@@ -1,4 +1,4 @@
-//! The durable record of what a file sink has written, and of the change that it is making.
+//! The durable record of a file sink's completed writes and of its pending change.
 //!
 //! Two files take turns, so that a torn write leaves the previous record. Each has a CRC-32 of the
 //! rest, three little-endian `u64` (sequence number, bytes of the JSON, bytes of the text), the record
@@ -21,11 +21,11 @@ pub(super) struct Record {
     pub(super) segments: Vec<Segment>,
     /// The segment that is being appended. It does not count yet.
     pub(super) appending: Option<Segment>,
-    /// Segments that are being cut off their files, in this order. They count no longer.
+    /// Segments that are being cut off their files, in this order. They no longer count.
     pub(super) cutting: Vec<Segment>,
 }
 
-/// Lines of the stream that follow each other in one file.
+/// Consecutive lines of the stream in one file.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Segment {
     pub(super) path: String,
@@ -65,7 +65,7 @@ impl RecordStore {
             None if contents[0].is_empty() => {
                 Ok((Self { files, sequence: 0 }, Record::default(), Vec::new()))
             }
-            None => Err(io::Error::other("the record of the sink is damaged; start the flow anew")),
+            None => Err(io::Error::other("the record of the sink is damaged; start the flow over")),
         }
     }
 

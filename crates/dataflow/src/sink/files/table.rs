@@ -1,4 +1,4 @@
-//! Makes the rows for a CSV file. The file's own header says which columns it has.
+//! Builds the rows for a CSV file. The file's own header says which columns it has.
 
 use crate::{Error, csv::header_names};
 use api::{CsvError, CsvRows, CsvTable};

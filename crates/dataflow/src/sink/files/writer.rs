@@ -1,7 +1,7 @@
-//! Appends to the files of a sink and cuts them. Every call blocks.
+//! Appends to the files of a sink and truncates them. Every call blocks.
 //!
-//! The record announces each change before a file sees it, with the very bytes. So after a crash the
-//! writer can tell its own half-written tail from what somebody else has appended.
+//! The record announces each change before a file sees it, with the exact bytes. So after a crash
+//! the writer can tell its own half-written tail from what somebody else has appended.
 
 use super::{
     path_at,
@@ -90,7 +90,7 @@ impl Writer {
             let Some(segment) = record.segments.pop() else {
                 return Err(Error::Failed(format!(
                     "The sink must take back lines from before its last {SEGMENTS} files, and does \
-                     not know where they are. Start the flow anew."
+                     not know where they are. Start the flow over."
                 )));
             };
             let lines = segment.lines.min(record.lines - kept_lines);
@@ -177,7 +177,7 @@ impl Writer {
             && fingerprint(&file, segment.start).map_err(&failed)? == segment.fingerprint
         {
             let tail = read_at(&file, segment.start, text.len()).map_err(&failed)?;
-            // After a loss of power, blocks that were not written read as zeros.
+            // After a power failure, blocks that were not written read as zeros.
             let is_own = tail.iter().zip(text).all(|(found, meant)| found == meant || *found == 0);
             if is_own && tail.len() == text.len() {
                 file.write_all_at(text, segment.start).map_err(&failed)?;
@@ -188,7 +188,7 @@ impl Writer {
             } else {
                 return Err(Error::Failed(format!(
                     "The sink was interrupted while it wrote to {path:?} from byte {0} on, and another \
-                     program has written there since. Save what you need of that part, then type \
+                     program has written there since. Save what you need of that part, then run \
                      `truncate -s {0}` with the file's name.",
                     segment.start
                 )));
@@ -263,7 +263,7 @@ fn split(
 fn appended_by_another(segment: &Segment) -> Error {
     Error::Failed(format!(
         "The sink must take back lines of {:?}, but another program has written after them, from byte \
-         {end} on. Save what you need of that part, then type `truncate -s {end}` with the file's \
+         {end} on. Save what you need of that part, then run `truncate -s {end}` with the file's \
          name.",
         segment.path,
         end = segment.end

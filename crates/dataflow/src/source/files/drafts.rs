@@ -39,7 +39,7 @@ impl Drafts {
             if logs.contains(&path.file_name()) || !may_be_draft(path, selection) {
                 return true;
             }
-            // The survey meets any error again.
+            // The survey will hit any error again.
             let Ok(metadata) = fs::symlink_metadata(path) else { return true };
             let entry = Entry::new(path.clone(), metadata, now);
             if !entry.metadata.is_file() || entry.is_settled || progress.get(entry.id).is_some() {

@@ -33,8 +33,8 @@ pub(super) struct Entry {
     pub(super) unchanged_since: Instant,
     /// Whether the source has read to the end, and knows of no change since.
     pub(super) is_read: bool,
-    /// The fingerprint of a log that is not begun. If the first read finds another one, the log was
-    /// truncated since the scan, and its copy must come first.
+    /// The fingerprint of a log that the source has not started to read. If the first read finds
+    /// another one, the log was truncated since the scan, and its copy must come first.
     pub(super) fingerprint: Option<u32>,
 }
 
@@ -78,7 +78,8 @@ impl Entry {
         self.metadata.nlink() == 0
     }
 
-    /// Whether the name may as well be that of another log, as `worker.2.log` beside `worker.log`.
+    /// Whether the name could also be that of another log, such as `worker.2.log` beside
+    /// `worker.log`.
     pub(super) fn has_ambiguous_name(&self) -> bool {
         self.log.extension().is_some() && self.place.extension() == self.log.extension()
     }

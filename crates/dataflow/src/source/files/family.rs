@@ -75,7 +75,7 @@ impl<'a> Family<'a> {
         Self { tracker, members, outcome, now }
     }
 
-    /// Gives a cursor to every file that the source must read or know again.
+    /// Gives a cursor to every file that the source must read or recognise.
     pub(super) fn settle(mut self, missing: &[FileId]) -> io::Result<Outcome> {
         let mut missing: Vec<_> =
             missing.iter().map(|id| (*id, self.tracker.progress.cursors()[id].clone())).collect();
@@ -229,7 +229,7 @@ impl<'a> Family<'a> {
         self.tracker.survey.files.entry(heir.id).and_modify(|entry| entry.is_read = false);
     }
 
-    /// Goes on in the new file if an editor has put `old` aside and saved a longer copy.
+    /// Continues in the new file if an editor has put `old` aside and saved a longer copy.
     fn follow_save(&mut self, old: &Entry) -> io::Result<()> {
         let Some(cursor) = self.cursor(old) else { return Ok(()) };
         let Some(new) = self.successor(cursor) else { return Ok(()) };
@@ -247,7 +247,7 @@ impl<'a> Family<'a> {
                 self.hand_over(&cursor, &new);
                 return Ok(());
             } else if !is_partial && cursor.offset >= DISTINCT_BYTES {
-                // Each file has got its own lines since.
+                // The two files have diverged since.
                 self.hand_over(&cursor, &new);
             }
         }
@@ -348,7 +348,7 @@ impl<'a> Family<'a> {
             // The very next file may be a copy that is still empty.
             let next = self.members[at + 1..].iter().take(2).find(|it| it.metadata.len() > 0);
             let next = next.copied().filter(|it| it.age.is_rotated());
-            // A file that was the log is no copy of its own archive, but it may have been saved.
+            // A file that was the log is not a copy of its own archive, but it may have been saved.
             let was_the_log =
                 entry.age == Age::Unknown && own.as_ref().is_some_and(|it| !it.is_copy);
             let originals =
@@ -504,7 +504,8 @@ impl<'a> Family<'a> {
     }
 }
 
-/// Whether a file that nobody asked for is closed to the node. Such a file must not stop the source.
+/// Whether the node may not read a file that the source does not select. Such a file must not stop
+/// the source.
 fn is_foreign(entry: &Entry, error: &io::Error) -> bool {
     entry.selected_as.is_none() && error.kind() == io::ErrorKind::PermissionDenied
 }

@@ -74,10 +74,10 @@ impl FileSource {
 }
 
 impl Source for FileSource {
-    fn next(&mut self, most_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
+    fn next(&mut self, max_bytes: usize) -> Answer<'_, Result<Chunk, Error>> {
         Box::pin(async move {
             loop {
-                let read = move |reader: &mut Reader| reader.read(most_bytes, Instant::now());
+                let read = move |reader: &mut Reader| reader.read(max_bytes, Instant::now());
                 let pause = match self.reader.call(read).await? {
                     Reading::Chunk(chunk) => return Ok(chunk),
                     Reading::Nothing { pause } => pause,

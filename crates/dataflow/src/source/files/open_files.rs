@@ -16,7 +16,7 @@ use std::{
 };
 
 const MAX_FILES: u64 = 1_024;
-/// One source takes at most one in this many of the node's descriptors.
+/// One source takes at most 1/`SHARE` of the node's descriptors.
 const SHARE: u64 = 16;
 
 pub(super) struct OpenFiles {

@@ -25,11 +25,11 @@ use std::{
 
 /// The changes go to the journal when a position would be longer.
 const INLINE_BYTES: usize = 4 << 10;
-/// A journal is written anew when it has so many changes more than twice the number of files.
+/// A journal is rewritten when its changes exceed twice the number of files by this many.
 const SPARE_CHANGES: usize = 1_000;
 
 /// The inode of a file, and its time of birth in nanoseconds where the file system has it, because
-/// inodes are used again. The number of a device can change with a reboot.
+/// inodes are reused. A device number can change with a reboot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct FileId(u64, u64);
 
@@ -171,7 +171,7 @@ impl Progress {
         progress.read_journal().map_err(|error| {
             Error::Failed(format!(
                 "{:?} says which files the source has read, and is missing or damaged: {error}. \
-                 Restore it, or start the flow anew.",
+                 Restore it, or start the flow over.",
                 progress.path_of(progress.journal)
             ))
         })?;

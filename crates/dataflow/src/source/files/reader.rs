@@ -21,15 +21,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The least time from one scan of all files to the next, unless a change calls for one.
+/// The minimum time from one scan of all files to the next, unless a change calls for one.
 const POLL: Duration = Duration::from_secs(1);
 /// The pause after a scan is at least this many times as long as the scan.
 const POLL_FACTOR: u32 = 50;
 /// Likewise if a change calls for the next scan.
 const RESCAN_FACTOR: u32 = 2;
-/// Bounds for one read. A longer line takes several, each twice as long as the one before.
+/// The minimum and maximum size of one read. A longer line takes several, each twice as long as the
+/// one before.
 const READ_BYTES: (usize, usize) = (4 << 10, 4 << 20);
-/// Reads of one call.
+/// The maximum number of reads in one call.
 const READS: usize = 1_000;
 /// No encoding of text starts with this many NUL bytes.
 const HOLE_BYTES: usize = 4;
@@ -87,14 +88,14 @@ impl Reader {
         Ok(reader)
     }
 
-    pub(super) fn read(&mut self, most_bytes: usize, now: Instant) -> Result<Reading, Error> {
+    pub(super) fn read(&mut self, max_bytes: usize, now: Instant) -> Result<Reading, Error> {
         if self.tracker.follow {
             self.note_changes(now)?;
         }
         if self.stale && now >= self.earliest_scan {
             self.scan(now)?;
         }
-        let (mut output, mut origin) = (Output::new(most_bytes), None);
+        let (mut output, mut origin) = (Output::new(max_bytes), None);
         for _ in 0..READS {
             if self.stale || self.is_idle() || output.is_full() {
                 break;
@@ -102,7 +103,7 @@ impl Reader {
             match output.all_or_nothing(|output| self.read_once(output, &mut origin, now)) {
                 Ok(()) => {}
                 Err(error) if output.is_empty() => return Err(error),
-                // The lines before the error go first. The next call meets the error again.
+                // The lines before the error go first. The next call hits the error again.
                 Err(_) => break,
             }
         }
@@ -228,7 +229,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Puts the files into the queue that inotify names, and notes whether a scan is due.
+    /// Queues the files that inotify reports, and notes whether a scan is due.
     fn note_changes(&mut self, now: Instant) -> Result<(), Error> {
         self.stale |= now >= self.next_scan;
         let Some(changes) = self.watcher.as_mut().map(Watcher::changes) else { return Ok(()) };
@@ -246,7 +247,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Looks at all files, and builds the queue anew.
+    /// Looks at all files, and rebuilds the queue.
     fn scan(&mut self, now: Instant) -> Result<(), Error> {
         let started = Instant::now();
         if let Some(watcher) = &mut self.watcher {

@@ -1,4 +1,4 @@
-//! Which files the path of a source means.
+//! The files that the path of a source selects.
 
 use crate::{
     Error,
@@ -45,7 +45,7 @@ impl Selection {
         let pattern = text.contains(WILDCARDS).then(|| Pattern::new(&text));
         let pattern = pattern.filter(|pattern| pattern.is_ok() || !path.exists());
         let pattern = pattern.transpose().map_err(|error| {
-            Error::Failed(format!("{path:?} is no pattern: {}. Write `[[]` for `[`.", error.msg))
+            Error::Failed(format!("{path:?} is not a pattern: {}. Write `[[]` for `[`.", error.msg))
         })?;
         Ok(Self { path, pattern })
     }

@@ -109,7 +109,7 @@ impl Survey {
     }
 
     /// Adds the renamed and rotated files of `logs`, from their directories and those right below.
-    /// The search passes over what it may not read: a begun file that stays missing is reported.
+    /// The search skips entries that it may not read: a begun file that stays missing is reported.
     pub(super) fn search(
         &mut self,
         logs: &HashSet<PathBuf>,

@@ -34,7 +34,7 @@ pub(super) struct Tracker {
     pub(super) missing: HashMap<FileId, Missing>,
     /// The file at each place and selected path, or the one that is missing there.
     pub(super) at: HashMap<PathBuf, FileId>,
-    /// Files that may be a copy in the making, and so are not read yet.
+    /// Files that may be unfinished copies, and so are not read yet.
     pub(super) held: HashSet<FileId>,
     /// Files whose changes need no scan.
     plain: HashSet<FileId>,
@@ -43,7 +43,7 @@ pub(super) struct Tracker {
     drafts: Drafts,
 }
 
-/// What the reader must do about a change.
+/// The reader's response to a change.
 pub(super) enum Reaction {
     Nothing,
     Read(FileId),
@@ -177,7 +177,8 @@ impl Tracker {
             if self.follow && !is_begun && entry.age == Age::Current && !entry.is_compressed() {
                 let whole =
                     self.content(entry).and_then(|mut it| it.fingerprint(entry.metadata.len()));
-                // The reader meets any error again, after the lines of the files before this one.
+                // The reader will hit any error again, after the lines of the files before this
+                // one.
                 entry.fingerprint = whole.ok().map(Option::unwrap_or_default);
             }
             if self.follow && (is_new || !is_unchanged && !is_begun) {

@@ -1,4 +1,4 @@
-//! Learns from inotify which files have changed. Polling finds what it misses.
+//! Learns from inotify which files have changed. Polling finds the changes that it misses.
 
 use rustix::{
     fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags},

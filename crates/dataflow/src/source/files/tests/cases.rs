@@ -67,7 +67,7 @@ fn a_file_stays_open_wherever_it_goes_until_it_is_quiet() {
 }
 
 #[test]
-fn a_saved_file_goes_on_also_if_the_source_sees_it_half_written() {
+fn a_saved_file_resumes_even_if_the_source_sees_it_half_written() {
     for from in [LOG, ALL] {
         for way in ["rename", "copy", "overwrite", "remove"] {
             let mut rig = begun(from);
@@ -89,7 +89,7 @@ fn a_saved_file_goes_on_also_if_the_source_sees_it_half_written() {
 }
 
 #[test]
-fn a_bind_mount_over_other_files_goes_on() {
+fn a_bind_mount_over_other_files_resumes() {
     let mut rig = begun("logs");
     rig.run(400);
     rig.rename("logs", "far/away/disk");
@@ -102,7 +102,7 @@ fn a_bind_mount_over_other_files_goes_on() {
 }
 
 #[test]
-fn a_disk_that_was_away_goes_on() {
+fn a_remounted_disk_resumes() {
     for from in ["logs", "logs/*.log", LOG] {
         let mut rig = begun(from);
         rig.run(400);
@@ -190,7 +190,7 @@ fn a_file_that_vanishes_during_a_halt_gives_one_dead_line() {
 }
 
 #[test]
-fn lines_between_a_copy_and_the_truncation_give_a_dead_line_and_no_doubles() {
+fn lines_between_a_copy_and_the_truncation_give_a_dead_line_and_no_duplicates() {
     let mut rig = begun(ALL);
     rig.copy(LOG, "copy");
     rig.append(LOG, 2);
@@ -202,7 +202,7 @@ fn lines_between_a_copy_and_the_truncation_give_a_dead_line_and_no_doubles() {
 }
 
 #[test]
-fn the_hole_that_truncation_leaves_is_no_line() {
+fn the_hole_that_truncation_leaves_is_not_a_line() {
     let mut rig = Rig::new(LOG);
     let writer = File::create(rig.path(LOG)).unwrap();
     rig.write(&writer, 100);
@@ -295,7 +295,7 @@ fn an_export_that_differs_only_in_the_middle_is_not_a_copy() {
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[test]
-fn a_save_through_a_temporary_file_gives_no_doubles() {
+fn a_save_through_a_temporary_file_gives_no_duplicates() {
     for name in [
         "sedLKrv8o",
         "XXq2ErOM",

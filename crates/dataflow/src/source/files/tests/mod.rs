@@ -97,7 +97,7 @@ impl Rig {
     }
 
     /// One call of the reader, whose result the cluster does not accept.
-    fn peek(&mut self, most_bytes: usize) -> Reading {
+    fn peek(&mut self, max_bytes: usize) -> Reading {
         let reader = self.reader.get_or_insert_with(|| {
             let root = self.directory.path();
             let selection = Selection::new(root.join(self.from).to_str().unwrap()).unwrap();
@@ -105,12 +105,12 @@ impl Rig {
             let tracker = Tracker::new(selection, true, progress);
             Reader::open(tracker, Format::Lines, Watcher::new(), self.now).unwrap()
         });
-        reader.read(most_bytes, self.now).unwrap()
+        reader.read(max_bytes, self.now).unwrap()
     }
 
     /// One call of the reader. Returns the pause that it asks for.
-    fn step(&mut self, most_bytes: usize) -> Duration {
-        match self.peek(most_bytes) {
+    fn step(&mut self, max_bytes: usize) -> Duration {
+        match self.peek(max_bytes) {
             Reading::Nothing { pause } => pause,
             Reading::Chunk(chunk) => {
                 self.lines += std::str::from_utf8(&chunk.content.lines).unwrap();
