@@ -15,7 +15,7 @@ interpreter cid PROGRAM.wasm
 interpreter is-packaged POLITY CID
     Fails unless the nodes of the executable POLITY find that program compiled ahead.
 interpreter package PROGRAM.wasm FILE.aot
-    Compiles a program for the usual x86-64 processors, or for this one if it is of another kind.
+    Compiles a program for common x86-64 processors, or for this one if it is of another kind.
     Nodes load FILE.aot if it is in share/polity beside the directory of their `polity`.";
 
 fn main() -> ExitCode {

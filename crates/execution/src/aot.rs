@@ -7,7 +7,7 @@
 //! with the program.
 #![allow(unsafe_code)]
 
-use crate::Error;
+use crate::{Error, program_cache::CarriedFiles};
 use bytes::Bytes;
 use identity::{Digest, canonical};
 use std::{
@@ -25,7 +25,7 @@ const KEY: &str = "key";
 const SUFFIX: &str = "aot";
 const UNFINISHED: &str = "new";
 const TAG_BYTES: usize = 32;
-/// The length of the carried files, in front of them.
+/// The length prefix of the carried files.
 const LENGTH_BYTES: usize = 8;
 /// The size above which a file is not read.
 const FILE_BYTES: u64 = 1 << 30;
@@ -44,9 +44,6 @@ impl CompiledProgram {
         }
     }
 }
-
-/// Files by absolute path.
-type CarriedFiles = Vec<(String, Bytes)>;
 
 pub(crate) struct DiskCache {
     directory: PathBuf,
@@ -220,13 +217,13 @@ fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<CompiledProgram
 /// Maps a compiled module. Only `packaged` calls this, and only with files that it has checked.
 pub(crate) fn map(engine: &Engine, file: File) -> wasmtime::Result<Module> {
     // SAFETY: the function requires what `precompile_module` returned, in a file that does not change.
-    // Whoever could have written or changed this file could also replace the running program, or is its
-    // user. `package`, which writes such files, replaces them as a whole. Wasmtime compares its version,
-    // its settings and the features of the processor.
+    // Any user who could have written or changed this file could also replace the running program,
+    // or is the one who runs it. `package`, which writes such files, replaces them as a whole.
+    // Wasmtime compares its version, its settings and the features of the processor.
     unsafe { Module::deserialize_open_file(engine, file) }
 }
 
-/// A part of the file that a module was mapped from; `None` if the file ends before.
+/// A part of the file that a module was mapped from; `None` if the file is too short.
 pub(crate) fn part(module: &Module, place: &Range<u64>) -> Option<Bytes> {
     let image = module.image_range();
     let (start, end) = (usize::try_from(place.start).ok()?, usize::try_from(place.end).ok()?);
@@ -249,8 +246,8 @@ impl AsRef<[u8]> for MappedPart {
     }
 }
 
-/// Whether this processor runs what Cranelift compiles for `haswell`: x86-64 since 2013.
-fn has_usual_processor() -> bool {
+/// Whether this processor runs the code that Cranelift compiles for `haswell`: x86-64 since 2013.
+fn has_common_processor() -> bool {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::is_x86_feature_detected as has;
@@ -262,10 +259,10 @@ fn has_usual_processor() -> bool {
     false
 }
 
-/// Lets wasmtime compile for all machines with a processor of the usual kind, if this is one of them:
+/// Lets wasmtime compile for all machines with a common x86-64 processor, if this is one of them:
 /// they may share a package or a home directory. Any other machine compiles for itself.
-pub(crate) fn for_usual_processors(config: &mut Config) -> wasmtime::Result<()> {
-    if !has_usual_processor() {
+pub(crate) fn for_common_processors(config: &mut Config) -> wasmtime::Result<()> {
+    if !has_common_processor() {
         return Ok(());
     }
     config.target("x86_64-unknown-linux-gnu")?;

@@ -30,7 +30,7 @@ fn sections(program: &[u8]) -> impl Iterator<Item = (&str, &[u8])> {
     })
 }
 
-/// Checks that the files of a valid module can be where their names say, whatever the inputs are.
+/// Checks that the files of a valid module can be placed at their paths, whatever the inputs are.
 pub(crate) fn check(program: &[u8]) -> Result<(), Error> {
     let (mut files, mut directories) = (BTreeSet::new(), BTreeSet::new());
     for (path, _) in sections(program) {

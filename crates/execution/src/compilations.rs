@@ -1,5 +1,6 @@
-//! Compiles programs in the background, on as many processors as their size is worth. Each is compiled
-//! once, however many callers wait for it, and goes on being compiled if they all stop waiting.
+//! Compiles programs in the background, on as many processors as their size is worth. Each is
+//! compiled once, however many callers wait for it, and its compilation continues if they all stop
+//! waiting.
 
 use crate::{compile_progress::CompileProgress, program_cache::LinkedProgram};
 use concurrency::lock;
@@ -57,8 +58,8 @@ impl Compilations {
         if running.len() >= PROGRAMS {
             return Compilation::refused(NoResult::Busy);
         }
-        // Threads of its own, because a large program would keep small ones from shared threads. They
-        // end with the compilation.
+        // Each compilation has its own threads, because a large program would starve small ones in
+        // a shared pool. They end with the compilation.
         let progress = CompileProgress::default();
         let threads = match progress.threads(size_bytes) {
             Ok(threads) => threads,

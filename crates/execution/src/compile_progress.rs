@@ -1,4 +1,4 @@
-//! Counts the functions that the compiler has begun, to tell people how far it is.
+//! Counts the functions that the compiler has begun, to show its progress.
 //!
 //! Wasmtime reports no progress. But Cranelift tells the profiler of its thread about each function
 //! that it translates, so every compilation gets threads of its own with a profiler that counts.
@@ -81,7 +81,7 @@ pub(crate) fn is_compiler_thread() -> bool {
 }
 
 impl CompileProgress {
-    /// Starts as many threads as a program of this size is worth. What they compile counts here.
+    /// Starts as many threads as a program of this size is worth. They report their progress here.
     pub(crate) fn threads(&self, size_bytes: usize) -> Result<ThreadPool, ThreadPoolBuildError> {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let profiler = self.clone();
@@ -96,7 +96,7 @@ impl CompileProgress {
             .build()
     }
 
-    /// Finds out how many functions there are. The compiler reports it if the program is invalid.
+    /// Counts the functions. An invalid program is left to the compiler to report.
     pub(crate) fn count_functions(&self, program: &[u8]) {
         let sections = Parser::new(0).parse_all(program).map_while(Result::ok);
         let functions = sections.filter(|it| matches!(it, Payload::CodeSectionEntry(_))).count();

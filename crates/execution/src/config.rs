@@ -20,7 +20,7 @@ pub struct Config {
     /// Bytes of memory and output that one request may ask for; the engine refuses requests for
     /// more.
     pub task_bytes: u64,
-    /// What programs see. No configuration file can set it.
+    /// The system interface of programs. No configuration file can set it.
     #[serde(skip)]
     pub interface: GuestInterface,
     /// The file of the running program. If it is given, the engine also loads the compiled programs

@@ -41,7 +41,7 @@ pub struct Engine {
     interface: GuestInterface,
     fingerprint: Digest,
     config: Config,
-    /// The engines of the other interfaces, each made for its first task. All share the threads.
+    /// The engines of the other interfaces, each created for its first task. All share the threads.
     others: Mutex<Vec<Arc<Engine>>>,
 }
 

@@ -51,7 +51,6 @@ pub enum Error {
         /// The type that the engine provides.
         expected: String,
     },
-    /// The program lacks an export.
     #[error("the program does not export {name}, {what}; is it a command, not a library?")]
     MissingExport {
         name: &'static str,
@@ -72,7 +71,7 @@ pub enum Error {
     /// The module has more catch clauses than the engine can go through in little time.
     #[error("the program has {clauses} catch clauses around {around}, at most {limit} are allowed")]
     CatchClauses { clauses: usize, limit: usize, around: &'static str },
-    /// A file that the module carries cannot be where it says.
+    /// A file that the module carries cannot be placed at its path.
     #[error(
         "the program carries the file '{path}', which {reason}; its custom section is called `file:` and the absolute path"
     )]
@@ -82,25 +81,20 @@ pub enum Error {
         /// What is wrong, in words.
         reason: &'static str,
     },
-    /// The parts of an interpreter do not make a program.
-    #[error("no program can be made of this library: {0}")]
+    /// The parts of an interpreter cannot be assembled into a program.
+    #[error("cannot build a program from this library: {0}")]
     Library(String),
-    /// A compiled program cannot be written.
     #[error("the compiled program cannot be written to {path}: {source}")]
     Package { path: PathBuf, source: std::io::Error },
-    /// A field of the configuration has an invalid value.
     #[error("execution: {0}")]
     Config(String),
     /// The cache of compiled programs cannot be opened.
     #[error("the cache of compiled programs at {path}: {source}; is the directory writable?")]
     DiskCache { path: PathBuf, source: std::io::Error },
-    /// The disk cannot be measured.
     #[error("the disk at {0} cannot be measured: {1}; is the directory writable?")]
     Disk(PathBuf, std::io::Error),
-    /// A thread could not be started.
     #[error("no thread for running programs could be started: {0}")]
     Thread(std::io::Error),
-    /// The operating system returned no randomness.
     #[error("the system gave no randomness for the cache's key: {0}")]
     Randomness(String),
     /// Wasmtime does not start on this machine, or cannot compile a valid program.

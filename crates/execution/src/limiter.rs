@@ -19,7 +19,8 @@ pub(crate) const INSTANTIATED_BYTES: u64 = 2 * crate::PROGRAM_BYTES as u64;
 pub(crate) struct MemoryLimiter {
     memory_bytes: u64,
     table_elements: u64,
-    /// Whether the host had no memory. Wasmtime goes on after that if the memory was for exceptions.
+    /// Whether the host had no memory. Wasmtime continues after that if the memory was for
+    /// exceptions.
     pub(crate) host_failed: bool,
 }
 
@@ -76,8 +77,8 @@ impl ResourceLimiter for MemoryLimiter {
     }
 
     // `inspect` has checked the numbers before: a module is one instance with one memory and at
-    // most `TABLES` tables; a component consists of at most `INSTANCES` such modules, and of what
-    // wasmtime puts between them.
+    // most `TABLES` tables; a component consists of at most `INSTANCES` such modules, and of the
+    // adapters that wasmtime puts between them.
     fn instances(&self) -> usize {
         COUNT
     }

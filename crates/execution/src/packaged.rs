@@ -1,9 +1,9 @@
 //! Programs that are installed already compiled, because compiling an interpreter takes minutes.
 //!
-//! Such a file is what wasmtime makes of a module, so that it can be mapped; then the files that the
-//! program carries, the [`Contents`], their length in bytes, and [`MARK`]. Its code runs natively. So
-//! the engine uses a file only if no stranger could have written it (see `source`), and compares
-//! engine, wasmtime version and processor features.
+//! Such a file begins with wasmtime's compiled module, so that it can be mapped; then the files
+//! that the program carries, the [`Contents`], their length in bytes, and [`MARK`]. Its code runs
+//! natively. So the engine uses a file only if no stranger could have written it (see `source`),
+//! and compares engine, wasmtime version and processor features.
 
 mod source;
 
@@ -31,7 +31,7 @@ use std::{
 };
 use wasmtime::Engine;
 
-/// The system interface of the programs that are compiled ahead.
+/// The system interface of precompiled programs.
 const INTERFACE: GuestInterface = GuestInterface::V4;
 
 const SUFFIX: &str = "aot";
@@ -41,7 +41,7 @@ const CONTENTS_BYTES: usize = 4 << 20;
 /// Maximum number of files in a directory that the engine looks at.
 const ENTRIES: usize = 64;
 
-/// What a file says of itself.
+/// The metadata at the end of a file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Contents {
@@ -64,13 +64,13 @@ pub(crate) struct PackagedPrograms {
     engine: Digest,
 }
 
-/// What the engine last found in a directory.
+/// The last listing of a directory.
 #[derive(Default)]
 struct KnownFiles {
     listing: Vec<FileVersion>,
     /// The usable ones among them.
     files: Vec<Arc<Packaged>>,
-    /// Why the directory could not be used. The log says that once.
+    /// Why the directory could not be used. It is logged once.
     problem: Option<String>,
 }
 
@@ -83,15 +83,15 @@ struct FileVersion {
 
 /// Compiles a module, and writes the file that an engine loads if it is installed as `NAME.aot` in
 /// `share/polity` beside the directory of `polity`, or in [`Config::user_programs`]. The code is for
-/// the usual x86-64 processors if this machine has one, and otherwise for this machine's processor.
+/// common x86-64 processors if this machine has one, and otherwise for this machine's processor.
 ///
 /// # Errors
-/// What is wrong with the program, [`Error::Engine`], or [`Error::Package`].
+/// An error of inspection, [`Error::Engine`], or [`Error::Package`].
 pub fn package(program: &Bytes, path: &Path) -> Result<(), Error> {
     inspect_for(INTERFACE.newest_compatible(), program)?;
     let failed = |error: wasmtime::Error| Error::Engine(format!("{error:#}"));
     let mut config = settings::wasmtime(INTERFACE);
-    aot::for_usual_processors(&mut config).map_err(failed)?;
+    aot::for_common_processors(&mut config).map_err(failed)?;
     let engine = Engine::new(&config).map_err(failed)?;
     let code = engine.precompile_module(program).map_err(failed)?;
     let written = write(program, &code, path);
@@ -128,7 +128,7 @@ fn write(program: &Bytes, code: &[u8], path: &Path) -> io::Result<()> {
     fs::rename(&unfinished, path)
 }
 
-/// Whether an engine with this configuration finds the program compiled ahead, and can load it.
+/// Whether an engine with this configuration finds the program precompiled, and can load it.
 ///
 /// # Errors
 /// [`Error::Engine`] if wasmtime does not run on this machine.
@@ -187,7 +187,7 @@ impl PackagedPrograms {
         })
     }
 
-    /// Lists the directories anew, because `polity install` adds files while a node runs.
+    /// Lists the directories each time, because `polity install` adds files while a node runs.
     fn files_of(&self, program: Cid) -> Vec<Arc<Packaged>> {
         let mut found = Vec::new();
         for (source, known) in &self.directories {
@@ -201,7 +201,7 @@ impl PackagedPrograms {
 }
 
 impl KnownFiles {
-    /// Opens the files again if the directory has changed, and says in the log which cannot be used.
+    /// Opens the files again if the directory has changed, and logs those that are unusable.
     fn refresh(&mut self, source: &Source, engine: Digest) {
         let listed = source.check().and_then(|found| Ok((list(&found.path)?, found.writers)));
         let (listing, writers) = match listed {
@@ -272,9 +272,9 @@ fn other(text: &str) -> io::Error {
     io::Error::other(text.to_owned())
 }
 
-/// Reads what a file says of itself, from its end.
+/// Reads the metadata at the end of a file.
 fn read_contents(file: &mut File) -> io::Result<Contents> {
-    let damaged = || other("it is no compiled program, or damaged");
+    let damaged = || other("it is damaged, or not a compiled program");
     let mut end = [0; 8 + MARK.len()];
     file.seek(SeekFrom::End(-(end.len() as i64)))?;
     file.read_exact(&mut end)?;

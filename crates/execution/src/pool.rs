@@ -80,9 +80,8 @@ impl Pool {
         Ok(pool)
     }
 
-    /// Does some work for a program, whose result is the first part of what it returns. The other part
-    /// is dropped once the caller has the result. Dropping the future cancels the token that the work
-    /// gets.
+    /// Runs `work`, which returns a pair. The first part is the result; the second is dropped once
+    /// the caller has the result. Dropping the future cancels the token that the work gets.
     ///
     /// # Errors
     /// [`NoResult::Busy`] at once if the queue is full, [`NoResult::HostFailure`] if the work

@@ -42,10 +42,11 @@ pub(crate) enum LinkedCode {
     Component(component::InstancePre<StoreData>, ComponentExportIndex),
 }
 
+/// Files by absolute path.
 pub(crate) type CarriedFiles = Vec<(String, Bytes)>;
 
-/// The most memory for compiled programs that do not run, in bytes. The program that was used last
-/// stays even if it is larger.
+/// The maximum memory for compiled programs that do not run, in bytes. The program that was used
+/// last stays even if it is larger.
 const MEMORY_BYTES: usize = 1 << 30;
 
 impl LinkedProgram {
@@ -70,7 +71,7 @@ impl LinkedProgram {
 struct InMemory {
     /// The most recently used first.
     recent: Vec<(Cid, Compiled)>,
-    /// Programs that had to make room while they were in use, so that they are still there.
+    /// Programs that were evicted while in use, and so are still in memory.
     in_use: Vec<(Cid, Weak<LinkedProgram>)>,
 }
 
@@ -260,7 +261,7 @@ impl ProgramCache {
 }
 
 impl InMemory {
-    /// Adds a program, and drops those that were used longest ago until the others fit the limits.
+    /// Adds a program, and evicts the least recently used ones until the others fit the limits.
     fn keep(&mut self, name: Cid, program: Compiled, limit: usize) {
         self.recent.retain(|(known, _)| *known != name);
         self.recent.insert(0, (name, program));

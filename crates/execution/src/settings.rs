@@ -15,7 +15,7 @@ use wasmtime::{
 /// fingerprint names the first, and the lock file must have the last.
 const EQUIVALENT_WASMTIME_VERSIONS: &[&str] = &["48.0.8", "48.0.10"];
 
-/// Stack of a program in bytes: as much as CPython needs until it notices a recursion without end
+/// Stack of a program in bytes: as much as CPython needs to detect an infinite recursion
 /// (`python/overrides.wat`). A program that needs more gives no result, because the size of stack
 /// frames differs between processors.
 pub(crate) const STACK_BYTES: usize = 64 << 20;

@@ -11,8 +11,8 @@ use std::{
 /// How often a program checks whether it must stop.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Increments the engine's epoch while a program runs, and sleeps otherwise. Programs that follow
-/// each other within a tick do not wake the thread.
+/// Increments the engine's epoch while a program runs, and sleeps otherwise. Programs that start
+/// within a tick of each other do not wake the thread.
 pub(crate) struct Ticker {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,

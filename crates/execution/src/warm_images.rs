@@ -35,7 +35,7 @@ pub(crate) struct ImagePlace(OnceLock<Option<Arc<Range<usize>>>>);
 pub(crate) struct WarmImages {
     /// `None` if the system does not say which pages have changed.
     pages: Option<PageMap>,
-    /// Set when the system refuses a call. From then on every run maps its image anew.
+    /// Set when the system refuses a call. From then on every run maps its image again.
     has_failed: AtomicBool,
     /// The most recently used last.
     idle: Mutex<Vec<(Image, Mapping)>>,

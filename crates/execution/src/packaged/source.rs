@@ -1,4 +1,4 @@
-//! The directories with compiled programs, and who may be able to write there.
+//! The directories with compiled programs, and the users that may write to them.
 
 use super::other;
 use crate::Config;
@@ -17,7 +17,7 @@ const OTHERS_WRITE: u32 = 0o002;
 const STRANGERS_ENTER: u32 = 0o011;
 /// Only its owner can rename a file in such a directory.
 const STICKY: u32 = 0o1000;
-/// In a user namespace, all users and groups from outside of it have this id.
+/// In a user namespace, all users and groups from outside it have this id.
 const OVERFLOW_ID: u32 = 65_534;
 
 /// A place for compiled programs.
@@ -76,8 +76,8 @@ fn check_beside(executable: &Path) -> io::Result<TrustedDirectory> {
     Ok(TrustedDirectory { path, writers })
 }
 
-/// Also checks the directories above. Whoever can rename one of them could put another directory of
-/// this user in its place, such as one with the results of a job.
+/// Also checks the directories above. A user who can rename one of them could put another directory
+/// of this user in its place, such as one with the results of a job.
 fn check_of_user(directory: &Path) -> io::Result<TrustedDirectory> {
     let writers = Writers { owners: vec![0, rustix::process::geteuid().as_raw()], group: None };
     writers.check_path(directory)?;
@@ -88,7 +88,7 @@ fn check_of_user(directory: &Path) -> io::Result<TrustedDirectory> {
         if about.mode() & STICKY == 0 || !writers.owners.contains(&about.uid()) {
             writers.check_path(parent)?;
         }
-        // Nobody else reaches what is below.
+        // No other user can reach the directories below.
         if about.mode() & STRANGERS_ENTER == 0 {
             break;
         }
@@ -97,7 +97,7 @@ fn check_of_user(directory: &Path) -> io::Result<TrustedDirectory> {
 }
 
 impl Writers {
-    /// Those who can replace a program in its directory.
+    /// The users who can replace a program in its directory.
     fn of(program: &Metadata, directory: &Metadata) -> Self {
         let group = (directory.mode() & GROUP_WRITES != 0).then(|| directory.gid());
         let is_known = |id: &u32| *id != OVERFLOW_ID;

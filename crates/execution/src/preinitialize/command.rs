@@ -1,5 +1,5 @@
-//! Makes a command of a library: adds the function `_start`, and replaces imports that the engine
-//! does not have by functions that refuse.
+//! Turns a library into a command: adds the function `_start`, and replaces imports that the engine
+//! does not have with stubs that fail.
 
 use crate::{Error, wasi};
 use std::convert::Infallible;
@@ -16,7 +16,7 @@ use wasmparser::{
 
 type Result<T = ()> = std::result::Result<T, reencode::Error<Infallible>>;
 
-/// What a function without an implementation returns.
+/// The return value of a stub.
 const REFUSED: i32 = -1;
 
 /// The functions of a library, and where they are in the command.
@@ -43,7 +43,7 @@ const INTERNAL: [&str; 6] = [
     "free",
 ];
 
-/// Makes a command that calls `run` of the library, and ends with its exit code.
+/// Builds a command that calls `run` of the library, and ends with its exit code.
 pub(super) fn from_library(library: &[u8]) -> std::result::Result<Vec<u8>, Error> {
     let mut functions =
         Functions::read(library).map_err(|error| Error::NotWasm(error.to_string()))?;

@@ -101,7 +101,8 @@ impl StartedLibrary {
         }
     }
 
-    /// Lets the interpreter keep objects for ever, whose addresses its code wrote to standard output.
+    /// Lets the interpreter keep forever the objects whose addresses its code wrote to standard
+    /// output.
     pub(super) fn keep_objects(&mut self) -> Result<(), Error> {
         let keep = self
             .instance
@@ -114,8 +115,9 @@ impl StartedLibrary {
         Ok(())
     }
 
-    /// Takes the free memory between the objects that are there. What a run allocates then lies side by
-    /// side, so that it writes to fewer pages, and each costs as much as thousands of instructions.
+    /// Allocates the free memory between the existing objects. The allocations of a run are then
+    /// contiguous, so it writes to fewer pages, each of which costs as much as thousands of
+    /// instructions.
     pub(super) fn fill_gaps(&mut self) -> Result<(), Error> {
         let (store, instance) = (&mut self.store, self.instance);
         let malloc = instance.get_typed_func::<u32, u32>(&mut *store, "malloc").map_err(failed)?;
@@ -127,7 +129,7 @@ impl StartedLibrary {
             let start = malloc.call(&mut *store, size).map_err(failed)?;
             let taken = start as usize..start as usize + size as usize;
             if start != 0 && taken.end <= end {
-                // The program need not store what was there.
+                // The program need not store the old content.
                 memory.data_mut(&mut *store)[taken].fill(0);
             } else {
                 free.call(&mut *store, start).map_err(failed)?;

@@ -1,8 +1,8 @@
 //! Starts an interpreter once and stores its memory in the program, so that every run begins there.
 //!
 //! CPython is published as a library: a module that exports functions to start it and to run a
-//! program, with files of its own beside it. [`preinitialize`] makes one program of them. The engine
-//! is deterministic, so the same parts give the same bytes on every machine.
+//! program, with files of its own beside it. [`preinitialize`] combines them into one program. The
+//! engine is deterministic, so the same parts give the same bytes on every machine.
 
 mod command;
 mod instance;
@@ -32,10 +32,10 @@ pub struct Interpreter<'a> {
     pub environment: Vec<(String, String)>,
 }
 
-/// Makes a program of an interpreter that has started and has run its code.
+/// Builds a program from an interpreter that has started and has run its code.
 ///
 /// # Errors
-/// What is wrong with a part, or what the code printed before it failed.
+/// If a part is invalid, or if the code fails. The error includes the code's stderr.
 pub fn preinitialize(library: &Interpreter<'_>) -> Result<Vec<u8>, Error> {
     // On another thread, `with_progress` would not see the compilation.
     if is_compiler_thread() {

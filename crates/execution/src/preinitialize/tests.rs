@@ -9,8 +9,8 @@ use protocol::{End, Limits};
 
 /// A library that keeps the last text that it was given as code, and prints it when it runs. Each
 /// start adds one to its exit code, each free byte between its objects another one, and so does an
-/// object that it wants to keep for ever until that is done. The function `host.call` does not exist in
-/// the engine.
+/// object that it wants to keep forever until that is done. The function `host.call` does not exist
+/// in the engine.
 const LIBRARY: &str = r#"(module
     (import "host" "call" (func $call (param i32) (result i32)))
     (import "wasi_snapshot_preview1" "fd_write"

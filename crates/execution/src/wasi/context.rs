@@ -139,7 +139,6 @@ impl WasiContext {
         Ok(descriptor)
     }
 
-    /// The output of the run.
     pub(crate) fn into_output(mut self, end: End, fuel_used: u64) -> RunOutput {
         RunOutput {
             end,

@@ -3,9 +3,9 @@
 /// A file that many programs and libraries expect to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Device {
-    /// Is empty, and takes everything.
+    /// Reads as empty, and discards writes.
     Null,
-    /// The random bytes that `random_get` gives, too. It takes everything.
+    /// The random bytes that `random_get` gives, too. It discards writes.
     Random,
     Stdin,
     Stdout,

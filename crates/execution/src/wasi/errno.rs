@@ -51,5 +51,4 @@ impl From<StopReason> for CallError {
     }
 }
 
-/// The result of a host call.
 pub(crate) type CallResult<T = ()> = Result<T, CallError>;

@@ -1,5 +1,5 @@
 //! The file system of a guest, in memory: `/in` with the inputs, which is read-only, `/out` for
-//! results, `/tmp` for what is thrown away, `/dev` with devices, and the inputs once more in `/`,
+//! results, `/tmp` for scratch files, `/dev` with devices, and the inputs once more in `/`,
 //! where the guest may change them.
 //!
 //! Only files have several names, so every directory has one parent and `..` is never ambiguous.

@@ -14,11 +14,12 @@ pub enum GuestInterface {
     /// A whole file system with links, times and rights, and exceptions.
     ///
     /// Programs start in `/`, which contains the inputs once more, under the same names as in `/in`.
-    /// What a program creates or changes there is a result, like the files in `/out`; if `/x` and
-    /// `/out/x` both exist, `/out/x` is the result. An input that was only read is none, and one that
-    /// was written, renamed or linked counts as output with its whole size. `/tmp` is no result. An
-    /// input whose path begins with a name that is taken in `/`, such as `out`, is only in `/in`.
-    /// `/dev` has `null`, `random`, `urandom`, and the standard streams.
+    /// A file that a program creates or changes there is a result, like the files in `/out`; if
+    /// `/x` and `/out/x` both exist, `/out/x` is the result. An input that was only read is not a
+    /// result, and one that was written, renamed or linked counts as output with its whole size.
+    /// Files in `/tmp` are not results. An input whose path begins with a name that is taken in
+    /// `/`, such as `out`, is only in `/in`. `/dev` has `null`, `random`, `urandom`, and the
+    /// standard streams.
     ///
     /// A module can carry files. Each is a custom section whose name is `file:` and the absolute path
     /// under which the program finds the file, read-only.

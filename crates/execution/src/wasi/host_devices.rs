@@ -34,9 +34,9 @@ impl HostDevices {
     }
 
     /// Sleeps for real, but only briefly, and returns the nanoseconds that it slept.
-    pub(crate) fn pause(&self, most_ns: u64) -> Result<u64, StopReason> {
+    pub(crate) fn pause(&self, max_ns: u64) -> Result<u64, StopReason> {
         self.check_stop()?;
-        let pause_ns = most_ns.min(WAIT_MS * 1_000_000);
+        let pause_ns = max_ns.min(WAIT_MS * 1_000_000);
         thread::sleep(Duration::from_nanos(pause_ns));
         Ok(pause_ns)
     }
@@ -53,11 +53,11 @@ impl WasiContext {
     pub(crate) fn read_host_device(
         &mut self,
         index: usize,
-        most: u64,
+        max_bytes: u64,
         offset: u64,
         meter: &mut FuelMeter,
     ) -> CallResult<Vec<u8>> {
-        let mut bytes = vec![0; most.min(READ_BYTES) as usize];
+        let mut bytes = vec![0; max_bytes.min(READ_BYTES) as usize];
         meter.charge(bytes.len() as u64)?;
         if !bytes.is_empty() {
             let count = self.when_ready(index, |file| file.read(&mut bytes, offset, WAIT_MS))?;

@@ -5,7 +5,6 @@ use super::errno::Errno;
 /// Maximum number of buffers in one read or write.
 const IOVECS: u32 = 1024;
 
-/// The linear memory of a guest.
 pub(crate) struct GuestMemory<'a> {
     bytes: &'a mut [u8],
 }

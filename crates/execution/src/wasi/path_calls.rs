@@ -14,7 +14,7 @@ use super::{
 const SYMLINK_FOLLOW: u32 = 1;
 
 impl Call<'_> {
-    #[expect(clippy::too_many_arguments, reason = "the call has so many")]
+    #[expect(clippy::too_many_arguments, reason = "WASI defines the arguments")]
     pub(crate) fn path_open(
         &mut self,
         fd: u32,
@@ -124,7 +124,7 @@ impl Call<'_> {
         self.context.make_symlink(&target, &resolved)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the call has so many")]
+    #[expect(clippy::too_many_arguments, reason = "WASI defines the arguments")]
     pub(crate) fn path_link(
         &mut self,
         fd: u32,
@@ -182,7 +182,7 @@ impl Call<'_> {
     }
 }
 
-/// What the lookup flags of a call say.
+/// Decodes the lookup flags of a call.
 pub(super) fn last_link(lookup: u32) -> LastLink {
     LastLink::new(lookup & SYMLINK_FOLLOW != 0)
 }

@@ -95,7 +95,7 @@ impl Rights {
         Self { base, inheriting: base | files }
     }
 
-    /// What is left of the rights.
+    /// The rights that remain.
     pub(crate) fn limited_to(self, kept: KeptRights) -> Self {
         Self { base: self.base & kept.0.base, inheriting: self.inheriting & kept.0.inheriting }
     }
@@ -120,7 +120,7 @@ pub(crate) struct KeptRights(pub(crate) Rights);
 impl KeptRights {
     pub(crate) const ALL: Self = Self(Rights { base: u64::MAX, inheriting: u64::MAX });
 
-    /// What a descriptor keeps that is opened through this one.
+    /// The rights of a descriptor that is opened through this one.
     pub(crate) fn inherited(self) -> Self {
         let inheriting = self.0.inheriting;
         Self(Rights { base: inheriting, inheriting })

@@ -109,7 +109,7 @@ impl Call<'_> {
         self.set_times(node, accessed_ns, modified_ns, flags)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the call has so many")]
+    #[expect(clippy::too_many_arguments, reason = "WASI defines the arguments")]
     pub(crate) fn path_filestat_set_times(
         &mut self,
         fd: u32,
@@ -180,7 +180,7 @@ pub(crate) fn filetype(kind: NodeKind) -> u8 {
     }
 }
 
-/// What preview 1 says of a file.
+/// The attributes of a file in preview 1.
 struct Filestat {
     kind: u8,
     inode: u64,

@@ -59,8 +59,8 @@ impl Call<'_> {
     fn read_device(&mut self, device: Device, buffers: &Buffers, offset: u64) -> CallResult<usize> {
         match device {
             Device::Host(index) => {
-                let most = buffers.total as u64;
-                let bytes = self.context.read_host_device(index, most, offset, &mut self.meter)?;
+                let len = buffers.total as u64;
+                let bytes = self.context.read_host_device(index, len, offset, &mut self.meter)?;
                 scatter(&mut self.memory, buffers, &bytes);
                 Ok(bytes.len())
             }

@@ -192,7 +192,7 @@ fn script() -> Script {
 }
 
 #[tokio::test]
-async fn programs_that_know_only_in_and_out_go_on_working() {
+async fn programs_that_know_only_in_and_out_keep_working() {
     let mut script = script();
     script.open(3, "a.csv", 0, READ, 0);
     script.open(3, "a.csv", 0, WRITE, ROFS);
@@ -329,7 +329,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 }
 
 #[tokio::test]
-async fn a_directory_has_the_rights_to_make_links() {
+async fn a_directory_has_the_rights_to_create_links() {
     let stat = printed("", &["(call $fd_fdstat_get (i32.const 5) (i32.const 1024))"], 24).await;
     let links = 1 << 11 | 1 << 12 | 1 << 24;
     assert_eq!((u64_at(&stat, 8) & links, u64_at(&stat, 16) & links), (links, links));

@@ -182,7 +182,7 @@ async fn descriptors_are_renumbered_and_closed() {
 }
 
 #[tokio::test]
-async fn a_removed_file_can_still_be_written_and_is_no_output() {
+async fn a_removed_file_can_still_be_written_and_is_not_an_output() {
     let mut script = Script::new(GuestInterface::V3);
     script.open(4, "f", CREAT, WRITE, 0);
     script.at("path_unlink_file", 4, "f", 0);

@@ -122,7 +122,7 @@ pub(crate) fn compile(source_text: &str, target: &str) -> Bytes {
     let compiled = Command::new(rustc)
         .args(["--edition", "2024", "--target", target, "-O", "-o"])
         .args([&program, &source])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(std::env::var_os("CARGO_MANIFEST_DIR").unwrap())
         .output()
         .unwrap();
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));

@@ -17,17 +17,17 @@ use crate::{
 use wasmtime::component::{Resource, WasmList};
 
 impl Call<'_> {
-    /// Returns the node of a file if its descriptor passes the check `so`.
+    /// Returns the node of a file if `is_allowed` accepts its descriptor.
     fn file_opened(
         &self,
         descriptor: &Resource<Descriptor>,
-        so: impl FnOnce(&Descriptor) -> bool,
+        is_allowed: impl FnOnce(&Descriptor) -> bool,
     ) -> Result<NodeId, Errno> {
         let descriptor = self.get(descriptor);
         if self.context.tree.kind(descriptor.node) == NodeKind::Directory {
             return Err(Errno::Isdir);
         }
-        if so(descriptor) { Ok(descriptor.node) } else { Err(Errno::Badf) }
+        if is_allowed(descriptor) { Ok(descriptor.node) } else { Err(Errno::Badf) }
     }
 
     pub(super) fn read_via_stream(

@@ -12,12 +12,6 @@ pub(crate) struct Interface {
     pub(crate) link: fn(&mut LinkerInstance<'_, StoreData>) -> Result<()>,
 }
 
-impl Interface {
-    pub(crate) fn link(&self, instance: &mut LinkerInstance<'_, StoreData>) -> Result<()> {
-        (self.link)(instance)
-    }
-}
-
 /// Defines an interface. A line `call how "name" => method(arguments);` binds a function to a
 /// method of `Call`; `how` is the function of the module `call` that converts the method's result.
 /// A line `never "name";` defines a function of a resource that cannot exist, so it can never be

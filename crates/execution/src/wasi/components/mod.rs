@@ -76,7 +76,7 @@ const INTERFACES: &[Interface] = &[
 pub(crate) fn link(engine: &Engine) -> Result<Linker<StoreData>> {
     let mut linker = Linker::new(engine);
     for interface in INTERFACES {
-        interface.link(&mut linker.instance(&versioned(interface.name))?)?;
+        (interface.link)(&mut linker.instance(&versioned(interface.name))?)?;
     }
     Ok(linker)
 }

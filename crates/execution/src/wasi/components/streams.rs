@@ -223,8 +223,8 @@ impl Call<'_> {
 
 /// Checks the size of a write. The standard says to stop a guest that writes more than the stream
 /// permitted.
-fn permitted(len: u64, most: u64) -> Result<(), StopReason> {
-    if len > most {
+fn permitted(len: u64, max_len: u64) -> Result<(), StopReason> {
+    if len > max_len {
         Err(StopReason::RuleViolation("more was written than was permitted"))
     } else {
         Ok(())

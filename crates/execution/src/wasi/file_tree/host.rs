@@ -1,4 +1,4 @@
-//! The files of the machine in the tree: places their copies, and finds what the guest changed.
+//! The files of the machine in the tree: places their copies, and finds the guest's changes.
 
 use super::{Content, FileTimes, FileTree, IN, NodeId, NodeKind, OUT, ROOT};
 use crate::wasi::device::Device;
@@ -8,7 +8,7 @@ use protocol::{
 };
 use std::{collections::BTreeMap, mem};
 
-/// What the tree remembers of a [`HostView`].
+/// The tree's record of a [`HostView`].
 #[derive(Clone, Default)]
 pub(super) struct HostFiles {
     /// The writable paths, each with its directory. The guest may create such a path although the
@@ -73,7 +73,7 @@ impl FileTree {
         directory.filter(|&directory| self.kind(directory) == NodeKind::Directory)
     }
 
-    /// Takes the writable paths out of the tree, so that they are no results, and returns how they
+    /// Takes the writable paths out of the tree, so that they are not results, and returns how they
     /// differ from the start.
     pub(crate) fn take_host_changes(&mut self) -> BTreeMap<String, HostChange> {
         let HostFiles { roots, origins } = mem::take(&mut self.host);

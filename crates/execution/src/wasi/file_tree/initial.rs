@@ -11,8 +11,8 @@ use std::{
     sync::Arc,
 };
 
-/// Maximum number of files and directories that the inputs make. Paths with many directories could
-/// otherwise take much memory before the guest uses any fuel.
+/// Maximum number of files and directories that the inputs create. Paths with many directories
+/// could otherwise take much memory before the guest uses any fuel.
 const NODES: usize = 65_536;
 
 /// The tree that every run of a program begins with: the directories of the system, and the files

@@ -107,7 +107,7 @@ impl FileTree {
         Ok(())
     }
 
-    /// What a rename of this node moves.
+    /// The nodes that a rename of this node moves.
     pub(crate) fn subtree(&self, id: NodeId) -> Subtree {
         let mut subtree = Subtree { longest: 0, directories: Vec::new(), uncounted: Vec::new() };
         for (id, below) in self.below(id) {

@@ -15,7 +15,6 @@ impl NodeId {
     }
 }
 
-/// The kind of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeKind {
     Directory,
@@ -61,7 +60,7 @@ impl Content {
         }
     }
 
-    /// The bytes of a file without a copy; `None` if it is no file.
+    /// The bytes of a file without a copy; `None` if it is not a file.
     pub(super) fn share(&mut self) -> Option<Bytes> {
         if let Self::Written(bytes) = self {
             *self = Self::Shared(mem::take(bytes).into());
