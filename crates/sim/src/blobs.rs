@@ -45,7 +45,6 @@ impl MemoryBlobs {
         self.state().is_full = is_full;
     }
 
-    /// The number of stored blobs.
     pub fn count(&self) -> usize {
         self.state().blobs.len()
     }

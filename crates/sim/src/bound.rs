@@ -1,11 +1,11 @@
-//! Upper bounds on what lying can gain: for colluders that lie rarely, and for owners that one
+//! Upper bounds on the gain from lying: for colluders that lie rarely, and for owners that one
 //! owner invents.
 //!
-//! All results follow from the parameters of the genesis; `tests/bound.rs` compares them with the
-//! real draw. `m` parties can be drawn, `c` of them collude, and `k` replicas must agree. Colluders
-//! lie about a task only if they have all its replicas, and then all claim the same outcome. No
-//! replica disagrees, so only an audit can detect the lie. (With one honest replica there is a
-//! dispute, and the lie is always refuted: see "When outcomes differ" in ARCHITECTURE.)
+//! All results are derived from the parameters of the genesis; `tests/bound.rs` compares them with
+//! the real draw. `m` parties can be drawn, `c` of them collude, and `k` replicas must agree.
+//! Colluders lie about a task only if they have all its replicas, and then all claim the same
+//! outcome. No replica disagrees, so only an audit can detect the lie. (With one honest replica
+//! there is a dispute, and the lie is always refuted: see "When outcomes differ" in ARCHITECTURE.)
 
 /// The parameters of the calculation.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -30,7 +30,6 @@ pub struct Game {
     pub sanction_hours: f64,
 }
 
-/// The result of the calculation.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Gain {
     /// The probability that colluders have all replicas of a task.

@@ -1,4 +1,4 @@
-//! A disk in memory with faults that follow from a seed: the process dies, the power fails, the
+//! A disk in memory with faults determined by a seed: the process dies, the power fails, the
 //! disk is full, syncs and reads fail, or bits flip.
 //!
 //! Each file has two versions: the current content, which processes read from the system's cache,
@@ -21,7 +21,6 @@ const SECTOR_BYTES: usize = 512;
 /// The free space that the disk reports.
 const FREE_BYTES: u64 = 1 << 40;
 
-/// A bit that differs from what was written.
 #[derive(Debug)]
 pub struct FlippedBit {
     inode: usize,
@@ -101,7 +100,7 @@ struct SimFile {
 }
 
 impl SimDisk {
-    /// An empty disk. All faults follow from the seed.
+    /// An empty disk. The seed determines all faults.
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(State {
             random: Random::new(seed),
@@ -133,7 +132,6 @@ impl SimDisk {
         self.state().changes_left = Some(changes);
     }
 
-    /// Whether the process is dead.
     pub fn is_dead(&self) -> bool {
         self.state().is_dead
     }
@@ -174,7 +172,7 @@ impl SimDisk {
     /// If there is no such file.
     pub fn flip_bit(&self, path: &Path, at: usize) -> FlippedBit {
         let entry = self.state().names.get(path).copied();
-        let Some(DirEntry::File(inode)) = entry else { panic!("{} is no file", path.display()) };
+        let Some(DirEntry::File(inode)) = entry else { panic!("{} is not a file", path.display()) };
         let flipped = FlippedBit { inode, at };
         self.restore_bit(&flipped);
         flipped

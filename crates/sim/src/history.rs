@@ -22,7 +22,6 @@ pub enum Action {
 /// One operation of one client.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Operation {
-    /// The register.
     pub key: u8,
     pub act: Action,
     /// When the client sent the request, as an event number.

@@ -1,4 +1,4 @@
-//! What levels do over days and months, for the bench `trust`.
+//! The effect of levels over days and months, for the bench `trust`.
 //!
 //! A year of tasks is too much for a [`World`]. So these runs have the real `trust` and the real
 //! placement of `work`, and model the ledger: an audit or a second replica exposes a lie, and the

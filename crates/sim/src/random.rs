@@ -8,12 +8,11 @@ use std::time::Duration;
 pub struct Random(u64);
 
 impl Random {
-    /// Creates a generator whose numbers all follow from the seed.
+    /// The seed determines all numbers.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next number.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

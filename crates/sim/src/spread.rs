@@ -29,7 +29,7 @@ pub struct Setting {
     pub loss_percent: u64,
 }
 
-/// What a run has cost. A message counts for its sender.
+/// The cost of a run. A message counts for its sender.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
     /// Messages for each node and block.
@@ -251,7 +251,7 @@ impl Simulation {
         }
     }
 
-    /// Carries out what the state machines of a node decide.
+    /// Carries out the decisions of a node's state machines.
     fn poll(&mut self, me: PublicKey) {
         let now = self.now;
         let node = self.node(me);

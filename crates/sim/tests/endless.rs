@@ -97,7 +97,7 @@ fn a_node_that_is_told_to_lie_for_a_while_is_refuted_and_never_contradicts_itsel
 }
 
 #[test]
-fn the_ledger_stands_still_without_a_quorum_and_goes_on_afterwards() {
+fn the_ledger_stalls_without_a_quorum_and_resumes_afterwards() {
     let mut world = EndlessWorld::new(6, 1, 4).unwrap();
     world.advance(20_000);
     (1..=2).for_each(|node| set(&mut world, node, KILLED).unwrap());
@@ -132,8 +132,8 @@ fn jobs_end_well_after_any_faults_and_commands() {
         let mut world = EndlessWorld::new(nodes, 1, seed).unwrap();
         for _ in 0..60 {
             disturb(&mut world, &mut random, nodes);
-            let most_ms = random.choose(&[0, 30, 1_000, 3_000, 15_000]).unwrap();
-            world.advance(random.between(0, most_ms));
+            let max_ms = random.choose(&[0, 30, 1_000, 3_000, 15_000]).unwrap();
+            world.advance(random.between(0, max_ms));
         }
         for node in 0..nodes {
             set(&mut world, node, NodeFaults::default()).unwrap();

@@ -13,7 +13,8 @@ use std::{fs, path::Path};
 ///
 /// To update the files on purpose, run `UPDATE_GOLDEN=1 cargo nextest run -p sim golden`.
 fn compare(trace: &Trace, name: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden").join(name);
+    let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
+    let path = Path::new(&crate_dir).join("golden").join(name);
     let trace = trace.to_string();
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&path, &trace).unwrap();

@@ -56,7 +56,7 @@ async fn gaps_are_refused(open: &impl Fn(&str) -> Arc<dyn Log>) {
     }
     assert_eq!(log.read(0..3).await.expect("the entries exist"), entries(0..3, "a"));
     filled(&log, 3..4).await;
-    assert_eq!(log.range(), 0..4, "a refusal is no failure");
+    assert_eq!(log.range(), 0..4, "a refusal is not a failure");
 }
 
 async fn missing_entries_cannot_be_read(open: &impl Fn(&str) -> Arc<dyn Log>) {

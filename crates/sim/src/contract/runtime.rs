@@ -17,7 +17,7 @@ pub struct Programs {
     pub exit_3: Bytes,
     /// Never ends by itself.
     pub endless: Bytes,
-    /// Bytes that are no program.
+    /// Bytes that are not a program.
     pub invalid: Bytes,
 }
 
@@ -73,7 +73,7 @@ fn inspection_tells_programs_from_other_bytes(runtime: &dyn Runtime, programs: &
     for program in [&programs.copy, &programs.exit_3, &programs.endless] {
         runtime.inspect(program).expect("it is a program");
     }
-    let reason = runtime.inspect(&programs.invalid).expect_err("it is none");
+    let reason = runtime.inspect(&programs.invalid).expect_err("it is not a program");
     assert!(!reason.is_empty(), "the author needs a reason");
 }
 
@@ -131,7 +131,7 @@ async fn fuel_is_counted_and_ends_a_program(runtime: &dyn Runtime, programs: &Pr
 
 async fn wall_time_ends_a_program(runtime: &dyn Runtime, programs: &Programs) {
     let late = runtime.run(endless(programs, u64::MAX / 2, 20)).await;
-    assert_eq!(late, RunResult::NoResult(NoResult::WallTime), "time is no result to compare");
+    assert_eq!(late, RunResult::NoResult(NoResult::WallTime), "a timeout is not a result");
 }
 
 async fn a_dropped_run_stops_and_leaves_room(runtime: &dyn Runtime, programs: &Programs) {

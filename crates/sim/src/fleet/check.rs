@@ -12,7 +12,7 @@ fn ensure(holds: bool, broken: &str) -> Result<(), String> {
     if holds { Ok(()) } else { Err(broken.into()) }
 }
 
-/// What the blocks say about one order.
+/// The history of one order, according to the blocks.
 struct History {
     job: JobId,
     command: Command,

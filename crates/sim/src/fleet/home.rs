@@ -21,7 +21,7 @@ const REVIEW_MS: u64 = 1_000;
 /// Longer than any run.
 const LIFETIME_MS: u64 = 2 * super::DEADLINE_MS;
 
-/// What the administrator waits for.
+/// The orders that the administrator waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Nothing,
@@ -35,7 +35,7 @@ pub(super) enum Phase {
 pub(super) struct Home {
     pub(super) phase: Phase,
     pub(super) orders: Vec<(JobId, Signed<Job>)>,
-    /// The administrator is no owner, and holds a grant.
+    /// The administrator is not an owner, and holds a grant.
     administrator: SecretKey,
     grant: GrantChain,
     /// When each order was last sent.
@@ -88,7 +88,7 @@ impl Simulation {
         }
     }
 
-    /// Sends what an order needs next. Returns its status once the ledger has it.
+    /// Sends the next transaction that an order needs. Returns its status once the ledger has it.
     fn steer(&mut self, index: usize) -> Option<CommandStatus> {
         let (job, ledger) = (self.home.orders[index].0, self.chain.tip());
         let Some(record) = ledger.command(&job) else {

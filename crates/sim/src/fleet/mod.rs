@@ -37,13 +37,13 @@ pub struct Setting {
     pub offline: usize,
     /// Devices that lie, each in the next of six ways.
     pub liars: usize,
-    /// Of runs.
+    /// The share of runs that fail.
     pub failure_percent: u64,
-    /// Of messages. As many others come seconds late, and as many come twice.
+    /// The share of lost messages. The same share arrives seconds late, and the same share twice.
     pub loss_percent: u64,
-    /// At each step of a device. One crash in three loses the disk.
+    /// The chance of a crash at each step of a device. One crash in three loses the disk.
     pub crash_percent: u64,
-    /// A planted bug: devices do not write down that the program begins.
+    /// A planted bug: devices do not record that the program begins.
     pub skips_journal: bool,
 }
 
@@ -77,7 +77,7 @@ enum Event {
     Announced(usize, Height),
     /// A device looks for its next step.
     Wake(usize),
-    /// The program ends that a device began after this number of crashes.
+    /// A program ends. Its device began it after this number of crashes.
     ProgramEnds(usize, u64),
     Returns(usize),
     /// The home and the administrator look at the ledger.
@@ -187,8 +187,8 @@ impl Simulation {
             let after_ms = self.random.between(1, 20_000);
             self.schedule(after_ms, event.clone());
         }
-        let most_ms = if self.random.chance(percent) { 8_000 } else { 50 };
-        let after_ms = self.random.between(1, most_ms);
+        let max_ms = if self.random.chance(percent) { 8_000 } else { 50 };
+        let after_ms = self.random.between(1, max_ms);
         self.schedule(after_ms, event);
     }
 

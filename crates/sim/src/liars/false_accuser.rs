@@ -1,5 +1,5 @@
-//! A node that accuses honest nodes, disputes correct outcomes, and signs rulings although it is no
-//! validator.
+//! A node that accuses honest nodes, disputes correct outcomes, and signs rulings although it is
+//! not a validator.
 
 use super::{Liar, NodeContext, colluders::claim_of, invented};
 use identity::Signed;
@@ -39,7 +39,7 @@ impl Liar for FalseAccuser {
     }
 }
 
-/// An accusation with twice the same commitment of another node.
+/// An accusation that quotes one commitment of another node twice.
 fn accuse(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
     let me = context.key.public();
     let batch = agreements.commits.iter().find(|batch| batch.statement.by != me)?;

@@ -1,7 +1,7 @@
 //! Nodes that violate the protocol, one file for each kind.
 //!
 //! A [`Liar`] overrides the steps in which it differs from an honest node. Liars have no state:
-//! their actions follow from the messages and the ledger.
+//! the messages and the ledger determine their actions.
 
 mod beacon_withholder;
 mod censor;
@@ -37,7 +37,6 @@ use protocol::{
 };
 use std::collections::BTreeMap;
 
-/// The kinds of liars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LiarKind {
     /// A home that writes receipts of steps whose executors and owners it has invented.
@@ -56,7 +55,7 @@ pub enum LiarKind {
     Slow,
     /// Commits to two outcomes for each replica.
     TwoCommitments,
-    /// Reveals another outcome than it committed to.
+    /// Reveals a different outcome from the one it committed to.
     UnopenedReveal,
     /// A home that shows different sets to different executors.
     TwoSets,
@@ -89,7 +88,6 @@ pub enum LiarKind {
 }
 
 impl LiarKind {
-    /// All kinds.
     pub const ALL: [Self; 23] = [
         Self::InventedOwners,
         Self::Usurper,
@@ -220,7 +218,7 @@ pub enum Answer {
     Copied(Box<Outcome>),
 }
 
-/// What a validator does in its turn as the proposer.
+/// A validator's action in its turn as the proposer.
 pub enum ProposerAction {
     /// Propose all waiting transactions.
     Honest,
@@ -264,7 +262,7 @@ pub trait Liar: Sync {
         vec![batch]
     }
 
-    /// Executor: what it sends instead of its reveals.
+    /// Executor: the batch and outcomes that it sends instead of its reveals.
     fn reveals(
         &self,
         _context: &NodeContext<'_>,
@@ -274,7 +272,7 @@ pub trait Liar: Sync {
         (batch, outcomes)
     }
 
-    /// Home: what it sends instead of a message to a worker.
+    /// Home: the message that it sends to a worker instead of this one.
     fn shows(
         &self,
         _context: &NodeContext<'_>,
@@ -289,7 +287,7 @@ pub trait Liar: Sync {
         false
     }
 
-    /// Home: what it submits instead of these agreements.
+    /// Home: the agreements that it submits instead of these.
     fn publishes(&self, _context: &NodeContext<'_>, agreements: Agreements) -> Vec<Agreements> {
         vec![agreements]
     }
@@ -330,7 +328,7 @@ pub trait Liar: Sync {
         vec![truth]
     }
 
-    /// Validator: what it does in its turn as the proposer; `beacon` is the one that its block
+    /// Validator: its action in its turn as the proposer; `beacon` is the one that its block
     /// would have.
     fn proposes(&self, _context: &NodeContext<'_>, _beacon: &Digest) -> ProposerAction {
         ProposerAction::Honest

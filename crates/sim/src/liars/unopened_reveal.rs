@@ -1,4 +1,4 @@
-//! An executor that reveals another outcome than it committed to.
+//! An executor that reveals a different outcome from the one it committed to.
 
 use super::{Liar, NodeContext};
 use crate::world::truth;

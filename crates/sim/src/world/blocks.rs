@@ -107,10 +107,9 @@ impl World {
             self.chain.skip_view();
         }
         self.fresh = made.height.is_some() || left_out.is_some();
-        for (tx, refusal) in made.refused {
+        for refusal in made.refused {
             self.statistics.count("refused transactions");
             self.log(format_args!("= refused: {refusal}"));
-            drop(tx);
         }
         if let Some(height) = made.height {
             self.announce(height, index);

@@ -39,7 +39,7 @@ pub(super) struct FinalBlock {
 pub(super) struct BlockAttempt {
     /// Height of the new block, if there was a reason to make one.
     pub(super) height: Option<Height>,
-    pub(super) refused: Vec<(Tx, Refusal)>,
+    pub(super) refused: Vec<Refusal>,
 }
 
 impl Chain {
@@ -160,7 +160,7 @@ impl Chain {
         let refused: Vec<_> = refused
             .into_iter()
             .filter_map(|(digest, refusal)| {
-                Some((self.pools.refuse(&me, &digest, &refusal)?, refusal))
+                self.pools.refuse(&me, &digest, &refusal).then_some(refusal)
             })
             .collect();
         if block.txs.is_empty() && !empty && !self.tip.needs_next_block() {

@@ -192,7 +192,7 @@ impl World {
             assert_eq!(rulers.len(), record.rulings.len(), "a validator rules twice");
             let voting =
                 rulers.iter().all(|by| after.validators().contains(by) || leaving.contains(by));
-            assert!(voting, "a node rules that is no validator");
+            assert!(voting, "a node rules that is not a validator");
             if let DisputeStatus::Decided { outcome, .. } = record.status {
                 let equal = record.rulings.iter().filter(|(_, ruled)| *ruled == Some(outcome));
                 let quorum = Certificate::quorum(after.validators().len());
@@ -270,7 +270,7 @@ impl World {
         if !self.has_enough_honest_owners(job) {
             return;
         }
-        self.statistics.most("longest job after healing, ms", took);
+        self.statistics.record_maximum("longest job after healing, ms", took);
         assert!(took <= BOUND_MS, "{} took {took} ms after the last fault", job.0);
     }
 
@@ -282,9 +282,9 @@ impl World {
             .max(self.setting.plans.iter().map(|p| p.at_ms).max().unwrap_or(0));
         let long = self.jobs.keys().any(|job| !self.has_enough_honest_owners(job));
         let healed = if long { healed + LIFETIME_MS } else { healed };
-        let most = FIRST_MS + healed + BOUND_MS + QUIET_MS;
+        let max_ms = FIRST_MS + healed + BOUND_MS + QUIET_MS;
         assert!(
-            self.now.since_ms(BEGIN) <= most,
+            self.now.since_ms(BEGIN) <= max_ms,
             "the ledger still has open disputes or sanctions after the time limit"
         );
         let tip = self.chain.tip().clone();

@@ -1,8 +1,8 @@
 //! The duties of a node towards the ledger: rulings of validators, audits, disputes of executors
 //! about wrong final outcomes, and accusations.
 //!
-//! All of them follow from the state of the ledger, so they survive a crash, and the node repeats
-//! them until they are on the ledger.
+//! All of them are derived from the state of the ledger, so they survive a crash, and the node
+//! repeats them until they are on the ledger.
 
 use super::{Event, World, claims_in, truth};
 use identity::{PublicKey, Signed};
@@ -52,7 +52,7 @@ impl Duties {
         self.filed.is_empty() && self.running.is_empty() && self.accused.is_empty()
     }
 
-    /// Forgets what the node has found, sent and seen about other jobs. Open duties stay.
+    /// Forgets the node's records of other jobs. Open duties stay.
     pub(super) fn retain_jobs(&mut self, is_kept: impl Fn(&JobId) -> bool) {
         self.found.retain(|(job, _), _| is_kept(job));
         self.last_sent.retain(|(job, _), _| is_kept(job));
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// Runs the tasks again that the node must audit.
+    /// Reruns the tasks that the node must audit.
     fn review_audits(&mut self, node: usize) -> bool {
         let me = self.nodes[node].public();
         let mine =
@@ -259,7 +259,7 @@ impl World {
             }
             let (first, second) = (first.clone(), verdicts.clone());
             let contradiction = Contradiction::Verdicts { first, second };
-            // An earlier ruling that the task could not be run is no contradiction.
+            // An earlier ruling that the task could not be run is not a contradiction.
             if let Ok((_, cause)) = contradiction.check(self.polity.network()) {
                 let accusation = Accusation { against: by, contradiction, issued, job: None };
                 if let Cause::Verdicts { job, task } = cause {

@@ -19,9 +19,10 @@ const WALL_MS: u64 = 10_000;
 const BLOCK_MS: u64 = 1_000;
 /// How often the world orders jobs, chooses liars and forgets.
 const MAINTENANCE_MS: u64 = 500;
-/// The most tasks that run at the same time. This bounds the processor time of a large network.
+/// The maximum number of tasks that run at the same time. This bounds the processor time of a large
+/// network.
 const MAX_OPEN_TASKS: usize = 40;
-/// The most unfinished jobs, with paused and repeated ones.
+/// The maximum number of unfinished jobs, including paused and repeated ones.
 const MAX_LIVE_JOBS: usize = 8;
 const KEPT_JOBS: usize = 12;
 /// The home orders no jobs while the last block is older, because their transactions would pile up.
@@ -29,7 +30,7 @@ const STALLED_MS: u64 = 60_000;
 /// When the first and the last of the liars begin to lie.
 const LIES_BEGIN_MS: (u64, u64) = (12_000, 78_000);
 
-/// What is wrong with a node.
+/// The faults of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeFaults {
     pub is_killed: bool,
@@ -37,7 +38,7 @@ pub struct NodeFaults {
     pub lies: bool,
 }
 
-/// Why the world does not do what it was asked for, as a sentence for people.
+/// Why the world refuses a request, as a sentence for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused(String);
 
@@ -76,14 +77,14 @@ impl EndlessWorld {
     /// If there are too few or too many nodes, or too many liars.
     pub fn new(nodes: usize, liars: usize, seed: u64) -> Result<Self, Refused> {
         if !NODES.contains(&nodes) {
-            let (least, most) = NODES.into_inner();
-            return Err(Refused(format!("a simulated network has {least} to {most} nodes")));
+            let (min, max) = NODES.into_inner();
+            return Err(Refused(format!("a simulated network has {min} to {max} nodes")));
         }
         let validators = if nodes < 10 { 4 } else { 7 };
-        let most = nodes - validators + Certificate::tolerated_faults(validators);
-        if liars > most {
+        let max_liars = nodes - validators + Certificate::tolerated_faults(validators);
+        if liars > max_liars {
             return Err(Refused(format!(
-                "at most {most} of {nodes} nodes can lie, because more than two thirds of the \
+                "at most {max_liars} of {nodes} nodes can lie, because more than two thirds of the \
                  {validators} validators must be honest"
             )));
         }
@@ -148,7 +149,7 @@ impl EndlessWorld {
             return Err(Refused(reason));
         }
         if self.now().since_ms(self.ledger().tip().time) > STALLED_MS {
-            return Err(Refused("the ledger stands still: too many validators are gone".into()));
+            return Err(Refused("the ledger has stalled: too many validators are gone".into()));
         }
         Ok(())
     }
@@ -203,7 +204,7 @@ impl EndlessWorld {
     /// # Errors
     /// If the node is unknown or the home, or if too many validators would lie. Nothing changes then.
     pub fn set_faults(&mut self, node: &PublicKey, faults: NodeFaults) -> Result<(), Refused> {
-        let unknown = || Refused(format!("{node} is no node of this network"));
+        let unknown = || Refused(format!("{node} is not a node of this network"));
         let node = self.world.polity.index_of(node).ok_or_else(unknown)?;
         if node == HOME && faults != NodeFaults::default() {
             let reason = "you watch the network through this node, so it cannot fail or lie";
@@ -232,7 +233,7 @@ impl EndlessWorld {
     /// Orders as many tasks as a known job has, as a new job.
     ///
     /// # Errors
-    /// If the job is unknown, too many jobs run, or the ledger stands still.
+    /// If the job is unknown, too many jobs run, or the ledger has stalled.
     pub fn repeat_job(&mut self, job: &JobId) -> Result<Job, Refused> {
         let unknown = || Refused(format!("the home knows no job {job}"));
         let tasks = self.world.jobs.get(job).ok_or_else(unknown)?.plan.tasks;

@@ -1,4 +1,4 @@
-//! What an endless world forgets, so that its memory stays bounded.
+//! Prunes the history of an endless world, so that its memory stays bounded.
 
 use super::{LINES_ON_PANIC, LieRecords, World};
 use protocol::{Height, JobId};

@@ -16,7 +16,7 @@ impl World {
         self.tell_judge(node, Input::ObservedElsewhere(suspects));
     }
 
-    /// Gives a judge what its node's ledger and home know after a block.
+    /// Gives a judge the state of its node's ledger and home after a block.
     pub(super) fn inform_judge(&mut self, index: usize, has_new_roster: bool) {
         let node = &self.nodes[index];
         if node.judge.is_none() {
@@ -59,7 +59,7 @@ impl World {
             self.log(format_args!("n{node} judges n{other}: {level}"));
             if level == Level::Quarantined {
                 let after_ms = self.now.since_ms(BEGIN.after_ms(FIRST_MS));
-                self.statistics.most("last quarantine after the start, ms", after_ms);
+                self.statistics.record_maximum("last quarantine after the start, ms", after_ms);
             }
         }
         let home = self.nodes[node].home.as_ref();

@@ -10,7 +10,6 @@ use protocol::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The kinds of lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lie {
     Outcome,

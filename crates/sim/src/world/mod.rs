@@ -120,7 +120,6 @@ struct Settled {
     executors: Vec<PublicKey>,
 }
 
-/// The result of a run.
 #[derive(Debug)]
 pub struct RunResult {
     /// The receipt of every job that ended, with its content as verified against the genesis.
@@ -169,7 +168,6 @@ pub struct World {
     overdue: bool,
     /// Whether anything changed since the last attempt to make a block.
     fresh: bool,
-    /// The current partitions.
     active_partitions: BTreeSet<usize>,
     settled: BTreeMap<TaskId, Settled>,
     lie_records: LieRecords,

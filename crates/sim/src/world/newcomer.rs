@@ -24,7 +24,7 @@ impl World {
         is_final.expect("the genesis proves the checkpoint");
         let ledger = Ledger::from_checkpoint(&checkpoint, header.clone());
         self.newcomer = Some(ledger.expect("the header commits to the checkpoint"));
-        let at = self.random.between(0, checkpoint.content.len() as u64 - 1) as usize;
+        let at = self.random.index(checkpoint.content.len());
         checkpoint.content[at] ^= 1;
         assert!(Ledger::from_checkpoint(&checkpoint, header.clone()).is_err(), "a liar altered it");
         self.statistics.count("checkpoints");

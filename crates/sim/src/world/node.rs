@@ -29,7 +29,6 @@ pub(super) struct Node {
     pub(super) leaked: BTreeMap<(JobId, TaskIndex), Outcome>,
 }
 
-/// The state of a home.
 pub(super) struct Home {
     pub(super) work: Work,
     pub(super) tick_at: Option<Time>,

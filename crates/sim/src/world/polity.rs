@@ -12,7 +12,6 @@ pub(super) const LIFETIME_MS: u64 = 600_000;
 #[derive(Debug)]
 pub struct Polity {
     pub genesis: Genesis,
-    /// Secret keys of the owners.
     pub owners: Vec<SecretKey>,
     /// Secret keys of their nodes.
     pub nodes: Vec<SecretKey>,
@@ -53,7 +52,6 @@ impl Polity {
         Self { network: genesis.network(), genesis, owners, nodes }
     }
 
-    /// The id of the network.
     pub fn network(&self) -> NetworkId {
         self.network
     }

@@ -88,14 +88,16 @@ impl Pools {
         candidates.iter().map(|tx| &self.checked[&tx.digest()]).collect()
     }
 
-    /// Handles a candidate that did not apply. Returns it if it never will.
-    pub(super) fn refuse(&mut self, leader: &PublicKey, tx: &Digest, why: &Refusal) -> Option<Tx> {
+    /// Handles a candidate that did not apply. Returns whether it was dropped for good.
+    pub(super) fn refuse(&mut self, leader: &PublicKey, tx: &Digest, why: &Refusal) -> bool {
         if why.is_temporary() {
-            self.pools.get_mut(leader)?.park(tx);
-            return None;
+            if let Some(pool) = self.pools.get_mut(leader) {
+                pool.park(tx);
+            }
+            return false;
         }
         self.pools.values_mut().for_each(|pool| pool.remove(tx));
-        self.checked.remove(tx).map(|checked| checked.tx().clone())
+        self.checked.remove(tx).is_some()
     }
 
     /// Takes out the transactions of a final block.

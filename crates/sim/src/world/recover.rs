@@ -18,7 +18,7 @@ impl World {
         }
         let mut validators = tip.validators().to_vec();
         for _ in 0..Recovery::threshold(validators.len()) {
-            let at = self.random.between(0, validators.len() as u64 - 1) as usize;
+            let at = self.random.index(validators.len());
             let node = self.polity.index_of(&validators.remove(at)).expect("validators are nodes");
             self.lost_validators.insert(node);
             self.crash(node);

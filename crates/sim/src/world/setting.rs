@@ -4,7 +4,6 @@ use crate::{Random, liars::LiarKind};
 use protocol::{NodeRequirements, Params, Priority, RULES, Scheduling, Verification};
 use std::collections::BTreeSet;
 
-/// The behaviour of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeBehaviour {
     /// The factor by which it runs tasks more slowly than others.
@@ -81,7 +80,7 @@ pub struct Replacement {
 /// The settings of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// All random delays and losses follow from the seed.
+    /// The seed determines all random delays and losses.
     pub seed: u64,
     /// The behaviour of each node. Each node has its own owner.
     pub behaviours: Vec<NodeBehaviour>,
@@ -173,12 +172,12 @@ impl Setting {
             behaviours[node].liar = Some(LiarKind::of_validator(random.next_u64()));
         }
         // Enough honest parties remain, so that every job has candidates.
-        let most = nodes - validators;
-        for _ in 0..random.between(1, most) {
+        let max_liars = nodes - validators;
+        for _ in 0..random.between(1, max_liars) {
             let node = random.between(validators, nodes - 1) as usize;
             behaviours[node].liar = Some(LiarKind::of(random.next_u64()));
         }
-        if random.chance(25) && most >= 2 {
+        if random.chance(25) && max_liars >= 2 {
             behaviours[validators as usize].liar = Some(LiarKind::Colluders);
             behaviours[validators as usize + 1].liar = Some(LiarKind::Colluders);
         }
@@ -238,7 +237,7 @@ impl Setting {
             let is_free =
                 |node: &usize| !voting.contains(node) && setting.behaviours[*node].liar.is_none();
             let Some(add) = (0..setting.behaviours.len()).find(is_free) else { break };
-            let remove = voting.remove(random.between(0, voting.len() as u64 - 1) as usize);
+            let remove = voting.remove(random.index(voting.len()));
             voting.push(add);
             at_ms += random.between(1, 5_000);
             setting.replacements.push(Replacement { at_ms, add, remove });
@@ -310,7 +309,7 @@ fn plans(random: &mut Random, behaviours: &[NodeBehaviour]) -> Vec<Plan> {
     let lying: Vec<_> =
         (0..behaviours.len()).filter(|node| behaviours[*node].liar.is_some()).collect();
     for number in 0..random.between(2, 4) {
-        let any = random.between(0, behaviours.len() as u64 - 1) as usize;
+        let any = random.index(behaviours.len());
         let home = match number {
             0 => 0,
             1 if !lying.is_empty() => lying[any % lying.len()],

@@ -8,7 +8,7 @@ pub struct Statistics {
     /// Virtual time of the runs.
     pub virtual_ms: u64,
     counts: BTreeMap<String, u64>,
-    most: BTreeMap<String, u64>,
+    maxima: BTreeMap<String, u64>,
 }
 
 impl Statistics {
@@ -18,8 +18,8 @@ impl Statistics {
     }
 
     /// Records a value of which the maximum is kept.
-    pub(super) fn most(&mut self, what: &str, value: u64) {
-        let known = self.most.entry(what.into()).or_default();
+    pub(super) fn record_maximum(&mut self, what: &str, value: u64) {
+        let known = self.maxima.entry(what.into()).or_default();
         *known = value.max(*known);
     }
 
@@ -30,7 +30,7 @@ impl Statistics {
 
     /// The maximum of a recorded value.
     pub fn maximum_of(&self, what: &str) -> u64 {
-        self.most.get(what).copied().unwrap_or(0)
+        self.maxima.get(what).copied().unwrap_or(0)
     }
 
     /// Adds the statistics of another run.
@@ -39,8 +39,8 @@ impl Statistics {
         for (what, count) in &other.counts {
             *self.counts.entry(what.clone()).or_default() += count;
         }
-        for (what, value) in &other.most {
-            self.most(what, *value);
+        for (what, value) in &other.maxima {
+            self.record_maximum(what, *value);
         }
     }
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Statistics {
         let hours = self.virtual_ms / 3_600_000;
         let tenths = self.virtual_ms % 3_600_000 / 360_000;
         writeln!(f, "{hours:>9}.{tenths} simulated hours")?;
-        let all = self.counts.iter().chain(&self.most);
+        let all = self.counts.iter().chain(&self.maxima);
         all.into_iter().try_for_each(|(what, count)| writeln!(f, "{count:>11} {what}"))
     }
 }

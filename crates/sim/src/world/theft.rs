@@ -1,5 +1,5 @@
-//! An owner makes a recovery key and rotates its key. A thief steals the new key and tries to keep
-//! it, while the owner recovers.
+//! An owner creates a recovery key and rotates its key. A thief steals the new key and tries to
+//! keep it, while the owner recovers.
 
 use super::{Event, World};
 use identity::{Digest, SecretKey, Signed};

@@ -17,7 +17,7 @@ const LEAVES: usize = 64;
 
 pub(super) type ReplicaId = (JobId, TaskIndex, Attempt);
 
-/// What a worker does after a message.
+/// A worker's response to a message.
 pub(super) enum WorkerAction {
     Send(ToHome),
     /// Run this replica for this time, in milliseconds.
