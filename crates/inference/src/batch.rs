@@ -39,7 +39,7 @@ pub struct Batch<'a> {
     pub items: Vec<Item>,
 }
 
-/// Where the answer to an item is.
+/// The file with the answer to an item.
 pub struct AnswerFile {
     pub item: String,
     pub path: PathBuf,
@@ -75,7 +75,8 @@ impl Batch<'_> {
         serde_json::to_vec(&self.options).expect("options are JSON").into()
     }
 
-    /// The job for the model's program. `dispute_fuel` is what validators spend on a disputed task.
+    /// The job for the model's program. `dispute_fuel` is the fuel that validators may spend on a
+    /// disputed task.
     ///
     /// # Errors
     /// Which option or item cannot be used.

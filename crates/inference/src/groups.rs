@@ -64,7 +64,7 @@ pub(crate) fn divide(
 /// Limits for the largest group. They are coarse, because a result is reused only under equal limits.
 pub(crate) fn limits(groups: &[Group], dispute_fuel: u64) -> Limits {
     let default = Limits::default();
-    let largest = |of: fn(&Group) -> u64, least: u64| groups.iter().map(of).fold(least, u64::max);
+    let largest = |of: fn(&Group) -> u64, min: u64| groups.iter().map(of).fold(min, u64::max);
     let fuel = largest(Group::fuel, default.fuel.min(dispute_fuel));
     let memory_bytes = largest(|group| group.cost.memory_bytes, default.memory_bytes);
     let output_bytes = largest(|group| group.cost.output_bytes, default.output_bytes);
