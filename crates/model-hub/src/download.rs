@@ -26,8 +26,8 @@ pub struct Download {
     pub is_offline: bool,
 }
 
-/// Downloads what the cache lacks, and checks all files. `on_progress` gets the bytes that are there,
-/// and those of all files. Blocks its thread while it hashes and writes.
+/// Downloads the files that the cache lacks, and checks all files. `on_progress` gets the bytes
+/// that are there, and those of all files. Blocks its thread while it hashes and writes.
 ///
 /// # Errors
 /// Why the model is unavailable or unsuitable. The next call resumes an unfinished download.

@@ -7,7 +7,7 @@ pub(crate) const CONFIG: &str = "config.json";
 /// The model card, which names the licence.
 const CARD: &str = "README.md";
 const SAFETENSORS_INDEX: &str = "model.safetensors.index.json";
-/// What may accompany safetensors or ONNX weights.
+/// The files that may accompany safetensors or ONNX weights.
 const COMPANIONS: [&str; 10] = [
     CONFIG,
     "generation_config.json",
@@ -24,7 +24,8 @@ const PICKLES: [&str; 5] = [".bin", ".pt", ".pth", ".ckpt", ".pkl"];
 pub(crate) const MAX_COMPANION_BYTES: u64 = 64 << 20;
 const MAX_CHOICES_SHOWN: usize = 30;
 
-/// What the caller can use. Other models are refused before their weights are downloaded.
+/// The models that the caller can use. Other models are refused before their weights are
+/// downloaded.
 #[derive(Clone, Copy, Debug)]
 pub struct Requirements<'a> {
     /// The values of `model_type` in `config.json` for which safetensors will do.
@@ -116,8 +117,8 @@ fn main_file<'a>(
     let mut whole: Vec<_> = paths().filter(is_whole).collect();
     whole.retain(|path| !is_known || path.ends_with(".gguf"));
     let named = |name: &&str| whole.iter().find(|path| path.trim_start_matches("onnx/") == *name);
-    if let Some(usual) = onnx_names.iter().find_map(named) {
-        return Ok(Some(usual));
+    if let Some(preferred) = onnx_names.iter().find_map(named) {
+        return Ok(Some(preferred));
     }
     let has = |end: &str| paths().any(|path| path.ends_with(end));
     Err(match (&whole[..], family) {

@@ -1,4 +1,4 @@
-//! What a user types for a model on the hub.
+//! A reference to a model on the hub, as a user writes it.
 
 use crate::Settings;
 
