@@ -40,6 +40,13 @@ impl Error {
         }
     }
 
+    pub(crate) fn check_size(what: String, size_bytes: u64, max_bytes: u64) -> Result<(), Self> {
+        if size_bytes > max_bytes {
+            return Err(Self::TooLarge { what, size_bytes, max_bytes });
+        }
+        Ok(())
+    }
+
     pub(crate) fn damaged(path: &Path, cause: impl ToString) -> Self {
         Self::Damaged { path: path.into(), cause: cause.to_string() }
     }

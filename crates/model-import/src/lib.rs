@@ -13,7 +13,7 @@ use model_format::{Manifest, Precision, Purpose};
 pub use onnx::file_names as onnx_file_names;
 use std::{fs, path::Path};
 
-/// The user's choices. `None` keeps what the model has.
+/// The user's choices. `None` keeps the model's own setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
     pub precision: Option<Precision>,

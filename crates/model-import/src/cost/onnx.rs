@@ -9,7 +9,7 @@ use model_format::{
 const MIB: f64 = 1_048_576.0;
 const MAX_MEMORY_BYTES: u64 = 4 << 30;
 
-/// What one item needs beside the graph, and how much it gives to the graph.
+/// The cost of one item outside the graph, and the size of its input to the graph.
 struct Item {
     elements: f64,
     pairs: f64,
@@ -89,7 +89,7 @@ fn item(model: &Onnx, bytes: f64) -> Item {
             let fixed = model.inputs.iter().map(fixed_size).sum::<Option<f64>>();
             let elements = fixed.unwrap_or(bytes);
             let unpacked = (MAX_COMPRESSION as f64 * bytes).min(MAX_NPZ_BYTES as f64);
-            // The constants are for what the estimate of the graph cannot see.
+            // The constants cover work that the estimate of the graph cannot see.
             Item {
                 elements,
                 pairs: elements * elements.min(512.0),

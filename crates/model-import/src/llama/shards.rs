@@ -17,7 +17,7 @@ const SHARD_BYTES: u64 = 256 << 20;
 const ALIGNMENT: u64 = 64;
 
 pub(super) struct Plan {
-    /// That of most weights in the layers.
+    /// The precision of most weights in the layers.
     pub(super) precision: Precision,
     head_width: usize,
     entries: Vec<Entry>,
@@ -101,14 +101,14 @@ impl Plan {
     }
 
     pub(super) fn check_size(&self, other_bytes: u64) -> Result<(), Error> {
-        let check = |what, size_bytes, max_bytes| match size_bytes > max_bytes {
-            true => Err(Error::TooLarge { what, size_bytes, max_bytes }),
-            false => Ok(()),
-        };
         let size_bytes = other_bytes + self.entries.iter().map(Entry::size_bytes).sum::<u64>();
-        check("the model".into(), size_bytes, MAX_MODEL_BYTES)?;
+        Error::check_size("the model".into(), size_bytes, MAX_MODEL_BYTES)?;
         self.entries.iter().try_for_each(|entry| {
-            check(format!("the tensor {}", entry.name), entry.size_bytes(), MAX_FILE_BYTES)
+            Error::check_size(
+                format!("the tensor {}", entry.name),
+                entry.size_bytes(),
+                MAX_FILE_BYTES,
+            )
         })
     }
 

@@ -1,4 +1,4 @@
-//! Reads how a model wants its images, from the files of transformers or timm.
+//! Reads a model's image preprocessing from the files of transformers or timm.
 
 use super::pipeline::{Published, unfit};
 use crate::Error;

@@ -14,7 +14,7 @@ const DEFAULT_MAX_TOKENS: u64 = 512;
 /// The attention of longer texts does not fit into the program's memory.
 const MAX_TOKENS: u64 = 2048;
 
-/// What is known about a model.
+/// An ONNX model with its publisher's files.
 pub(super) struct Published<'a> {
     pub(super) folder: &'a Path,
     pub(super) config: Value,

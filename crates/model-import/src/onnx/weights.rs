@@ -70,7 +70,7 @@ impl Weights {
         let mismatch = || {
             Error::damaged(model, format!("the data of {name:?} does not have its shape {shape:?}"))
         };
-        // The program makes a copy of 32 bits of the types that it cannot use in place.
+        // The program makes a 32-bit copy of the types that it cannot use in place.
         let (stored, copied, total) = match element {
             ElementType::Int8 | ElementType::Uint8 => (1, 0, &mut self.bytes),
             ElementType::Float16 => (2, 4, &mut self.halves),
@@ -87,7 +87,7 @@ impl Weights {
         if inline_bytes(tensor, stored).map(|bytes| bytes + placed_bytes) != Some(size_bytes) {
             return Err(mismatch());
         }
-        check_size(format!("the tensor {name:?}"), size_bytes, MAX_FILE_BYTES)?;
+        Error::check_size(format!("the tensor {name:?}"), size_bytes, MAX_FILE_BYTES)?;
         *total += size_bytes / stored;
         self.loaded_bytes += size_bytes + size_bytes / stored * copied;
         if let Some((path, range)) = place {
@@ -141,7 +141,7 @@ impl Weights {
         out: &Path,
         on_progress: &dyn Fn(u16),
     ) -> Result<Vec<String>, Error> {
-        check_size("the loaded ONNX model".into(), self.loaded_bytes, MAX_LOADED_BYTES)?;
+        Error::check_size("the loaded ONNX model".into(), self.loaded_bytes, MAX_LOADED_BYTES)?;
         let total_bytes: u64 = self.shards.iter().flatten().map(Piece::size_bytes).sum();
         let mut done_bytes = 0;
         let names: Vec<_> = (0..self.shards.len()).map(shard_name).collect();
@@ -167,13 +167,6 @@ impl Weights {
 
 fn shard_name(index: usize) -> String {
     format!("weights-{index}.data")
-}
-
-fn check_size(what: String, size_bytes: u64, max_bytes: u64) -> Result<(), Error> {
-    if size_bytes > max_bytes {
-        return Err(Error::TooLarge { what, size_bytes, max_bytes });
-    }
-    Ok(())
 }
 
 /// The size of the numbers in the message itself. `None` if some are still in the file.
