@@ -3,7 +3,10 @@
 use crate::{EntryInfo, Metadata, kv::KeyWrite, request::list::CommitKeys};
 use identity::Digest;
 use objects::Cid;
-use protocol::{catalog::Name, kv::Prefixes};
+use protocol::{
+    catalog::{Name, Version},
+    kv::Prefixes,
+};
 use serde::{Deserialize, Serialize};
 
 /// The value of a key below [`Prefixes::RECORDED`], as JSON.
@@ -65,7 +68,35 @@ impl SnapshotRecord {
         CommitKeys { changes: vec![remove(Prefixes::SNAPSHOTS), remove(Prefixes::RECORDED)] }
     }
 
+    /// A key cannot contain `@`, so `db@1.0.0` gets `db/1.0.0`. A name that ends like that gets a
+    /// further `~`, which no version has, so that no two snapshots share a key.
     fn key_below(&self, prefix: &str) -> String {
-        format!("{prefix}{}", self.snapshot.replace('@', "/"))
+        if self.snapshot.contains('@') {
+            return format!("{prefix}{}", self.snapshot.replace('@', "/"));
+        }
+        let last = self.snapshot.rsplit_once('/').map(|(_, last)| last.trim_end_matches('~'));
+        let looks_versioned = last.is_some_and(|it| it.parse::<Version>().is_ok());
+        format!("{prefix}{}{}", self.snapshot, if looks_versioned { "~" } else { "" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SnapshotRecord;
+
+    #[test]
+    fn a_name_that_ends_like_a_version_has_its_own_key() {
+        for (name, version, key) in [
+            ("db", None, ".recorded/db"),
+            ("db/main", None, ".recorded/db/main"),
+            ("db", Some("1.0.0"), ".recorded/db/1.0.0"),
+            ("db/1.0.0", None, ".recorded/db/1.0.0~"),
+            ("db/1.0.0~", None, ".recorded/db/1.0.0~~"),
+            ("db/2027-01-31T02:00:00Z", None, ".recorded/db/2027-01-31T02:00:00Z~"),
+        ] {
+            let record = SnapshotRecord::new(name, version, None);
+            assert_eq!(record.key(), key);
+            assert!(record.has_valid_keys(), "{key}");
+        }
     }
 }
