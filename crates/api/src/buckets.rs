@@ -9,6 +9,8 @@ use std::{collections::BTreeMap, fmt::Display};
 
 /// The read-only bucket with the results of jobs, below `JOB/`.
 pub const JOBS_BUCKET: &str = "polity-jobs";
+/// A grant that may write this name may write every bucket.
+pub const ALL_BUCKETS: &str = "polity-buckets";
 /// The field of the metadata that marks a name in the catalog as that of a bucket.
 pub const BUCKET_FIELD: &str = "polity-bucket";
 pub const KEY_BYTES: usize = 1_024;

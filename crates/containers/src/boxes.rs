@@ -34,10 +34,10 @@ const SUBORDINATE_IMAGES: &str = "subordinate-images";
 const ABSENT_ENTRY: &str = "/absent-entry";
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Brings an object with all below it into the node's store, or says why it cannot.
+/// Brings an object with all its blocks into the node's store, or says why it cannot.
 pub type Fetch = Arc<dyn Fn(Cid) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// A cheap copy.
+/// The boxes of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Boxes {
     pub(crate) shared: Arc<Shared>,
@@ -71,7 +71,7 @@ pub struct BoxSpec {
     /// Addresses that the box takes for its own, so that the node can listen at them.
     pub addresses: Vec<Ipv4Addr>,
     pub limits: Resources,
-    /// What [`RunningBox::terminate`] sends in the place of SIGTERM.
+    /// The signal that [`RunningBox::terminate`] sends instead of SIGTERM.
     pub stop_signal: Option<String>,
     pub gpus: Option<Arc<GpuLease>>,
 }
@@ -133,7 +133,7 @@ impl Boxes {
         Ok(Some(Arc::new(lease)))
     }
 
-    /// Whether boxes have limits here. The first call makes an empty box to find that out.
+    /// Whether boxes have limits here. The first call creates an empty box to find that out.
     ///
     /// # Errors
     /// Why this node runs no boxes, and what would change that.
@@ -296,10 +296,10 @@ impl Boxes {
             .map_or(Ok(()), |owner| self.shared.ids.chown(path, owner))
     }
 
-    /// Makes a box. Its program waits for [`RunningBox::start`].
+    /// Creates a box. Its program waits for [`RunningBox::start`].
     ///
     /// # Errors
-    /// What the system has refused.
+    /// If the system refuses a step.
     pub async fn create(
         &self,
         program: &BoxProgram,
@@ -370,7 +370,8 @@ fn can_act_as(program: &BoxProgram, uid: u32) -> bool {
     program.uid == 0 || program.uid == uid
 }
 
-/// Those of the image's directory, unless that would take the state away from the program.
+/// The owner and mode of the image's directory, unless that would take the state away from the
+/// program.
 fn state_owner_and_mode(
     program: &BoxProgram,
     image: &UnpackedImage,

@@ -20,7 +20,7 @@ const V2_CONTROLLERS: [&str; 3] = ["memory", "cpu", "pids"];
 const NODE_GROUP: &str = "polity-node";
 const PERIOD_US: u64 = 100_000;
 /// The kernel takes no higher limit of processes.
-const MOST_PROCESSES: u64 = 4 << 20;
+const MAX_PROCESSES: u64 = 4 << 20;
 /// Polls of the freezer, 1 ms apart.
 const FREEZE_POLLS: u32 = 5_000;
 
@@ -135,7 +135,7 @@ impl Cgroup {
             ("memory.memsw.limit_in_bytes", "memory.swap.max"),
             if is_v2 { 0 } else { limits.memory_bytes },
         ))?;
-        self.write(("pids.max", "pids.max"), limits.processes.min(MOST_PROCESSES))?;
+        self.write(("pids.max", "pids.max"), limits.processes.min(MAX_PROCESSES))?;
         match self.write(("cpu.cfs_quota_us", "cpu.max"), quota) {
             // Version 1 refuses a limit above that of the node, which holds then.
             Err(error) if !is_v2 && error.kind() == io::ErrorKind::InvalidInput => Ok(()),
@@ -157,7 +157,7 @@ impl Cgroup {
         (self.file(("freezer.state", "cgroup.freeze")), texts[usize::from(frozen)])
     }
 
-    /// Returns when all processes stand still, or go on.
+    /// Returns when all processes are frozen, or thawed.
     pub(crate) fn set_frozen(&self, frozen: bool) -> io::Result<()> {
         let (file, text) = self.freezer(frozen);
         for _ in 0..FREEZE_POLLS {

@@ -33,7 +33,7 @@ impl Gpus {
         Self { cdi_dirs, lent: Mutex::default(), returned: Notify::new() }
     }
 
-    /// Reads the files anew each time, because an update of the driver changes them.
+    /// Reads the files each time, because an update of the driver changes them.
     pub(crate) async fn lease(self: &Arc<Self>, count: usize) -> io::Result<GpuLease> {
         let dirs = self.cdi_dirs.clone();
         let Inventory { gpus, problems } = blocking(move || Inventory::read(&dirs)).await?;

@@ -41,7 +41,7 @@ pub(crate) struct Images {
     unpacking: Mutex<()>,
 }
 
-/// An image that stays on the disk while this exists. A cheap copy.
+/// An image that stays on the disk while this exists. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct UnpackedImage {
     pub(crate) tree: PathBuf,
@@ -114,7 +114,7 @@ impl Images {
         fs::write(dir.join(SIZE), size_bytes.to_string())
     }
 
-    /// Removes unfinished images, and unused ones until so many bytes more stay within the limit.
+    /// Removes unfinished images, and unused ones until `wanted_bytes` more fit within the limit.
     fn make_room(&self, wanted_bytes: u64) -> io::Result<()> {
         let (mut whole, mut total) = (Vec::new(), wanted_bytes);
         for entry in disk::if_present(fs::read_dir(&self.dir))?.into_iter().flatten() {

@@ -160,7 +160,7 @@ impl RunningBox {
         .await?
     }
 
-    /// Returns when all processes of the box stand still, or go on.
+    /// Returns when all processes of the box are frozen, or thawed.
     ///
     /// # Errors
     /// If a process hangs in the kernel.
@@ -175,7 +175,7 @@ impl RunningBox {
 
     pub async fn remove(self) {
         if let Err(error) = try_blocking(move || drop(self)).await {
-            tracing::warn!(%error, "a box was not removed in good order");
+            tracing::warn!(%error, "a box was not removed cleanly");
         }
     }
 }

@@ -42,7 +42,7 @@ pub(crate) struct LoadedProgram {
 
 fn decode(bytes: &[u8]) -> Result<(Service, BoxProgram), String> {
     let service = Service::decode(bytes).map_err(|error| error.to_string())?;
-    let program = service.as_box().cloned().ok_or("the service is no box")?;
+    let program = service.as_box().cloned().ok_or("the service is not a box")?;
     Ok((service, program))
 }
 
@@ -252,9 +252,9 @@ impl Boxes {
     }
 }
 
-async fn read(pipe: pipe::Receiver, bytes: &mut Vec<u8>, most: u64) -> io::Result<()> {
-    let count = pipe.take(most.saturating_add(1)).read_to_end(bytes).await?;
-    if count as u64 > most { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(()) }
+async fn read(pipe: pipe::Receiver, bytes: &mut Vec<u8>, max_bytes: u64) -> io::Result<()> {
+    let count = pipe.take(max_bytes.saturating_add(1)).read_to_end(bytes).await?;
+    if count as u64 > max_bytes { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(()) }
 }
 
 fn write_inputs(top: &Path, inputs: &[(String, Bytes)]) -> io::Result<()> {

@@ -20,7 +20,7 @@ const BACKLOG: u32 = 256;
 const HANDSHAKE: Duration = Duration::from_millis(200);
 const HANDSHAKES: u32 = 300;
 
-/// A cheap copy.
+/// Opens sockets in the network of a box. Cheap to clone.
 #[derive(Clone)]
 pub struct Sockets(Arc<(Mutex<Channel>, OwnedFd)>);
 

@@ -10,10 +10,10 @@ use std::{
 };
 
 /// An empty file takes no block, but an inode.
-const LEAST_BYTES: u64 = 4_096;
+const MIN_BYTES: u64 = 4_096;
 
-/// Visits a directory and all below it, each directory before its content. What vanishes meanwhile is
-/// left out.
+/// Visits a directory and all below it, each directory before its content. Entries that vanish
+/// meanwhile are skipped.
 pub(crate) fn walk(
     top: &Path,
     mut visit: impl FnMut(&Path, &Metadata) -> io::Result<()>,
@@ -38,7 +38,7 @@ pub(crate) fn walk(
 pub fn state_bytes(dir: &Path) -> io::Result<u64> {
     let mut total = 0;
     walk(dir, |path, metadata| {
-        total += (metadata.blocks() * 512).max(LEAST_BYTES);
+        total += (metadata.blocks() * 512).max(MIN_BYTES);
         if metadata.is_dir() { make_readable(path, metadata) } else { Ok(()) }
     })?;
     Ok(total)

@@ -185,7 +185,7 @@ fn check_rule<'a>(
 fn check_path(path: &str, data_dirs: &[PathBuf]) -> Result<(), String> {
     let named = shown(path);
     if check_absolute_path(path).is_err() {
-        return Err(format!("'{named}' is no plain absolute path; write it like /srv/app"));
+        return Err(format!("'{named}' is not a plain absolute path; write it like /srv/app"));
     }
     // Every run resolves the path again, and reports it if that fails.
     let real = resolve(Path::new(path)).unwrap_or_else(|_| path.into());

@@ -37,7 +37,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
 /// How often the node measures `out/`.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
-/// The most that the node reads from a pipe at once: all that a pipe can hold by default.
+/// The maximum size of one read from a pipe: all that a pipe can hold by default.
 const READ_BYTES: u64 = 1 << 20;
 
 /// Runs the allowed program on this thread, until it ends or `is_dropped` returns true.
@@ -224,12 +224,12 @@ struct OutputStreams {
 }
 
 impl OutputStreams {
-    fn new(child: &mut Child, most_bytes: u64) -> io::Result<Self> {
+    fn new(child: &mut Child, max_bytes: u64) -> io::Result<Self> {
         let pipes =
             [child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from)];
         pipes.iter().flatten().try_for_each(|pipe| ioctl_fionbio(pipe, true))?;
         let pipes = pipes.map(|pipe| pipe.map(File::from));
-        Ok(Self { pipes, bytes: Default::default(), bytes_left: most_bytes })
+        Ok(Self { pipes, bytes: Default::default(), bytes_left: max_bytes })
     }
 
     fn wait(&self) -> io::Result<()> {
@@ -245,9 +245,9 @@ impl OutputStreams {
     fn read(&mut self) -> io::Result<bool> {
         for (slot, bytes) in self.pipes.iter_mut().zip(&mut self.bytes) {
             let Some(pipe) = slot else { continue };
-            let (before, most) = (bytes.len(), READ_BYTES.min(self.bytes_left.saturating_add(1)));
-            match pipe.take(most).read_to_end(bytes) {
-                Ok(count) if (count as u64) < most => *slot = None,
+            let (before, limit) = (bytes.len(), READ_BYTES.min(self.bytes_left.saturating_add(1)));
+            match pipe.take(limit).read_to_end(bytes) {
+                Ok(count) if (count as u64) < limit => *slot = None,
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
                 Ok(_) | Err(_) => {}
             }

@@ -78,7 +78,7 @@ impl TryFrom<String> for RuleKey {
             return Ok(Self::Owner);
         }
         text.parse().map(Self::Key).map_err(|_| {
-            format!("'{}' is no key; write \"owner\" or a whole key, z6Mk…", shown(&text))
+            format!("'{}' is not a key; write \"owner\" or a whole key, z6Mk…", shown(&text))
         })
     }
 }

@@ -26,7 +26,7 @@ const PREPARED: usize = 256;
 /// run takes a thread for blocking work; the caller bounds their number.
 pub struct NativeRuntime {
     allowed: Vec<Arc<Allowed>>,
-    /// `None` for bytes that are no allowed path.
+    /// `None` for bytes that are not an allowed path.
     prepared: Mutex<VecDeque<(Cid, Option<Arc<Allowed>>)>>,
 }
 
@@ -35,7 +35,7 @@ impl NativeRuntime {
         Self { allowed: allowed.into_iter().map(Arc::new).collect(), prepared: Mutex::default() }
     }
 
-    /// Like [`Runtime::run`], with a sentence where that has only a [`NoResult`].
+    /// Like [`Runtime::run`], with a message where that has only a [`NoResult`].
     pub(crate) async fn run_or_explain(&self, request: RunRequest) -> Result<RunResult, Error> {
         run(self.remember(request.program, &request.bytes), request).await
     }
@@ -78,13 +78,13 @@ impl Runtime for NativeRuntime {
         let prepared = lock(&self.prepared);
         let found = prepared.iter().find(|(known, _)| *known == program).cloned();
         let runner = |(_, allowed)| -> PreparedProgram {
-            Box::new(move |request| run(allowed, request).map(without_sentence).boxed())
+            Box::new(move |request| run(allowed, request).map(without_message).boxed())
         };
         future::ready(found.map(runner)).boxed()
     }
 
     fn run(&self, request: RunRequest) -> Answer<'_, RunResult> {
-        self.run_or_explain(request).map(without_sentence).boxed()
+        self.run_or_explain(request).map(without_message).boxed()
     }
 }
 
@@ -96,7 +96,7 @@ async fn run(allowed: Option<Arc<Allowed>>, request: RunRequest) -> Result<RunRe
     blocking(move || process::run(&allowed, request, &|| watched.strong_count() == 0)).await?
 }
 
-fn without_sentence(result: Result<RunResult, Error>) -> RunResult {
+fn without_message(result: Result<RunResult, Error>) -> RunResult {
     result.unwrap_or_else(|error| {
         tracing::warn!(%error, "a native program gave no result");
         RunResult::NoResult(match error {

@@ -199,13 +199,13 @@ impl TreeCopy {
     }
 }
 
-/// At most `most` of the names in a directory that is open for reading.
-pub(crate) fn names_in(directory: &OwnedFd, most: usize) -> io::Result<Vec<Box<OsStr>>> {
+/// At most `limit` of the names in a directory that is open for reading.
+pub(crate) fn names_in(directory: &OwnedFd, limit: usize) -> io::Result<Vec<Box<OsStr>>> {
     let mut names = Vec::new();
     for entry in Dir::read_from(directory)? {
         let entry = entry?;
         let name = OsStr::from_bytes(entry.file_name().to_bytes());
-        if names.len() == most {
+        if names.len() == limit {
             break;
         }
         if name != "." && name != ".." {

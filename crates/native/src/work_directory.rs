@@ -66,7 +66,7 @@ impl WorkDirectory {
 
     /// Whether `out/` has too many files or bytes. The program is changing it, so this skips the
     /// entries that it cannot read; [`Self::results`] has the last word.
-    pub(crate) fn exceeds(&self, most_bytes: u64) -> bool {
+    pub(crate) fn exceeds(&self, max_bytes: u64) -> bool {
         let (mut open, mut count, mut bytes) = (vec![self.path.join(OUT)], 0, 0_u64);
         while let Some(directory) = open.pop() {
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
@@ -76,7 +76,7 @@ impl WorkDirectory {
                     Err(_) => continue,
                 }
                 count += 1;
-                if count > limits::OUTPUTS || bytes > most_bytes {
+                if count > limits::OUTPUTS || bytes > max_bytes {
                     return true;
                 }
             }
@@ -85,8 +85,8 @@ impl WorkDirectory {
     }
 
     /// The regular files in `out/`, sorted; `None` if they exceed the limits.
-    pub(crate) fn results(&self, most_bytes: u64) -> io::Result<Option<Vec<(String, Bytes)>>> {
-        let mut copy = TreeCopy::with_bounds(limits::OUTPUTS, most_bytes);
+    pub(crate) fn results(&self, max_bytes: u64) -> io::Result<Option<Vec<(String, Bytes)>>> {
+        let mut copy = TreeCopy::with_bounds(limits::OUTPUTS, max_bytes);
         match copy.add(self.opened.as_fd(), OUT.as_ref(), "") {
             Err(CopyError::Io(error)) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(error);

@@ -41,7 +41,7 @@ use store::{AccountStore, owner_of};
 use tokio::sync::SetOnce;
 
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 128, strangers: 0, per_peer: 16 };
-/// What one party can make this node store in a day: about 200,000 bills.
+/// The bytes that one party can make this node store in a day: about 200,000 bills.
 const DAILY_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub struct AccountService {
     config: Config,
     store: SetOnce<Arc<AccountStore>>,
     cursors: Mutex<BTreeMap<PublicKey, wire::Cursor>>,
-    /// For each party the number of a day, and the bytes of that day.
+    /// For each party, a day's number and the bytes received on that day.
     received: Mutex<BTreeMap<PublicKey, (u64, usize)>>,
 }
 

@@ -51,7 +51,7 @@ pub(crate) struct State {
     pub(crate) deliveries: Deliveries,
 }
 
-/// What other nodes have yet to hear of.
+/// The changes that other nodes have not heard of yet.
 #[derive(Default)]
 pub(crate) struct Changes {
     /// Accounts with new entries, and whether this machine made one without the other side.

@@ -1,11 +1,11 @@
 //! Checks a request that changes a bucket, stores its content, and turns it into a write.
 
-use crate::{ALL_BUCKETS, Buckets, check_write, keys, tree::Trees, write::Write};
+use crate::{Buckets, check_write, keys, tree::Trees, write::Write};
 use api::{
     ApiError,
     buckets::{
-        ATTRIBUTES_BYTES, Attributes, BucketChange, BucketError, DATA_BYTES, JOBS_BUCKET, MAX_KEYS,
-        MAX_PARTS, NewObject, ObjectInfo,
+        ALL_BUCKETS, ATTRIBUTES_BYTES, Attributes, BucketChange, BucketError, DATA_BYTES,
+        JOBS_BUCKET, MAX_KEYS, MAX_PARTS, NewObject, ObjectInfo,
     },
     request::{Caller, list::ChangeBucket},
 };

@@ -21,7 +21,10 @@ mod write;
 
 use api::{
     ApiError, NodeApi, Reply,
-    buckets::{BucketError, BucketInfo, DATA_BYTES, JOBS_BUCKET, Listed, ObjectData, ObjectPage},
+    buckets::{
+        ALL_BUCKETS, BucketError, BucketInfo, DATA_BYTES, JOBS_BUCKET, Listed, ObjectData,
+        ObjectPage,
+    },
     request::{
         Caller,
         list::{ChangeBucket, GetObject, ListBuckets, ListObjects, StoreBucketDirectory},
@@ -43,8 +46,6 @@ use work::buckets::BucketTable;
 
 /// Members of a cluster with earlier rules cannot read the inputs about buckets.
 const BUCKET_RULES: u32 = 8;
-/// A grant that may write this name may write every bucket.
-const ALL_BUCKETS: &str = "polity-buckets";
 const LOG_PAUSE_MS: u64 = 250;
 
 /// The capability.
@@ -109,11 +110,9 @@ impl Capability for Buckets {
             return String::new();
         }
         let mut text = MetricsText::default();
-        let (buckets, pending) = ("polity_buckets", "polity_bucket_pending_bytes");
-        text.header(buckets, "Buckets of this cluster", "gauge");
-        text.line(buckets, &[], count);
-        text.header(pending, "Size of the changes that no index contains yet", "gauge");
-        text.line(pending, &[], bytes);
+        text.gauge("polity_buckets", "Buckets of this cluster", count);
+        let help = "Size of the changes that no index contains yet";
+        text.gauge("polity_bucket_pending_bytes", help, bytes);
         text.into_string()
     }
 }

@@ -59,8 +59,8 @@ impl CatalogReplica {
         self.replace_with(change, None).await
     }
 
-    /// Writes an entry that survives concurrent writes of its name. Where that needs what this node
-    /// lacks, the last write wins: for another owner's name, under older rules, and for an entry whose
+    /// Writes an entry that survives concurrent writes of its name. Where this node cannot do that,
+    /// the last write wins: for another owner's name, under older rules, and for an entry whose
     /// copy exceeds a record.
     pub(crate) async fn add(&self, change: PendingWrite) -> Result<CheckedRecord, ApiError> {
         let has_rules = self.home().chain.ledger().rules_of_next_block() >= KV_RULES;

@@ -23,8 +23,8 @@ const MESSAGE_BYTES: usize = 24 << 10;
 const PAUSE_MS: u64 = 25;
 /// Messages whose records share one write to disk.
 const MESSAGES_AT_ONCE: usize = 64;
-/// Older records are no news, and could be replays of deleted ones.
-const NEWS_MS: u64 = 86_400_000;
+/// Older records are stale, and could be replays of deleted ones.
+const MAX_AGE_MS: u64 = 86_400_000;
 
 impl CatalogReplica {
     pub(crate) fn publish(&self, record: Bytes) {
@@ -77,8 +77,9 @@ impl CatalogReplica {
                 sources.resize(records.len(), source);
             }
             let now = self.home().clock.now();
-            let is_news = |record: &CheckedRecord| now.since_ms(record.number.time()) < NEWS_MS;
-            let results = self.merge_all(records, is_news).await?;
+            let is_recent =
+                |record: &CheckedRecord| now.since_ms(record.number.time()) < MAX_AGE_MS;
+            let results = self.merge_all(records, is_recent).await?;
             sources.into_iter().zip(results).for_each(|(source, it)| self.note_merged(source, &it));
         }
         bail!("the network has closed")

@@ -44,7 +44,7 @@ pub struct CatalogReplica(Arc<Shared>);
 
 pub struct Shared {
     catalog: Mutex<Catalog>,
-    /// Whoever changes the catalog holds this until the change is durable and merged.
+    /// A writer holds this until the change is durable and merged.
     journal: Arc<tokio::sync::Mutex<RecordJournal>>,
     peers: Peers,
     to_publish: mpsc::Sender<Bytes>,
@@ -69,7 +69,7 @@ impl Deref for CatalogReplica {
     }
 }
 
-/// What became of a record from elsewhere: whether it was new, or why it was refused.
+/// The result of merging a record from elsewhere: whether it was new, or why it was refused.
 type Merged = Result<bool, Refusal>;
 
 impl Capability for CatalogReplica {
@@ -122,7 +122,7 @@ impl CatalogReplica {
             context,
         }));
         tasks.spawn("the catalog for other nodes", replica.clone().serve()?);
-        tasks.spawn("the news of the catalog", replica.clone().gossip(gossip, published));
+        tasks.spawn("the gossip of the catalog", replica.clone().gossip(gossip, published));
         tasks.spawn("the repair of the catalog", replica.clone().reconcile_regularly());
         tasks.spawn("the concurrent additions of names", replica.clone().restore_additions());
         let (store, shard_manager) = (objects.store, objects.shard_manager);
@@ -151,13 +151,7 @@ impl CatalogReplica {
 
     /// The owner of this node.
     pub fn owner(&self) -> Result<PublicKey, ApiError> {
-        let owner = self
-            .home()
-            .chain
-            .ledger()
-            .roster()
-            .node(&self.home().key.public())
-            .map(|node| node.owner);
+        let owner = self.home().chain.ledger().roster().owner_of(&self.home().key.public());
         owner.ok_or_else(|| {
             ApiError::new(Code::NotAdmitted, "this node is not admitted to its network")
                 .next("see why with: polity status")

@@ -1,4 +1,4 @@
-//! Turns the names that users type into keys of the catalog, and records into what users see.
+//! Turns the names that users type into keys of the catalog, and records into descriptions.
 
 use api::{ApiError, Code, EntryInfo};
 use catalog::{Catalog, CheckedRecord, EntryKey};
@@ -10,7 +10,7 @@ use protocol::{
 };
 use std::sync::Arc;
 
-/// The view of one owner on the catalog.
+/// One owner's view of the catalog.
 pub(crate) struct NameResolver<'a> {
     pub(crate) me: PublicKey,
     pub(crate) ledger: &'a Ledger,
@@ -84,18 +84,17 @@ impl<'a> NameResolver<'a> {
             |what| ApiError::new(Code::NotFound, format!("{what} {}", printable(text, 300)));
         let versions = self.versions(owner, &name, 5);
         match versions.is_empty() {
-            true => {
-                missing("there is no name").next("see those of all owners with: polity name search")
-            }
+            true => missing("there is no name")
+                .next("see the names of all owners with: polity name search"),
             false => missing("no version matches")
                 .next(format!("the highest versions are {}", versions.join(", "))),
         }
     }
 
     /// The highest versions of a name, the highest first.
-    pub(crate) fn versions(&self, owner: PublicKey, name: &Name, most: usize) -> Vec<String> {
+    pub(crate) fn versions(&self, owner: PublicKey, name: &Name, limit: usize) -> Vec<String> {
         let all = self.catalog.versions(owner, name).into_iter().rev();
-        all.filter_map(|it| it.key.version.as_ref().map(ToString::to_string)).take(most).collect()
+        all.filter_map(|it| it.key.version.as_ref().map(ToString::to_string)).take(limit).collect()
     }
 
     pub(crate) fn describe(&self, checked: &CheckedRecord) -> EntryInfo {

@@ -1,4 +1,4 @@
-//! Takes the snapshots that `polity snapshot schedule` has planned. One that hangs holds up no other.
+//! Takes the snapshots that `polity snapshot schedule` has planned. A hung one delays no other.
 
 use api::NodeApi;
 use client::data::DataDir;

@@ -215,7 +215,7 @@ impl CatalogReplica {
             let request = match next {
                 Next::Ask(request) => request,
                 Next::Drop { ids, unsent } => {
-                    self.write_anew(unsent).await?;
+                    self.rewrite_records(unsent).await?;
                     self.clean_up(&ids).await?;
                     continue;
                 }

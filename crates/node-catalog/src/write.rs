@@ -116,7 +116,8 @@ impl CatalogReplica {
             }
         }
         let message = format!("a node of the name's owner must sign this, and {problem}");
-        Err(ApiError::new(Code::Unavailable, message).next("see who is there: polity node list"))
+        Err(ApiError::new(Code::Unavailable, message)
+            .next("see which nodes are online: polity node list"))
     }
 
     /// Merges the record that another node has signed on request.
@@ -172,7 +173,7 @@ impl CatalogReplica {
         let written = async {
             let ForwardedWrite { grant, name, version, entry, only_if_absent } = write;
             let key = EntryKey { owner: self.owner()?, name, version };
-            let holder = self.home().chain.ledger().roster().node(&peer).map(|node| node.owner);
+            let holder = self.home().chain.ledger().roster().owner_of(&peer);
             let allowed = holder.map_or(Ok(false), |holder| self.check_grant(&grant, holder, &key));
             let refuse = |reason: String| ApiError::new(Code::Refused, reason);
             if !allowed.map_err(|refusal| refuse(refusal.to_string()))? {
@@ -188,7 +189,7 @@ impl CatalogReplica {
     }
 
     /// Writes records of this node again, with new numbers.
-    pub(crate) async fn write_anew(
+    pub(crate) async fn rewrite_records(
         &self,
         records: Vec<Arc<CheckedRecord>>,
     ) -> Result<(), ApiError> {

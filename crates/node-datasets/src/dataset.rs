@@ -216,7 +216,7 @@ impl Dataset {
 impl Inquiry<'_> {
     fn owners(&self, nodes: &[PublicKey]) -> BTreeSet<PublicKey> {
         // A node without an owner stands for itself, so it is nobody's partner.
-        nodes.iter().map(|node| members::owner_of(self.roster, node).unwrap_or(*node)).collect()
+        nodes.iter().map(|node| self.roster.owner_of(node).unwrap_or(*node)).collect()
     }
 
     pub(crate) fn log_entry(&self, refusal: Option<String>) -> DatasetLogEntry {

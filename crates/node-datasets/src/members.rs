@@ -9,10 +9,6 @@ const NAME_CHARS: usize = 64;
 /// The minimum length of a key's beginning or end.
 const KEY_PART_CHARS: usize = 8;
 
-pub(crate) fn owner_of(roster: &Roster, node: &PublicKey) -> Option<PublicKey> {
-    roster.node(node).map(|record| record.owner)
-}
-
 /// The name of an owner, or of a node's owner. If another owner has the same name, it is the end of
 /// the key. [`find_owner`] accepts both.
 pub(crate) fn name(roster: &Roster, key: &PublicKey) -> String {

@@ -1,4 +1,4 @@
-//! Makes the receipt of a question.
+//! Builds the receipt of a question.
 
 use api::ApiError;
 use identity::Signed;

@@ -1,4 +1,4 @@
-//! Amounts that running questions hold: parts of a budget, or places of a party.
+//! Amounts that running questions hold: parts of a budget, or a party's slots.
 
 use concurrency::lock;
 use std::{collections::BTreeMap, sync::Mutex};

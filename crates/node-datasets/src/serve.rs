@@ -161,8 +161,7 @@ impl Datasets {
     }
 
     pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
-        members::owner_of(self.context.home.chain.ledger().roster(), &node)
-            .ok_or_else(|| no_member(node))
+        self.context.home.chain.ledger().roster().owner_of(&node).ok_or_else(|| not_a_member(node))
     }
 
     pub(crate) fn party_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
@@ -172,11 +171,11 @@ impl Datasets {
             .ledger()
             .roster()
             .party_of_node(&node)
-            .ok_or_else(|| no_member(node))
+            .ok_or_else(|| not_a_member(node))
     }
 }
 
-fn no_member(node: PublicKey) -> Failure {
+fn not_a_member(node: PublicKey) -> Failure {
     Failure::Refused(format!(
         "…{} is not a member of the network; see: polity node list",
         node.short()

@@ -157,7 +157,7 @@ impl Fleet {
     ) -> Result<Bytes, ApiError> {
         let entry = self.archive.get(job).ok_or_else(|| {
             ApiError::new(Code::NotFound, format!("this node knows no command {job}"))
-                .next("see which there are with: polity job list")
+                .next("list the jobs with: polity job list")
         })?;
         let read = self.home().fetcher.read_file(part(&entry), &[], limits::RECEIPT_BYTES as u64);
         read.await.map_err(internal)

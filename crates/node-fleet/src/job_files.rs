@@ -12,12 +12,9 @@ const FILE_BYTES: usize = 64 << 10;
 pub(crate) fn read_files<T: serde::Serialize + serde::de::DeserializeOwned>(
     dir: &Path,
 ) -> anyhow::Result<BTreeMap<JobId, T>> {
-    let names = match RealDisk.names(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        names => names.with_context(|| dir.display().to_string())?,
-    };
+    let names = disk::if_present(RealDisk.names(dir)).with_context(|| dir.display().to_string())?;
     let mut all = BTreeMap::new();
-    for name in names {
+    for name in names.unwrap_or_default() {
         let (Ok(job), path) = (name.parse(), dir.join(&name)) else { continue };
         let bytes = RealDisk.read(&path).with_context(|| path.display().to_string())?;
         match canonical::decode(&bytes, FILE_BYTES) {

@@ -188,7 +188,7 @@ impl Fleet {
             None => self.archived_status(job).await?,
         };
         // The ledger cannot check the follow-ups of a command that it has dropped.
-        let home = ledger.roster().node(&status.order.payload.home).map(|node| node.owner);
+        let home = ledger.roster().owner_of(&status.order.payload.home);
         let may_follow = [Some(Job::submitter(&status.order)), home];
         let checked = ledger.command(job).map_or(&[][..], |record| &record.follow_ups);
         let follows = |other: &CommandSummary| {
@@ -200,7 +200,8 @@ impl Fleet {
         Ok(CommandInfo { status, time, follow_ups })
     }
 
-    /// The wanted commands of the ledger, and those that only the archive has. The latest is first.
+    /// The wanted commands of the ledger, and those that only the archive has. The latest comes
+    /// first.
     pub(crate) fn summaries(
         &self,
         ledger: &Ledger,

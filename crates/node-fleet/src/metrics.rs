@@ -12,7 +12,7 @@ use protocol::{
 
 pub(crate) fn text(fleet: &Fleet) -> String {
     let (ledger, mut text) = (fleet.home().chain.ledger(), MetricsText::default());
-    if let Some(owner) = ledger.roster().node(&fleet.context.me()).map(|node| node.owner) {
+    if let Some(owner) = ledger.roster().owner_of(&fleet.context.me()) {
         write_devices(&mut text, fleet, &ledger, owner);
         write_commands(&mut text, &ledger, owner, fleet.context.me());
     }

@@ -27,7 +27,7 @@ pub(crate) struct LoadedProgram<'a> {
 }
 
 pub(crate) enum NotLoaded {
-    /// Another try may succeed.
+    /// A retry may succeed.
     Later(String),
     Refused(String),
 }

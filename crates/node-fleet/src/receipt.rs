@@ -1,4 +1,4 @@
-//! Makes the receipt of a command from the blocks of this node.
+//! Builds the receipt of a command from the blocks of this node.
 
 use crate::Fleet;
 use api::{ApiError, Code};

@@ -60,13 +60,13 @@ impl Resender {
         }
     }
 
-    /// Waits until `news` changes, or a transaction is due again.
+    /// Waits until `changes` has a new value, or a transaction is due again.
     ///
     /// # Errors
-    /// If the sender of `news` is gone.
-    pub(crate) async fn wait<T>(&self, news: &mut watch::Receiver<T>) -> anyhow::Result<()> {
+    /// If the sender of `changes` is gone.
+    pub(crate) async fn wait<T>(&self, changes: &mut watch::Receiver<T>) -> anyhow::Result<()> {
         tokio::select! {
-            changed = news.changed() => Ok(changed?),
+            changed = changes.changed() => Ok(changed?),
             () = tokio::time::sleep(INTERVAL), if !self.sent.is_empty() => Ok(()),
         }
     }

@@ -9,9 +9,9 @@ use protocol::{
 };
 use std::time::{Duration, Instant};
 
-/// How often the node looks whether it has waited long enough for a device.
+/// How often the node checks whether it has waited long enough for a device.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// For so long after its start, the node cannot tell which devices are offline.
+/// For this long after its start, the node cannot tell which devices are offline.
 const CONNECT_TIME: Duration = Duration::from_secs(10);
 
 impl Fleet {

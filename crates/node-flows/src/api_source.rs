@@ -18,12 +18,12 @@ const SENDERS: usize = 256;
 /// Bytes of a sender's name.
 const SENDER_BYTES: usize = 64;
 
-/// What such a source remembers from one request to the next.
+/// The state that such a source keeps between requests.
 #[derive(Default, Serialize, Deserialize)]
 struct Position {
-    /// The one that sent last comes last.
+    /// The most recent sender comes last.
     senders: VecDeque<(String, u64)>,
-    /// Of a table.
+    /// The header line of a table.
     header: Option<String>,
 }
 
@@ -142,7 +142,7 @@ fn bytes_of(text: String, base64: Option<String>) -> Result<bytes::Bytes, ApiErr
         return Err(ApiError::new(Code::Refused, "send either 'text' or 'base64', not both"));
     }
     let bytes = data_encoding::BASE64.decode(base64.as_bytes());
-    let invalid = |error| ApiError::new(Code::Refused, format!("'base64' is no Base64: {error}"));
+    let invalid = |error| ApiError::new(Code::Refused, format!("'base64' is not Base64: {error}"));
     Ok(bytes.map_err(invalid)?.into())
 }
 

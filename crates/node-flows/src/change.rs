@@ -15,7 +15,7 @@ pub(crate) struct RunningStage {
     pub(crate) version: u32,
     pub(crate) code: StageCode,
     pub(crate) limits: Limits,
-    /// That of some shard.
+    /// The state of one of its shards.
     pub(crate) state: Option<StateFile>,
 }
 
@@ -36,7 +36,7 @@ impl FlowHandle {
             return Err(ApiError::new(Code::Duplicate, message).next(format!(
                 "to keep the state, change a stage with 'polity stream swap {name} --stage STAGE' and \
                  --run FILE, --with NAME=VALUE or --rules FILE. Otherwise give this flow another name \
-                 with --name, or begin anew with --restart"
+                 with --name, or start over with --restart"
             )));
         }
         if let Some(sink) = self.read(|flow| flow.too_late_sink(&spec))? {

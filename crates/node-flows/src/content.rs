@@ -44,14 +44,14 @@ impl Flows {
         self.load_from(file, &[], limits::TASK_OUTPUT_BYTES).await
     }
 
-    /// Reads a file that `holders` have written, and that may have so many bytes.
+    /// Reads a file that `holders` have written, and that has at most `max_bytes`.
     pub(crate) async fn load_from(
         &self,
         file: Cid,
         holders: &[PublicKey],
-        most_bytes: u64,
+        max_bytes: u64,
     ) -> Result<Bytes, Fault> {
-        let read = self.home().fetcher.read_file(file, &self.peers(holders), most_bytes).await;
+        let read = self.home().fetcher.read_file(file, &self.peers(holders), max_bytes).await;
         read.map_err(|error| missing(file, error))
     }
 
@@ -68,9 +68,9 @@ impl Flows {
         &self,
         file: Cid,
         holders: &[PublicKey],
-        most_bytes: u64,
+        max_bytes: u64,
     ) -> Result<u64, Fault> {
-        let size = self.home().fetcher.fetch_file(file, &self.peers(holders), most_bytes).await;
+        let size = self.home().fetcher.fetch_file(file, &self.peers(holders), max_bytes).await;
         size.map_err(|error| missing(file, error))
     }
 

@@ -20,10 +20,10 @@ const FILES_AT_ONCE: usize = 8;
 /// The first batch that a reader wants.
 #[derive(Clone, Copy)]
 pub(crate) enum Seek {
-    /// The one with the line after so many lines.
+    /// The batch with the line after that many lines.
     After(u64),
     Number(u64),
-    /// The first of this time or later.
+    /// The first batch at or after this time.
     Time(Time),
 }
 
@@ -56,7 +56,7 @@ enum Found {
     Sealed(Cid),
 }
 
-fn find(stream: &Stream, seek: Seek, most: usize) -> Found {
+fn find(stream: &Stream, seek: Seek, limit: usize) -> Found {
     let sealed = stream.segments.partition_point(|segment| {
         let last_number = segment.first_batch + SEGMENT_BATCHES as u64 - 1;
         seek.is_beyond(segment.span.end, last_number, segment.last_time)
@@ -66,7 +66,7 @@ fn find(stream: &Stream, seek: Seek, most: usize) -> Found {
     }
     let is_before = |batch: &Batch| seek.is_beyond(batch.span.end, batch.number, batch.time);
     let at = stream.recent.partition_point(is_before);
-    Found::Recent(stream.recent.range(at..).take(most).cloned().collect())
+    Found::Recent(stream.recent.range(at..).take(limit).cloned().collect())
 }
 
 impl FlowHandle {
@@ -79,20 +79,20 @@ impl FlowHandle {
         self.read(|flow| flow.streams.get(name).map(read))?.ok_or(Fault::Outdated)
     }
 
-    /// Up to `most` batches in a row, from the wanted one or the first that the cluster keeps. Empty
-    /// only if there is none.
+    /// Up to `limit` batches in a row, from the wanted one or the first that the cluster keeps.
+    /// Empty only if there is none.
     pub(crate) async fn batches(
         &self,
         name: &str,
         seek: Seek,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<Batch>, Fault> {
-        match self.read_stream(name, |stream| find(stream, seek, most))? {
+        match self.read_stream(name, |stream| find(stream, seek, limit))? {
             Found::Recent(batches) => Ok(batches),
             Found::Sealed(cid) => {
                 let batches = self.flows.load_segment(cid).await?;
                 let at = seek.position(&batches);
-                Ok(batches.into_iter().skip(at).take(most).collect())
+                Ok(batches.into_iter().skip(at).take(limit).collect())
             }
         }
     }
@@ -102,17 +102,17 @@ impl FlowHandle {
     }
 
     /// The lines of a stream after the first `after`, up to line `until`. Stops after the batch with
-    /// which they have `most_bytes`. Empty only if the stream has none of them.
+    /// which they have `max_bytes`. Empty only if the stream has none of them.
     pub(crate) async fn lines(
         &self,
         name: &str,
         after: u64,
         until: u64,
-        most_bytes: u64,
+        max_bytes: u64,
     ) -> Result<Vec<Piece>, Fault> {
         let (mut wanted, mut next, mut bytes) = (Vec::new(), after, 0);
         let is_enough =
-            |next, bytes, count| next >= until || bytes >= most_bytes || count >= READ_BATCHES;
+            |next, bytes, count| next >= until || bytes >= max_bytes || count >= READ_BATCHES;
         while !is_enough(next, bytes, wanted.len()) {
             let batches = self.batches(name, Seek::After(next), SEGMENT_BATCHES).await?;
             // Lines were taken back or dropped since the caller looked.
@@ -133,7 +133,7 @@ impl FlowHandle {
         pieces.buffered(FILES_AT_ONCE).try_collect().await
     }
 
-    /// The place after so many lines of a stream.
+    /// The offset after that many lines of a stream.
     pub(crate) async fn offset_after(&self, name: &str, lines: u64) -> Result<Offset, Fault> {
         match self.batch(name, Seek::After(lines)).await? {
             None => self.read_stream(name, |stream| stream.end),

@@ -134,10 +134,10 @@ impl Flows {
 
 fn no_flow(name: &str) -> ApiError {
     ApiError::new(Code::NotFound, format!("there is no flow named {name:?}"))
-        .next("see which there are with: polity stream list")
+        .next("list the flows with: polity stream list")
 }
 
-/// The error for a name that a flow does not have. `kind` is `stage`, for instance.
+/// The error for a name that a flow does not have. `kind` is a word such as `stage`.
 fn no_part<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a String>) -> ApiError {
     let known: Vec<_> = known.map(String::as_str).collect();
     let error = ApiError::new(Code::NotFound, format!("the flow has no {kind} named {name:?}"));

@@ -17,11 +17,11 @@ use work::{
 
 /// How long before the end of its order a flow warns.
 const WARNING_MS: u64 = 2 * 86_400_000;
-/// A sink whose oldest line has waited so long is worth a notice.
+/// A sink whose oldest line has waited this long is worth a notice.
 const SLOW_SINK_MS: u64 = 30_000;
-/// Likewise a source of files that has found nothing for so long.
+/// Likewise a source of files that has found nothing for this long.
 const SILENT_SOURCE_MS: u64 = 3_000;
-/// Likewise a shard that is so far behind another one, in the time of the lines.
+/// Likewise a shard that is this far behind another one, in event time.
 const QUIET_SHARD_MS: i64 = 300_000;
 /// How long a source warns that it may have lost lines. Its dead lines stay longer.
 const LOSS_MS: u64 = 86_400_000;
@@ -244,7 +244,7 @@ fn has_quiet_shard(stage: &Stage) -> bool {
 
 const NO_ORDER: &str = "the stages wait for a new standing order; no line is lost";
 
-/// Says when an order with so many tasks should have been renewed.
+/// Warns if an order with that many tasks should have been renewed.
 fn order_warning(order: &FlowOrder, tasks: u32, now: Time) -> Option<(NoticeLevel, String)> {
     let halt = if now >= order.last_use() {
         return Some((NoticeLevel::Retrying, NO_ORDER.into()));

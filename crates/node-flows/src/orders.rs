@@ -16,8 +16,8 @@ use work::{
 /// Tasks after which an order is renewed, because the home has them all in memory until its end. While
 /// no machine has the owner's key it goes on, up to [`protocol::limits::ADDITIONS`] steps.
 pub(crate) const ORDER_TASKS: u32 = 4_096;
-/// The pause between two looks at the age of the orders.
-const LOOK: Duration = Duration::from_secs(1);
+/// The pause between two checks of the age of the orders.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl FlowHandle {
     /// Keeps orders open for as long as the flow exists, whenever this machine has the owner's key.
@@ -35,7 +35,7 @@ impl FlowHandle {
                         self.open_order(node, terms).await?;
                     }
                 }
-                None => drop(tokio::time::timeout(LOOK, changes.changed()).await),
+                None => drop(tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await),
             }
         }
     }

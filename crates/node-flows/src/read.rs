@@ -1,4 +1,4 @@
-//! Gives the lines of a stream to clients.
+//! Serves the lines of a stream to clients.
 
 use crate::{Fault, FlowHandle, history::Seek, no_part};
 use api::{ApiError, StreamLines, StreamPage, path::STREAM_WAIT_MS, request::list::ReadStream};
@@ -11,7 +11,7 @@ const PAGE_BYTES: u64 = 2 << 20;
 /// How often a page is read again because lines were taken back meanwhile.
 const TRIES: usize = 16;
 
-/// What a stream has for one reader.
+/// The lines that a stream has for one reader.
 struct Offer {
     kept_lines: Option<u64>,
     after: u64,
@@ -36,7 +36,7 @@ impl Offer {
         })
     }
 
-    fn has_news(&self) -> bool {
+    fn has_updates(&self) -> bool {
         self.until > self.after || self.kept_lines.is_some() || self.ended
     }
 }
@@ -64,13 +64,13 @@ impl FlowHandle {
         };
         let corrections = request.corrections.unwrap_or(corrections);
         let wait = Wait { agreed: request.agreed, depth: request.depth.unwrap_or(0) };
-        let news = self.until(|flow| {
+        let update = self.until(|flow| {
             Offer::of(flow, name, wait, after, corrections)
-                .is_none_or(|o| o.has_news())
+                .is_none_or(|o| o.has_updates())
                 .then_some(())
         });
         let longest = Duration::from_millis(request.wait_ms.unwrap_or(0).min(STREAM_WAIT_MS));
-        tokio::time::timeout(longest, news).await.unwrap_or(Ok(()))?;
+        tokio::time::timeout(longest, update).await.unwrap_or(Ok(()))?;
         for _ in 0..TRIES {
             let offer = self
                 .read(|flow| Offer::of(flow, name, wait, after, corrections))?

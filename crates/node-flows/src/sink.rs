@@ -44,7 +44,7 @@ fn state_of(flow: &Flow, name: &str, spec: &SinkSpec) -> Option<Sink> {
     flow.sinks.get(name).copied().filter(|_| flow.spec.sinks.get(name) == Some(spec))
 }
 
-/// The work for a sink that has so many lines, and its correction.
+/// The work for a sink that has that many lines, and its correction.
 fn next_work(flow: &Flow, name: &str, spec: &SinkSpec, lines: u64) -> Option<(SinkWork, u64)> {
     let Some(sink) = state_of(flow, name, spec) else { return Some((SinkWork::Disconnect, 0)) };
     let until = flow.offered_lines(&spec.input, spec.wait);
@@ -307,7 +307,7 @@ impl FlowHandle {
         Ok(held)
     }
 
-    /// Records that a client has had so many lines of a sink.
+    /// Records that a client has received that many lines of a sink.
     pub(crate) async fn acknowledge(
         &self,
         name: &str,

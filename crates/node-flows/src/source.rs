@@ -10,7 +10,7 @@ use work::flow::{Append, Flow, FlowUpdate, RunState};
 const CHUNK_BYTES: usize = 4 << 20;
 /// Characters that a batch keeps of the place where it was read.
 const ORIGIN_CHARS: usize = 300;
-/// The least time from one small batch to the next. Each costs the cluster two writes to disk.
+/// The minimum time from one small batch to the next. Each costs the cluster two writes to disk.
 const BATCH_MS: u64 = 5;
 /// A batch with fewer bytes is small.
 const SMALL_BYTES: usize = 64 << 10;
@@ -33,8 +33,8 @@ impl FlowHandle {
         for number in state.appends.. {
             let begun = Instant::now();
             let read = async {
-                let most_bytes = self.until(|flow| room_bytes(flow, name)).await?;
-                Ok::<_, Fault>(source.next(most_bytes).await?)
+                let max_bytes = self.until(|flow| room_bytes(flow, name)).await?;
+                Ok::<_, Fault>(source.next(max_bytes).await?)
             };
             let chunk = tokio::select! {
                 chunk = read => chunk?,

@@ -1,14 +1,15 @@
 //! Keeps a follower ready to take a flow over.
 //!
 //! Steps stay on the nodes that have run their program. When such a node dies, another one would have
-//! to fetch and compile the program first, and the flow would stand still for seconds.
+//! to fetch and compile the program first, and the flow would stall for seconds.
 
 use crate::{Fault, FlowHandle};
+use node_core::home::other_voters;
 use objects::Cid;
 use std::collections::BTreeSet;
 use work::flow::Flow;
 
-/// Pause before a machine looks again whether it votes, or can fetch a program.
+/// Pause before a machine checks again whether it votes, or can fetch a program.
 const RETRY_MS: u64 = 2_000;
 
 impl FlowHandle {
@@ -23,7 +24,9 @@ impl FlowHandle {
                 programs.difference(&done).next().copied()
             };
             let Ok(program) = self.until(next).await else { return };
-            if self.votes() {
+            // Only voters can lead, and a cluster has few of them.
+            let (_, votes) = other_voters(&self.home().cluster, self.home().key.public());
+            if votes {
                 match self.prepare(program).await {
                     Ok(()) => {
                         done.insert(program);
@@ -36,12 +39,6 @@ impl FlowHandle {
             }
             self.home().clock.pause(RETRY_MS).await;
         }
-    }
-
-    /// Only voters can lead, and a cluster has few of them.
-    fn votes(&self) -> bool {
-        let (me, status) = (self.home().key.public(), self.home().cluster.status());
-        status.members.iter().any(|member| member.node == me && member.votes)
     }
 
     async fn prepare(&self, program: Cid) -> Result<(), Fault> {

@@ -19,8 +19,8 @@ use work::{
     flow::{Flow, FlowUpdate, HISTORY_PART, ORDERS_PART, RunState},
 };
 
-/// The pause between two looks for batches whose time is over.
-const TRIM_LOOK: Duration = Duration::from_secs(10);
+/// The pause between two checks for expired batches.
+const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a temporary flow outlives the last request about it.
 const ABANDONED: Duration = Duration::from_secs(600);
 
@@ -152,7 +152,7 @@ impl FlowHandle {
         loop {
             let sealable =
                 self.until(|flow| flow.streams.keys().find(|name| flow.can_seal(name)).cloned());
-            if let Ok(stream) = tokio::time::timeout(TRIM_LOOK, sealable).await {
+            if let Ok(stream) = tokio::time::timeout(TRIM_INTERVAL, sealable).await {
                 self.seal(&stream?).await?;
             }
             if self.read(|flow| flow.can_trim(self.home().clock.now()))? {

@@ -160,5 +160,5 @@ fn steps_of_entry(waiting: &[QueuedStep]) -> usize {
 
 fn no_answer() -> ApiError {
     ApiError::new(Code::Unavailable, "the cluster does not answer")
-        .next("see who is away with: polity cluster status")
+        .next("see which machines are offline: polity cluster status")
 }

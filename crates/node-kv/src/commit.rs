@@ -84,7 +84,7 @@ impl Kv {
         self.fresh_ledger().await
     }
 
-    /// What the cluster has written, if it confirms that it has applied the commit.
+    /// The cluster's part of the write, if it confirms that it has applied the commit.
     async fn finish(&self, id: Digest, decision: Decision) -> Option<Applied> {
         match self.propose(Step::Finish { id, decision }).await {
             Ok(outcome) => outcome.ok(),

@@ -1,4 +1,4 @@
-//! Tells who holds keys and why, and counts keys, locks and prepared commits.
+//! Lists the holds on keys with their reasons, and counts keys, locks and prepared commits.
 
 use crate::{Kv, decision::decide};
 use api::{
@@ -80,10 +80,9 @@ impl Kv {
             text.line("polity_kv_locks", &[("place", at)], count);
         }
         let (count, age) = ("polity_kv_prepared_commits", "polity_kv_prepared_seconds");
-        text.header(count, "Commits that hold keys of the cluster", "gauge");
-        text.line(count, &[], since.len());
-        text.header(age, "Age of the oldest prepared commit", "gauge");
-        text.line(age, &[], since.iter().min().map_or(0, |since| now.since_ms(*since) / 1_000));
+        text.gauge(count, "Commits that hold keys of the cluster", since.len());
+        let seconds = since.iter().min().map_or(0, |since| now.since_ms(*since) / 1_000);
+        text.gauge(age, "Age of the oldest prepared commit", seconds);
         text.into_string()
     }
 }

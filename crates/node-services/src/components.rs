@@ -17,7 +17,7 @@ pub(crate) struct ResolvedComponent {
     count: u16,
 }
 
-/// The most instances that one instance of a service is, with all below it.
+/// The maximum number of instances in one instance's tree, including itself.
 pub(crate) fn tree_size(deployment: &Deployment) -> usize {
     let count = |name: &str| {
         deployment.components.get(name).map_or(1, |component| usize::from(component.count))
@@ -29,7 +29,7 @@ pub(crate) fn tree_size(deployment: &Deployment) -> usize {
 }
 
 impl Services {
-    /// A service and all below it, each parent before its children.
+    /// A service and all its descendants, each parent before its children.
     pub(crate) async fn resolve(
         &self,
         cid: Cid,

@@ -30,7 +30,7 @@ impl Owners {
 }
 
 impl Config {
-    /// Whether a box must not reach an address. One of this machine also counts as loopback.
+    /// Whether a box must not reach an address. This machine's addresses count as loopback.
     pub(crate) fn denies(&self, address: IpAddr, is_here: bool, is_own: bool) -> bool {
         let mut ranges = self.deny.iter().chain(self.deny_to_others.iter().filter(|_| !is_own));
         ranges.any(|range| {
@@ -46,7 +46,7 @@ impl Default for Config {
         Self {
             accept: Owners::All,
             accept_boxes: Owners::Own,
-            // Clouds tell a machine its credentials at addresses of the link.
+            // Blocks loopback, and link-local cloud metadata endpoints.
             deny: ranges("127.0.0.0/8 ::1 169.254.0.0/16 fe80::/10 fd00:ec2::254"),
             deny_to_others: ranges(
                 "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 fc00::/7",

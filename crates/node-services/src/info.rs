@@ -181,7 +181,7 @@ impl Services {
         };
         let HostEpoch { node, epoch } = host.ok_or_else(|| {
             missing().next(format!(
-                "see which there are with: polity service describe {}",
+                "list the instances with: polity service describe {}",
                 request.service
             ))
         })?;

@@ -72,7 +72,7 @@ pub struct Shared {
     peer_info: PeerInfoCache,
     boxes: Boxes,
     fetch: Fetch,
-    /// What this node may use of the machine's memory.
+    /// The part of the machine's memory that this node may use.
     memory_bytes: u64,
     tls: Option<gateway::TlsConfig>,
     host: host::Host,
@@ -152,7 +152,7 @@ impl Services {
         })))
     }
 
-    /// What this node speaks.
+    /// The protocols and features that this node supports.
     pub fn features(&self) -> Features {
         Features::current(self.context.network.protocols(), self.config.accept_boxes.includes(true))
     }
@@ -166,7 +166,7 @@ impl Services {
     }
 
     fn owner_of(&self, node: &PublicKey) -> Option<PublicKey> {
-        self.home().chain.ledger().roster().node(node).map(|record| record.owner)
+        self.home().chain.ledger().roster().owner_of(node)
     }
 
     /// A service from this node's store, or else from its peers.
@@ -183,8 +183,9 @@ impl Services {
         let bytes = home.store.get(cid).await.map_err(blob_error)?;
         let bytes = bytes.ok_or_else(|| unavailable(format!("{cid} is not on this node")))?;
         let service = Service::decode(&bytes).map_err(|error| {
+            // Leaders match this wording in the reports of hosts, also of older ones.
             refused(format!("{cid} is no service: {error}"))
-                .next("make one with: polity service pack PATH")
+                .next("create one with: polity service pack PATH")
         })?;
         Ok((service, bytes))
     }

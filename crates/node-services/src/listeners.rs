@@ -61,7 +61,7 @@ impl Services {
                 self.home().clock.clone(),
                 Box::new(move || certificates::ip_addresses(&network)),
             )?;
-            // The service decides what is spoken.
+            // The service chooses the protocol.
             server.alpn_protocols.clear();
             anyhow::Ok(TlsAcceptor::from(Arc::new(server)))
         };

@@ -15,9 +15,9 @@ use protocol::{
 };
 use std::collections::BTreeMap;
 
-/// The most instances of one service, with their children.
+/// The maximum number of instances of one service, with their children.
 const INSTANCES: usize = 256;
-/// The pause between two looks at the age of the orders, as a share of their lifetime.
+/// The pause between two checks of the age of the orders, as a share of their lifetime.
 const CHECKS_PER_LIFETIME: u64 = 16;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 

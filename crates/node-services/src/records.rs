@@ -9,7 +9,7 @@ use work::{
     service::{SERVICES, ServiceInput},
 };
 
-/// How often a change is made anew because another one came first.
+/// How often a change is retried because another one came first.
 const ATTEMPTS: usize = 32;
 
 pub(crate) fn no_service(name: &str) -> ApiError {
@@ -17,7 +17,7 @@ pub(crate) fn no_service(name: &str) -> ApiError {
         Code::NotFound,
         format!("there is no service named {}", protocol::printable(name, 80)),
     )
-    .next("see which there are with: polity service list")
+    .next("list the services with: polity service list")
 }
 
 impl Services {

@@ -19,8 +19,8 @@ fn label_of(series: Digest) -> String {
 }
 
 impl Services {
-    /// Fetches an object with all below it. A snapshot takes the place of the earlier ones of its state.
-    /// A host writes the series itself, so its snapshot must have the `expected` one.
+    /// Fetches an object with all its blocks. A snapshot takes the place of the earlier ones of its
+    /// state. A host writes the series itself, so its snapshot must have the `expected` one.
     pub(crate) async fn keep_copy(
         &self,
         root: Cid,

@@ -168,7 +168,7 @@ impl Services {
         Ok(())
     }
 
-    /// Brings an object with all below it to this node, and to a majority of its cluster.
+    /// Brings an object with all its blocks to this node, and to a majority of its cluster.
     /// With a `series`, it must be a snapshot of that series.
     pub(crate) async fn replicate(
         &self,
@@ -192,7 +192,7 @@ impl Services {
                     let message =
                         format!("{root} could not be copied to a majority: {}", reasons.join("; "));
                     return Err(ApiError::new(Code::Unavailable, message)
-                        .next("see who is away with: polity cluster status"));
+                        .next("see which machines are offline: polity cluster status"));
                 }
             }
         }

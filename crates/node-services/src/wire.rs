@@ -70,14 +70,14 @@ impl OutgoingStreams {
     pub(crate) async fn permit(
         &self,
         peer: PublicKey,
-        most: usize,
+        limit: usize,
     ) -> anyhow::Result<OwnedSemaphorePermit> {
         let permits = {
             let mut all = lock(&self.0);
             all.retain(|_, permits| permits.strong_count() > 0);
-            let known = all.get(&(peer, most)).and_then(Weak::upgrade);
-            let permits = known.unwrap_or_else(|| Arc::new(Semaphore::new(most)));
-            all.insert((peer, most), Arc::downgrade(&permits));
+            let known = all.get(&(peer, limit)).and_then(Weak::upgrade);
+            let permits = known.unwrap_or_else(|| Arc::new(Semaphore::new(limit)));
+            all.insert((peer, limit), Arc::downgrade(&permits));
             permits
         };
         Ok(permits.acquire_owned().await?)
@@ -129,7 +129,7 @@ impl Services {
         if node == self.me() {
             return self.answer(node, request).await;
         }
-        let permit = |most| self.outgoing.permit(node, most);
+        let permit = |limit| self.outgoing.permit(node, limit);
         let (protocol, held) = match request {
             HostRequest::Poll(_) | HostRequest::Hold(_) => (CONTROL, None),
             HostRequest::Connect { .. } => (CONNECTION, Some(permit(CONNECTIONS_PER_PEER).await?)),

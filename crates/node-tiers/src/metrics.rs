@@ -20,15 +20,9 @@ impl Tiers {
 
 /// Empty without tiers.
 pub(crate) fn text(tiers: &[TierInfo]) -> String {
-    if tiers.is_empty() {
-        return String::new();
-    }
     let mut text = MetricsText::default();
     let mut gauge = |name: &str, help: &str, value: fn(&TierInfo) -> u64| {
-        text.header(name, help, "gauge");
-        for info in tiers {
-            text.line(name, &[("tier", info.tier.as_str())], value(info));
-        }
+        text.gauges(name, help, "tier", tiers.iter().map(|info| (info.tier.as_str(), value(info))));
     };
     gauge("polity_tier_stored_bytes", "Size of the bundles in a tier", |it| it.stored_bytes);
     gauge("polity_tier_bundles", "Bundles in a tier", |it| it.bundles);

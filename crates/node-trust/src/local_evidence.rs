@@ -21,11 +21,11 @@ pub(crate) struct LocalEvidence {
     offences: BTreeMap<PublicKey, OffenceRecord>,
     /// When the last reported round trip to each node was measured.
     measured: BTreeMap<PublicKey, Time>,
-    /// `None` before the first look, which reports nothing: an earlier run has counted those.
+    /// `None` before the first call, which reports nothing: an earlier run has counted those.
     instances: Option<BTreeSet<(PublicKey, InstanceState)>>,
 }
 
-/// What became of an instance on a host.
+/// The state of an instance on a host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum InstanceState {
     Runs { service: u64, epoch: u64 },
@@ -33,7 +33,7 @@ enum InstanceState {
 }
 
 impl LocalEvidence {
-    /// What has happened since the last call.
+    /// The events since the last call.
     pub(crate) fn events(&mut self, context: &NodeContext, roster: &Roster) -> Vec<Input> {
         let mut offences = context.network.offences();
         offences.retain(|(node, _)| roster.node(node).is_some());

@@ -12,8 +12,7 @@ pub(crate) fn text(info: &TrustInfo) -> String {
         text.line("polity_trust_owners", &[("level", &level.to_string())], count);
     }
     let help = "Parties with a node that is neither quarantined nor banned.";
-    text.header("polity_trust_usable_parties", help, "gauge");
-    text.line("polity_trust_usable_parties", &[], info.usable_parties);
+    text.gauge("polity_trust_usable_parties", help, info.usable_parties);
     text.header("polity_trust_suspicion", "Suspicion of each suspect owner, up to 1000.", "gauge");
     for owner in info.owners.iter().filter(|it| it.suspicion > 0) {
         text.line(

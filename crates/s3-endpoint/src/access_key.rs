@@ -1,6 +1,6 @@
 //! Access keys. Each is a file with a shared secret and the token of a grant.
 
-use api::GrantToken;
+use api::{GrantToken, buckets::ALL_BUCKETS};
 use client::{DataDir, Failure, machine, owner_key, text, whole_file};
 use data_encoding::BASE32_NOPAD;
 use disk::{Disk, RealDisk};
@@ -17,8 +17,6 @@ const FILE_BYTES: u64 = 1 << 20;
 /// The lengths of Amazon's keys, which some clients expect.
 const ID_CHARS: usize = 20;
 const SECRET_CHARS: usize = 40;
-/// Nodes take the right to write this name as the right to write every bucket.
-const ALL_BUCKETS: &str = "polity-buckets";
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -64,8 +62,8 @@ impl KeyRights {
 }
 
 impl AccessKey {
-    /// Makes a key and its grant, and stores both. A directory that uses somebody else's node passes
-    /// on a part of its own grant.
+    /// Creates a key and its grant, and stores both. A directory that uses somebody else's node
+    /// passes on a part of its own grant.
     ///
     /// # Errors
     /// If the name is taken, or the directory cannot give these rights.
@@ -142,7 +140,7 @@ impl AccessKey {
         // The parser's message could quote the secret.
         bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose().map_err(|_| {
             Failure::usage(format!("{} is damaged", text::path(&path)))
-                .next("delete it, and make a new key with: polity s3 key add NAME")
+                .next("delete it, and create a new key with: polity s3 key add NAME")
         })
     }
 

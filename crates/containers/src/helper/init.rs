@@ -83,7 +83,7 @@ fn why_not_found(entry: &str) -> String {
 /// Leaves the machine behind for good, and returns the command for the program.
 fn seal(plan: &BoxPlan) -> io::Result<Command> {
     env::set_current_dir(root::ROOT)?;
-    // The kernel mounts a new /proc only while another one is in sight.
+    // The kernel mounts a new /proc only while another one is visible.
     if fs::symlink_metadata("proc")?.is_symlink() {
         return Err(io::Error::other("/proc is a link in the image"));
     }

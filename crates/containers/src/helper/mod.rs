@@ -1,9 +1,9 @@
 //! The two processes that stand between a node and the program in a box. Both are the node's own
-//! executable, started anew, because a process with several threads cannot enter a user namespace.
+//! executable, started again, because a process with several threads cannot enter a user namespace.
 //!
-//! The supervisor makes the namespaces and the root file system, and serves the node. It stays outside of
-//! the box's control group and process ids. The init is the first process within them: it gives up its
-//! rights, starts the program, and waits for it.
+//! The supervisor creates the namespaces and the root file system, and serves the node. It stays
+//! outside of the box's control group and process ids. The init is the first process within them:
+//! it gives up its rights, starts the program, and waits for it.
 
 mod init;
 mod kernel_files;

@@ -1,4 +1,4 @@
-//! Builds the root file system of a box, in the supervisor's own namespace of mounts.
+//! Builds the root file system of a box, in the supervisor's own mount namespace.
 //!
 //! The links of an image can name anything. So every path within the box is resolved with the box's root
 //! as the root, and is used only through its descriptor.
@@ -121,7 +121,7 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     fs::write(PLAN, serde_json::to_vec(plan)?)
 }
 
-/// Opens a directory as a program would whose root is `top`.
+/// Opens a directory as if `top` were the root.
 pub(crate) fn open_within(top: impl AsFd, path: &Path) -> Result<OwnedFd, Errno> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let within = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
@@ -135,7 +135,7 @@ impl Root {
         open_dir(ROOT.as_ref()).map(Self)
     }
 
-    /// Opens a directory of the box, and makes it if it is missing.
+    /// Opens a directory of the box, and creates it if it is missing.
     pub(super) fn directory(&self, path: impl AsRef<Path>) -> io::Result<OwnedFd> {
         let path = path.as_ref();
         let opened = match (open_within(&self.0, path), path.parent().zip(path.file_name())) {

@@ -1,4 +1,4 @@
-//! Makes a box, starts its init on request, and ends it when the node goes.
+//! Creates a box, starts its init on request, and ends it when the node goes.
 
 use super::{BoxPlan, Channel, INIT, SupervisorCommand, loopback, root};
 use crate::{IoContext, exit_code};
@@ -66,7 +66,7 @@ fn close_inherited_files() -> io::Result<()> {
         entries.into_iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
     for number in numbers.into_iter().filter(|number| *number > 2) {
         match nix::unistd::close(number) {
-            // That of the listing is closed already.
+            // The listing's own descriptor is closed already.
             Ok(()) | Err(nix::errno::Errno::EBADF) => {}
             Err(error) => return Err(error.into()),
         }

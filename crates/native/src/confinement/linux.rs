@@ -62,7 +62,7 @@ const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random"
 /// An open path and the rights below it.
 type Rule = (OwnedFd, BitFlags<AccessFs>);
 
-/// Landlock restricts the calling thread for ever, and its children. So a thread of its own starts
+/// Landlock restricts the calling thread forever, and its children. So a thread of its own starts
 /// the program, and ends at once.
 pub(super) fn spawn(
     confinement: &Confinement,

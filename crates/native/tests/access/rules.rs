@@ -80,8 +80,8 @@ fn invalid_rules_are_refused_with_their_number() {
     let long = "x".repeat(200);
     for (rule, part) in [
         (AccessRule::default(), "2: the rule names no key"),
-        (read("srv".into()), "no plain absolute path"),
-        (read("/".into()), "no plain absolute path"),
+        (read("srv".into()), "not a plain absolute path"),
+        (read("/".into()), "not a plain absolute path"),
         (read(device.path("data")), "data directory"),
         (read(device.path(&format!("data/{long}"))), "data directory"),
         (read(device.path("alias/key")), "data directory"),
@@ -106,7 +106,7 @@ fn the_example_of_the_manual_is_valid_and_typing_errors_are_not() {
     for rule in rules {
         assert_eq!(toml::from_str::<AccessRule>(&toml::to_string(&rule).unwrap()).unwrap(), rule);
     }
-    for (text, part) in [("keys = ['ownr']", "is no key"), ("wirte = []", "unknown field")] {
+    for (text, part) in [("keys = ['ownr']", "is not a key"), ("wirte = []", "unknown field")] {
         let error = toml::from_str::<AccessRule>(text).unwrap_err().to_string();
         assert!(error.contains(part), "{error}");
     }

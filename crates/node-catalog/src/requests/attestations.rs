@@ -1,8 +1,8 @@
 //! Checks a request that a program has signed, puts it on the ledger, and carries it out.
 //!
-//! The ledger knows a request for an hour, and the entry `.attested/ID` of the catalog for ever. That
-//! entry comes last, so a client that got no answer can repeat its request. A request about a snapshot
-//! first changes its record, by a commit in two phases.
+//! The ledger knows a request for an hour, and the entry `.attested/ID` of the catalog forever.
+//! That entry comes last, so a client that got no answer can repeat its request. A request about a
+//! snapshot first changes its record, by a commit in two phases.
 
 use super::names::metadata_text;
 use crate::{CatalogReplica, PendingWrite};
@@ -124,7 +124,7 @@ impl CatalogReplica {
         let payload = Value::Object(request.payload.clone());
         if has_fraction(&payload) {
             let message = "the payload has a number with a fraction, which has no canonical form";
-            return Err(ApiError::new(Code::Malformed, message).next("write it as a text"));
+            return Err(ApiError::new(Code::Malformed, message).next("write it as a string"));
         }
         // The names of every object are sorted, because serde_json keeps them in a B-tree.
         let payload = payload.to_string();
@@ -155,7 +155,7 @@ impl CatalogReplica {
             };
             let shown = printable(&text, 1_000);
             return Err(ApiError::new(Code::BadSignature, message).next(format!(
-                "type 'polity key signer NAME PUBLIC.pem', and sign this text: {shown}"
+                "run 'polity key signer NAME PUBLIC.pem', and sign this text: {shown}"
             )));
         };
         Ok((Attestation { key: signer.key.into(), ..attestation }, signer.name))
@@ -229,7 +229,7 @@ fn order_of(caller: &Caller, payload: Metadata, id: Digest) -> Result<Action, Ap
 fn metadata_of(mut payload: Metadata) -> Result<Metadata, ApiError> {
     let mut metadata = match payload.remove("metadata") {
         Some(Value::Object(metadata)) => metadata,
-        Some(_) => return Err(malformed("\"metadata\" is no object")),
+        Some(_) => return Err(malformed("\"metadata\" is not an object")),
         None => Metadata::new(),
     };
     metadata.extend(payload.remove("cluster_id").map(|cluster| ("cluster".into(), cluster)));

@@ -86,7 +86,7 @@ impl CatalogReplica {
         self.with_resolver(|resolver| Ok(resolver.describe(&record)))
     }
 
-    /// Lets other nodes drop the shards that only a snapshot needed which is gone now.
+    /// Lets other nodes drop the shards that only a deleted snapshot needed.
     async fn release_segments(
         &self,
         node: &dyn NodeApi,
@@ -151,7 +151,7 @@ impl CatalogReplica {
         Ok(())
     }
 
-    /// An entry without a version goes before all versions of its name.
+    /// An entry without a version takes precedence over all versions of its name.
     pub(super) fn check_hides_no_snapshots(&self, key: &EntryKey) -> Result<(), ApiError> {
         let catalog = self.lock();
         let latest =
@@ -222,7 +222,7 @@ impl CatalogReplica {
             if let Some(text) = &query.owner_text {
                 query.owner = Some(resolver.owner_called(text)?.ok_or_else(|| {
                     ApiError::new(Code::NotFound, format!("no owner is called '{text}'"))
-                        .next("see which there are with: polity node list")
+                        .next("list the owners with: polity node list")
                 })?);
             }
             let after = request.after.as_deref().map(|text| resolver.key(text)).transpose()?;

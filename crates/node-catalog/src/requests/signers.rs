@@ -21,9 +21,10 @@ use rustls::pki_types::{SubjectPublicKeyInfoDer, pem::PemObject};
 const MAX_SIGNERS: usize = 256;
 /// The name under which the owner's own key signs.
 const OWNER: &str = "owner";
-/// What precedes an uncompressed point of P-256 in a `SubjectPublicKeyInfo` (RFC 5480), in hexadecimal.
+/// The bytes before an uncompressed P-256 point in a `SubjectPublicKeyInfo` (RFC 5480), in
+/// hexadecimal.
 const P256_START: &str = "3059301306072a8648ce3d020106082a8648ce3d030107034200";
-/// The same for a key of Ed25519 (RFC 8410).
+/// The same for an Ed25519 key (RFC 8410).
 const ED25519_START: &str = "302a300506032b6570032100";
 
 /// A key that may sign requests.
@@ -75,7 +76,7 @@ impl CatalogReplica {
             let start = HEXLOWER.decode(ED25519_START.as_bytes()).expect("it is hexadecimal");
             let key = [&start, &resolver.ledger.present_key(&resolver.me).0[..]].concat();
             let vouched = resolver.catalog.winners(resolver.me, SIGNER_PREFIX);
-            // What a removed node has vouched for ends with it: it may have been stolen.
+            // Keys that a removed node vouched for do not count: it may have been stolen.
             let vouched = vouched
                 .filter(|it| resolver.ledger.roster().node(&it.writer).is_some())
                 .filter_map(|record| {
@@ -100,8 +101,11 @@ impl CatalogReplica {
         let key = SubjectPublicKeyInfoDer::from_pem_slice(request.public_key.as_bytes()).ok();
         let found = key.as_ref().and_then(|key| Some((unwrap_key(key)?.0, key)));
         let (algorithm, key) = found.ok_or_else(|| {
-            ApiError::new(Code::Malformed, "this is no public key of ECDSA P-256 or Ed25519 in PEM")
-                .next("get it from the private one with: openssl pkey -in KEY.pem -pubout")
+            ApiError::new(
+                Code::Malformed,
+                "this is not an ECDSA P-256 or Ed25519 public key in PEM",
+            )
+            .next("get it from the private one with: openssl pkey -in KEY.pem -pubout")
         })?;
         if request.name == OWNER || self.signers()?.len() > MAX_SIGNERS {
             let message =
@@ -123,7 +127,7 @@ impl CatalogReplica {
                 Code::NotFound,
                 format!("you vouch for no key named {name}"),
             )
-            .next("see which there are with: polity key signer"));
+            .next("list them with: polity key signer"));
         }
         // An entry without a key stays for good, and a deletion only for 90 days.
         self.write_name(node, PendingWrite::new(key, Some(Entry::default()))).await.map(drop)

@@ -128,10 +128,10 @@ impl Datasets {
 /// One node of each owner of which no node answered.
 fn silent_owners(answers: &Answers, roster: &Roster) -> Vec<LeftOutSite> {
     let answered = answers.iter().filter(|(_, answer)| answer.is_ok());
-    let mut seen: BTreeSet<_> = answered.map(|(node, _)| members::owner_of(roster, node)).collect();
+    let mut seen: BTreeSet<_> = answered.map(|(node, _)| roster.owner_of(node)).collect();
     let silent = answers.iter().filter_map(|(node, answer)| {
         let cause = answer.as_ref().err()?.to_string();
-        seen.insert(members::owner_of(roster, node))
+        seen.insert(roster.owner_of(node))
             .then(|| LeftOutSite { site: members::named(roster, node), cause })
     });
     silent.collect()

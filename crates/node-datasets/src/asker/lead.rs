@@ -157,7 +157,7 @@ impl Datasets {
 }
 
 impl Prepared {
-    /// Ends a dry run. Returns who would take part, and notes.
+    /// Ends a dry run. Returns the would-be participants, and notes.
     pub(super) async fn withdraw(self) -> (Participants, Vec<String>) {
         withdraw(self.sites).await;
         (

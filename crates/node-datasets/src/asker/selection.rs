@@ -152,7 +152,7 @@ impl Selection {
         let Some((first, second)) = clash else { return Ok(()) };
         let (rule, remedy) =
             (format!("{roles} must be independent"), format!("{remedy} {}", second.short()));
-        let owner = |node| members::owner_of(roster, node);
+        let owner = |node| roster.owner_of(node);
         if owner(first) == owner(second) {
             return Err(refused(format!("{rule}, and {} is among them twice", self.name(first)))
                 .next(remedy));

@@ -26,7 +26,7 @@ impl OnlineDevices {
         connected: Option<BTreeSet<PublicKey>>,
         now: Instant,
     ) -> Option<BTreeSet<PublicKey>> {
-        let (has_news, away_before) = (connected.is_some(), self.away.len());
+        let (has_changed, away_before) = (connected.is_some(), self.away.len());
         if let Some(connected) = connected {
             let gone = self.connected.difference(&connected);
             self.away.extend(gone.map(|device| (*device, (now, WILL_GRACE))));
@@ -35,7 +35,7 @@ impl OnlineDevices {
         self.away.retain(|device, (since, grace)| {
             now < *since + *grace && !self.connected.contains(device)
         });
-        (has_news || self.away.len() != away_before)
+        (has_changed || self.away.len() != away_before)
             .then(|| self.connected.iter().chain(self.away.keys()).copied().collect())
     }
 

@@ -35,9 +35,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(3);
 /// How far the node has come with the files of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ProgramState {
-    /// The first try is running. Later commands wait for it.
+    /// The first attempt is running. Later commands wait for it.
     Fetching,
-    /// The node goes on trying. Later commands go first.
+    /// The node keeps trying. Later commands go first.
     Unavailable,
     Ready(Program),
     /// No edge device can run it, for this reason.
@@ -110,7 +110,7 @@ impl Programs {
         }
     }
 
-    /// Waits until a try to fetch a program has ended. Cancelling loses nothing.
+    /// Waits until an attempt to fetch a program has ended. Cancelling loses nothing.
     pub(super) async fn changed(&mut self) {
         let (job, state) = match self.tasks.join_next().await {
             None => std::future::pending().await,

@@ -69,7 +69,7 @@ impl Relay {
         }
     }
 
-    /// Returns whether the devices are other ones than before.
+    /// Returns whether the set of devices has changed.
     pub(super) fn set_devices(&mut self, devices: &BTreeSet<PublicKey>) -> bool {
         if self.devices.keys().eq(devices) {
             return false;
@@ -126,14 +126,14 @@ impl Relay {
             }
             DeviceMessage::Start(start) => {
                 let (job, tx) = (start.payload.job, FleetTx::Start(start));
-                if device.is_news(&tx) && is_valid(&tx) {
+                if device.is_new_statement(&tx) && is_valid(&tx) {
                     device.outstanding.insert(job, tx);
                     self.have_txs_changed = true;
                 }
             }
             DeviceMessage::Report(report) => {
                 let (job, tx) = (report.record.payload.job, FleetTx::Record(report.record.clone()));
-                if device.is_news(&tx) && is_valid(&tx) {
+                if device.is_new_statement(&tx) && is_valid(&tx) {
                     self.reports.entry((key, job)).or_insert(*report);
                 }
             }
@@ -148,7 +148,9 @@ impl Relay {
     pub(super) fn add_records(&mut self, records: impl Iterator<Item = Signed<DeviceRecord>>) {
         for record in records {
             let (key, job, tx) = (record.by, record.payload.job, FleetTx::Record(record));
-            if let Some(device) = self.devices.get_mut(&key).filter(|device| device.is_news(&tx)) {
+            if let Some(device) =
+                self.devices.get_mut(&key).filter(|device| device.is_new_statement(&tx))
+            {
                 device.outstanding.insert(job, tx);
                 self.have_txs_changed = true;
             }
@@ -211,7 +213,7 @@ impl RelayedDevice {
     }
 
     /// The first record counts. A start replaces another, because the device may have lost that one.
-    fn is_news(&self, tx: &FleetTx) -> bool {
+    fn is_new_statement(&self, tx: &FleetTx) -> bool {
         let earlier = tx.job().and_then(|job| self.outstanding.get(&job));
         self.is_acceptable(tx)
             && earlier.is_none_or(|it| it != tx && matches!(it, FleetTx::Start(_)))

@@ -11,7 +11,7 @@ use protocol::{
     fleet::{Action, Control, FleetTx, Follows, Halt, PauseCause},
 };
 
-/// How often a change is signed anew because a wave has opened meanwhile.
+/// How often a change is signed again because a wave has opened meanwhile.
 const CONTROL_TRIES: usize = 16;
 
 /// What a caller may do to a command on this node.
@@ -141,7 +141,7 @@ fn open_reruns(ledger: &Ledger, job: JobId) -> Vec<&LedgerCommand> {
 
 fn not_running(job: JobId) -> ApiError {
     ApiError::new(Code::NotFound, format!("there is no running command {job}"))
-        .next("see which there are with: polity job list")
+        .next("list the jobs with: polity job list")
 }
 
 fn not_yours(home: &str) -> ApiError {

@@ -66,7 +66,7 @@ impl Fleet {
 
     fn list_commands(&self, caller: Caller, all: bool) -> Vec<CommandSummary> {
         let (ledger, me) = (self.home().chain.ledger(), self.context.me());
-        let owner = ledger.roster().node(&me).map(|node| node.owner);
+        let owner = ledger.roster().owner_of(&me);
         let submitter = caller.holder().or(owner);
         let is_own = |record: &LedgerCommand| Some(Job::submitter(&record.order)) == submitter;
         // Commands of others can conflict with the caller's on the devices of these owners.

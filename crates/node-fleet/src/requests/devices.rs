@@ -49,8 +49,8 @@ impl Fleet {
 
     async fn remove_edge_device(&self, device: PublicKey) -> Result<(), ApiError> {
         if self.home().chain.ledger().device(&device).is_none_or(|info| info.via.is_none()) {
-            return Err(ApiError::new(Code::NotFound, format!("{device} is no edge device"))
-                .next("see which there are with: polity edge list"));
+            return Err(ApiError::new(Code::NotFound, format!("{device} is not an edge device"))
+                .next("list them with: polity edge list"));
         }
         self.vouch_for(device, None, Labels::new()).await
     }

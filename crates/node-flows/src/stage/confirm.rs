@@ -1,4 +1,4 @@
-//! Has replicas run the steps again whose early results one node has computed.
+//! Confirms a single node's early results by running their steps again on replicas.
 
 use super::tasks::{NoAgreement, ShardRun};
 use crate::{Fault, FlowHandle};
@@ -10,7 +10,7 @@ use work::flow::{Flow, FlowUpdate, RunState};
 
 /// Tasks that are added to the order together.
 const ROUND_TASKS: usize = 256;
-/// The least time between two rounds, so that many steps share the writes to the cluster's log.
+/// The minimum time between two rounds, so that many steps share the writes to the cluster's log.
 const ROUND_MS: u64 = 100;
 
 /// Early steps in a row that ran the same code.
@@ -31,8 +31,8 @@ impl EarlySteps {
         let mut early = early.filter_map(|batch| batch.step()).peekable();
         let version = early.peek()?.version;
         let same_code = early.take_while(|step| step.version == version);
-        let most = ROUND_TASKS / stage.states.len();
-        let steps = same_code.take(most).map(|step| step.tasks.clone()).collect();
+        let max_steps = ROUND_TASKS / stage.states.len();
+        let steps = same_code.take(max_steps).map(|step| step.tasks.clone()).collect();
         let code = stage.version(version)?.code.clone();
         let terms = flow.terms(name, code.program, false);
         Some(Self { epoch: stage.epoch, first: stage.confirmed, code, terms, steps })

@@ -42,15 +42,15 @@ impl FlowHandle {
     pub(super) async fn step_input(
         &self,
         plan: &StepPlan,
-        most_lines: Option<u64>,
+        max_lines: Option<u64>,
     ) -> Result<StepInput, Fault> {
         let (ends, is_last) = self.ends(plan).await?;
         let waiting = ends.iter().zip(&plan.cursors).filter(|(end, cursor)| **end > cursor.lines);
         let waiting = waiting.count().max(1) as u64;
         // A trial reads a step whole, so that its output can be compared.
         let share_bytes =
-            if plan.first_unread_step.is_some() { u64::MAX } else { plan.most_bytes / waiting };
-        let mut room_lines = most_lines.unwrap_or(u64::MAX);
+            if plan.first_unread_step.is_some() { u64::MAX } else { plan.max_bytes / waiting };
+        let mut room_lines = max_lines.unwrap_or(u64::MAX);
         let share_lines = room_lines.div_ceil(waiting);
 
         let (mut spans, mut texts) = (Vec::new(), Vec::new());

@@ -1,8 +1,8 @@
 //! Runs the steps of a stage, one after the other.
 //!
 //! A step takes the lines that wait, so steps are small while a stream is quiet and large under load.
-//! When a step fails, the next try takes half as many lines, until one line fails alone. That line goes
-//! to the dead ones.
+//! When a step fails, the next attempt takes half as many lines, until one line fails alone. That
+//! line becomes a dead line.
 
 mod confirm;
 mod input;
@@ -40,8 +40,8 @@ const FAILURES: u32 = 1_000;
 struct StageRunner<'a> {
     flow: &'a FlowHandle,
     name: &'a str,
-    /// The most lines of the next step, while the runner looks for a line that fails.
-    most_lines: Option<u64>,
+    /// The maximum number of lines in the next step, while the runner looks for a line that fails.
+    max_lines: Option<u64>,
     /// The version of the code for which the next three fields count.
     version: u32,
     has_succeeded: bool,
@@ -58,7 +58,7 @@ impl FlowHandle {
         let mut runner = StageRunner {
             flow: self,
             name,
-            most_lines: None,
+            max_lines: None,
             version: 0,
             has_succeeded: false,
             failures_in_a_row: BTreeMap::new(),
@@ -66,7 +66,7 @@ impl FlowHandle {
             previous_step: None,
         };
         loop {
-            let needs_agreement = runner.most_lines.is_some();
+            let needs_agreement = runner.max_lines.is_some();
             let plan = match self.until(|flow| plan::next(flow, name, needs_agreement)).await? {
                 Next::Step(plan) => plan,
                 Next::Ended => return Ok(()),
@@ -89,8 +89,7 @@ impl FlowHandle {
 impl StageRunner<'_> {
     /// Lets lines gather if the previous step began a moment ago.
     async fn waited_for_more(&mut self, plan: &StepPlan) -> bool {
-        let pause =
-            Duration::from_millis(if self.most_lines.is_some() { 0 } else { plan.pause_ms });
+        let pause = Duration::from_millis(if self.max_lines.is_some() { 0 } else { plan.pause_ms });
         let since = self.previous_step.map_or(pause, |begun| begun.elapsed());
         let Some(rest) = pause.checked_sub(since).filter(|rest| !rest.is_zero()) else {
             self.previous_step = Some(Instant::now());
@@ -109,7 +108,7 @@ impl StageRunner<'_> {
             self.failures_in_a_row.clear();
             self.has_succeeded = plan.has_succeeded;
         }
-        let input = self.flow.step_input(&plan, self.most_lines).await?;
+        let input = self.flow.step_input(&plan, self.max_lines).await?;
         let lines = input.lines();
         let results = match self.flow.run_step(&plan, &input).await? {
             Ok(results) => results,
@@ -148,13 +147,13 @@ impl StageRunner<'_> {
             self.has_succeeded = true;
             self.failures_in_a_row.remove(&result.task.shard);
         }
-        self.most_lines = self.most_lines.filter(|most| lines >= *most).map(|most| most * 2);
+        self.max_lines = self.max_lines.filter(|max| lines >= *max).map(|max| max * 2);
         Ok(())
     }
 
-    /// The next try has no early result, and at most so many lines.
+    /// The next attempt has no early result, and at most that many lines.
     fn try_again_with(&mut self, lines: u64) -> Result<(), Fault> {
-        self.most_lines = Some(lines.max(1));
+        self.max_lines = Some(lines.max(1));
         Ok(())
     }
 

@@ -20,7 +20,7 @@ const REASON_LINES: usize = 12;
 /// Their characters.
 const REASON_CHARS: usize = 1_500;
 
-/// Dead lines that one file of a task can cause. The rest of what is no text is only counted.
+/// Dead lines that one file of a task can cause. Further lines that are not text are only counted.
 const DEAD_LINES: usize = 10_000;
 /// Bytes of such a file that are decoded at once.
 const SLICE_BYTES: usize = 256 << 10;
@@ -37,7 +37,7 @@ pub(super) struct StepOutput {
     pub(super) remarks: Remarks,
 }
 
-/// Something for each of the streams of a stage.
+/// One value for each of the streams of a stage.
 #[derive(Default)]
 pub(super) struct Outputs<T> {
     pub(super) output: T,
@@ -146,13 +146,13 @@ fn is_ignored(path: &str) -> bool {
 fn join(files: &[TaskFiles], dead: Vec<u8>) -> (Outputs<Vec<u8>>, Vec<u64>) {
     let (mut texts, mut counts) = (Outputs { dead, ..Outputs::default() }, Vec::new());
     for TaskFiles { streams, .. } in files {
-        let mut no_text = Vec::new();
+        let mut not_text = Vec::new();
         let before = texts.output.len();
-        append_lines(&streams.output, &mut texts.output, &mut no_text);
+        append_lines(&streams.output, &mut texts.output, &mut not_text);
         counts.push(count_lines(&texts.output[before..]));
-        append_lines(&streams.late, &mut texts.late, &mut no_text);
-        append_lines(&streams.dead, &mut texts.dead, &mut no_text);
-        texts.dead.extend(DeadLine::encode_all(&no_text));
+        append_lines(&streams.late, &mut texts.late, &mut not_text);
+        append_lines(&streams.dead, &mut texts.dead, &mut not_text);
+        texts.dead.extend(DeadLine::encode_all(&not_text));
     }
     (texts, counts)
 }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_of_lines_that_are_no_text_is_counted_and_the_text_between_them_stays() {
+    fn a_flood_of_binary_lines_is_counted_and_the_text_between_them_stays() {
         let file = b"\xff\n\xef\xbb\xbfa\n".repeat(100_000);
         let (mut lines, mut dead) = (Vec::new(), Vec::new());
         append_lines(&file, &mut lines, &mut dead);

@@ -9,11 +9,12 @@ pub(crate) const EARLY_STEPS: u64 = 64;
 const SHARD_BYTES: u64 = 4 << 20;
 /// Bytes that all shards read in one step.
 const STEP_BYTES: u64 = 64 << 20;
-/// The usual least time from one step to the next. Every step takes room in the cluster's log and in a receipt.
+/// The default minimum time from one step to the next. Every step takes room in the cluster's log
+/// and in a receipt.
 const PAUSE_MS: u64 = 100;
 /// The same with early results.
 const EARLY_PAUSE_MS: u64 = 10;
-/// Every step writes the states anew. So the pause grows until they cost 256 KB a second.
+/// Every step writes the states again. So the pause grows until they cost 256 KB a second.
 const STATE_BYTES_PER_MS: u64 = 256;
 /// The same with early results, whose point is a short wait.
 const EARLY_STATE_BYTES_PER_MS: u64 = 4_096;
@@ -44,7 +45,7 @@ pub(super) struct StepPlan {
     pub(super) is_last: bool,
     /// For a trial: the step of its stage that it repeats.
     pub(super) first_unread_step: Option<u64>,
-    pub(super) most_bytes: u64,
+    pub(super) max_bytes: u64,
     pub(super) pause_ms: u64,
 }
 
@@ -99,7 +100,7 @@ pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Nex
         states: stage.states.clone(),
         is_last,
         first_unread_step,
-        most_bytes: most_bytes(spec, stage.state_bytes()),
+        max_bytes: max_bytes(spec, stage.state_bytes()),
         pause_ms: pause_ms(flow, name)?,
     })))
 }
@@ -124,7 +125,7 @@ fn deep_lines(flow: &Flow, stream: &str) -> u64 {
     flow.offered_lines(stream, Wait { agreed: false, depth })
 }
 
-/// The least time from the start of the previous step to that of the next one.
+/// The minimum time from the start of the previous step to that of the next one.
 pub(super) fn pause_ms(flow: &Flow, name: &str) -> Option<u64> {
     let (stage, spec) = (flow.stages.get(name)?, flow.stage_spec(name));
     let inputs = || spec.inputs.iter().map(|input| &flow.streams[&input.stream]);
@@ -135,7 +136,7 @@ pub(super) fn pause_ms(flow: &Flow, name: &str) -> Option<u64> {
         .inputs
         .iter()
         .any(|input| flow.full_stream(protocol::flow::producer_of(&input.stream)).is_some());
-    let is_urgent = waiting.sum::<u64>() >= most_bytes(spec, state_bytes)
+    let is_urgent = waiting.sum::<u64>() >= max_bytes(spec, state_bytes)
         || is_blocking
         || spec
             .inputs
@@ -143,15 +144,15 @@ pub(super) fn pause_ms(flow: &Flow, name: &str) -> Option<u64> {
             .any(|input| deep_lines(flow, &input.stream) < flow.streams[&input.stream].end.lines)
         || stage.trial.is_some()
         || inputs().all(|input| input.ended);
-    let (least_ms, bytes_per_ms) = match spec.early {
+    let (min_ms, bytes_per_ms) = match spec.early {
         true => (EARLY_PAUSE_MS, EARLY_STATE_BYTES_PER_MS),
         false => (PAUSE_MS, STATE_BYTES_PER_MS),
     };
-    let usual_ms = (state_bytes / bytes_per_ms).clamp(least_ms, LONGEST_PAUSE_MS);
-    Some(if is_urgent { 0 } else { spec.every_ms.unwrap_or(usual_ms) })
+    let default_ms = (state_bytes / bytes_per_ms).clamp(min_ms, LONGEST_PAUSE_MS);
+    Some(if is_urgent { 0 } else { spec.every_ms.unwrap_or(default_ms) })
 }
 
 /// A step that reads as much as its states have spends at most half of its work on them.
-fn most_bytes(spec: &StageSpec, state_bytes: u64) -> u64 {
+fn max_bytes(spec: &StageSpec, state_bytes: u64) -> u64 {
     (SHARD_BYTES * u64::from(spec.shards)).max(state_bytes).min(STEP_BYTES)
 }

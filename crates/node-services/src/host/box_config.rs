@@ -1,4 +1,4 @@
-//! The file of configuration that a box gets, with the variables and addresses that go with it.
+//! The configuration file that a box gets, with the variables and addresses that go with it.
 
 use super::{
     box_ports::{Target, node_address},
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 const CONFIG_PATH: &str = "/run/polity/config.json";
 
-/// What the configuration has promised to the box.
+/// The values and addresses that the configuration promises to the box.
 pub(super) struct Setup {
     pub(super) token: Digest,
     pub(super) config: Value,

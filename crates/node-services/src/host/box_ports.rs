@@ -1,4 +1,4 @@
-//! The ports of loopback at which the node listens in a box, and where each of them leads.
+//! The loopback ports at which the node listens in a box, and where each of them leads.
 
 use super::offers::Peer;
 use protocol::service::{FIRST_NODE_PORT, InstancePath};
@@ -10,7 +10,7 @@ use std::{
 /// Peers come and go. Beyond this many, a new one gets the port of the one that was named least recently.
 const PEER_PORTS: usize = 256;
 /// Enough for all relatives and peers.
-const MOST_PORTS: usize = 4_096;
+const MAX_PORTS: usize = 4_096;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Target {
@@ -56,7 +56,7 @@ impl Ports {
 
     /// The number that the next port gets, if there is one left.
     pub(super) fn next_number(&self) -> Option<usize> {
-        Some(self.targets.len()).filter(|number| *number < MOST_PORTS)
+        Some(self.targets.len()).filter(|number| *number < MAX_PORTS)
     }
 
     pub(super) fn push(&mut self, target: Target) {

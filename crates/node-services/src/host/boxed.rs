@@ -29,8 +29,8 @@ const FIRST_RESTART: Duration = Duration::from_millis(200);
 const LONGEST_RESTART: Duration = Duration::from_secs(30);
 /// How long open connections may take to end, and then the program.
 const GRACE: Duration = Duration::from_secs(10);
-/// The shortest time between two checks of the disk and the limits of a box. A check takes at most a
-/// twentieth of the time.
+/// The shortest time between two checks of the disk and the limits of a box. A check takes at most
+/// a twentieth of the time.
 const LIMITS_POLL: Duration = Duration::from_secs(1);
 
 /// Asks to freeze a box. The answer comes when it is frozen, and thaws it when it is dropped.
@@ -131,17 +131,17 @@ impl PreparedInstance {
 
     async fn check_disk(&self, running: Option<&RunningBox>) -> anyhow::Result<()> {
         let dir = self.services.state_dir(&self.hosted);
-        let most = self.limits.disk_bytes;
+        let max_bytes = self.limits.disk_bytes;
         let deleted = match running {
             Some(running) => running.deleted_bytes(dir.clone()).await?,
             None => 0,
         };
         let used = deleted + blocking(move || containers::state_bytes(&dir)).await??;
         ensure!(
-            used <= most,
+            used <= max_bytes,
             "its state has {}, more than {}; raise --disk",
             format_size(used),
-            format_size(most)
+            format_size(max_bytes)
         );
         Ok(())
     }

@@ -25,7 +25,7 @@ pub(super) struct Direct {
 }
 
 impl PreparedInstance {
-    /// The rules with one host and one port. A name gets an address of loopback.
+    /// The rules with one host and one port. A name gets a loopback address.
     pub(super) fn direct_destinations(&self) -> Vec<Direct> {
         let mut names = Vec::new();
         let direct = |rule: &NetworkRule| match rule {

@@ -15,7 +15,7 @@ const FIRST_START_PROBE: Duration = Duration::from_millis(2);
 const LONGEST_START_PROBE: Duration = Duration::from_millis(100);
 /// The pause between later probes, and how long each may take.
 const PROBE: Duration = Duration::from_secs(5);
-/// So many probes in a row fail before the program is started anew.
+/// The program is restarted after this many failed probes in a row.
 const FAILURES: u32 = 3;
 
 impl Run<'_> {

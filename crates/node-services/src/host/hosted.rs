@@ -1,4 +1,4 @@
-//! One instance on this node: what its home wants, how it is, and how to reach it.
+//! One instance on this node: its assignment, its status, and its endpoint.
 
 use super::{FORGOTTEN, HomeId, HomeSignals, log::Log};
 use crate::wire::{as_stream, counted};
@@ -31,7 +31,7 @@ use tokio::{
 
 /// The bytes that wait in each direction of a connection to a program without a slot.
 const PIPE_BYTES: usize = 64 << 10;
-const MOST_CONNECTIONS: u32 = 16_384;
+const MAX_CONNECTIONS: u32 = 16_384;
 
 pub(super) struct Hosted {
     pub(super) id: InstanceId,
@@ -70,7 +70,7 @@ impl Hosted {
             status: Mutex::new(Status { phase: Phase::Preparing, ..Status::default() }),
             endpoint: Mutex::default(),
             reserved_bytes: AtomicU64::default(),
-            connections: Arc::new(Semaphore::new(MOST_CONNECTIONS as usize)),
+            connections: Arc::new(Semaphore::new(MAX_CONNECTIONS as usize)),
             log: Arc::default(),
         }
     }
@@ -191,7 +191,7 @@ impl Hosted {
     }
 
     pub(super) async fn until_connections_end(&self) {
-        drop(self.connections.acquire_many(MOST_CONNECTIONS).await);
+        drop(self.connections.acquire_many(MAX_CONNECTIONS).await);
     }
 
     pub(super) fn reserve(&self, memory_bytes: u64) {
@@ -237,10 +237,13 @@ impl Hosted {
         let endpoint = lock(&self.endpoint).clone();
         match endpoint.context("the instance does not run")? {
             Endpoint::Slots(sockets, slots) => {
-                let usual =
+                let default =
                     || slots.get(CALL_SLOT).into_iter().chain(slots.values()).find(|it| admits(it));
-                let found =
-                    if slot.is_empty() { usual() } else { slots.get(slot).filter(|it| admits(it)) };
+                let found = if slot.is_empty() {
+                    default()
+                } else {
+                    slots.get(slot).filter(|it| admits(it))
+                };
                 let port = found.context("the instance has no such slot for this caller")?.port;
                 let permit = self
                     .connections

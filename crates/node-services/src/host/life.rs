@@ -132,10 +132,10 @@ impl Services {
                 self.check_boxes(is_own)
                     .await
                     .map_err(|reason| anyhow!("the node runs no boxes: {reason}"))?;
-                let most = self.config.disk_bytes_of_others;
+                let max_bytes = self.config.disk_bytes_of_others;
                 ensure!(
-                    is_own || limits.disk_bytes <= most,
-                    "the node gives an instance of another owner {most} bytes of disk at most"
+                    is_own || limits.disk_bytes <= max_bytes,
+                    "the node gives an instance of another owner {max_bytes} bytes of disk at most"
                 );
                 self.reserve_memory(hosted, limits.memory_bytes)?;
                 let image = self.boxes.unpack(program).await?;

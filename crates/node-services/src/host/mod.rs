@@ -44,10 +44,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-/// The most instances of one cluster, and services that it may have unpacked beside them.
+/// The maximum number of one cluster's instances, and of its services on standby.
 const INSTANCES_PER_HOME: usize = 2_048;
 const STANDBY_PER_HOME: usize = 64;
-/// The most clusters of one owner.
+/// The maximum number of clusters of one owner.
 const HOMES_PER_OWNER: usize = 64;
 const LONGEST_WAIT_MS: u64 = 2_000;
 /// A home that has not asked for this long is forgotten, and its instances end.

@@ -7,6 +7,7 @@ use catalog::{CheckedRecord, EntryKey};
 use futures::{StreamExt, stream};
 use identity::PublicKey;
 use node_catalog::PendingWrite;
+use node_core::restrictions::Restrictions;
 use protocol::port::Presence;
 use protocol::{
     catalog::{Entry, EntryType},
@@ -17,7 +18,7 @@ use protocol::{
 };
 use std::{cmp::Reverse, time::Duration};
 
-/// The most peers in an answer, and the most entries that are tried for it.
+/// The maximum number of peers in an answer, and of entries that are tried for it.
 const PEERS: usize = 16;
 const ENTRIES: usize = 1_024;
 /// Nodes that are asked if this one knows no peer.
@@ -143,18 +144,11 @@ impl PreparedInstance {
 
     async fn living_peers(&self, network: &str) -> anyhow::Result<Vec<Peer>> {
         let services = &self.services;
-        let mut named = services.named_peers(network)?;
-        let treatment = |key| services.context.restrictions.of(&key);
+        let mut named = by_trust(services.named_peers(network)?, &services.context.restrictions);
         named.retain(|it| {
             it.instance != self.hosted.id
-                && !treatment(it.node).is_excluded
-                && !treatment(it.instance.owner).is_excluded
                 && services.home().chain.admits(&it.node)
                 && services.context.poll_presence(&it.node) != Presence::Offline
-        });
-        // The host and the owner of an instance can both change what it does.
-        named.sort_by_cached_key(|it| {
-            Reverse(treatment(it.node).preference.min(treatment(it.instance.owner).preference))
         });
         let probe = |peer: Peer| async move {
             let opened =
@@ -168,5 +162,55 @@ impl PreparedInstance {
             .take(PEERS)
             .collect()
             .await)
+    }
+}
+
+/// Drops the excluded peers, and puts the most trusted first. The host and the owner of an instance
+/// can both change what it does, so the less trusted of the two counts.
+fn by_trust(mut peers: Vec<Peer>, restrictions: &Restrictions) -> Vec<Peer> {
+    let treatments = |peer: &Peer| [peer.node, peer.instance.owner].map(|it| restrictions.of(&it));
+    peers.retain(|peer| !treatments(peer).iter().any(|it| it.is_excluded));
+    peers.sort_by_cached_key(|peer| {
+        let [host, owner] = treatments(peer);
+        Reverse(host.preference.min(owner.preference))
+    });
+    peers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Peer, by_trust};
+    use identity::PublicKey;
+    use node_core::restrictions::{Restrictions, Treatment};
+    use protocol::service::InstanceId;
+
+    #[test]
+    fn peers_are_ordered_by_the_less_trusted_of_host_and_owner() {
+        let [best, good, unknown, suspect, banned] =
+            [1, 2, 3, 4, 5].map(|byte| PublicKey([byte; 32]));
+        let preferred = |preference| Treatment { preference, ..Treatment::default() };
+        let restrictions = Restrictions::default();
+        let treatments = [
+            (best, preferred(20)),
+            (good, preferred(10)),
+            (suspect, preferred(-10)),
+            (banned, Treatment { is_excluded: true, ..preferred(30) }),
+        ];
+        restrictions.set(treatments.into());
+        let peer = |(node, owner): (PublicKey, PublicKey)| Peer {
+            node,
+            instance: InstanceId { owner, service: 1, epoch: 1 },
+            slot: "http".into(),
+        };
+        let named = [
+            (suspect, best),
+            (banned, best),
+            (unknown, unknown),
+            (best, good),
+            (best, banned),
+            (best, best),
+        ];
+        let expected = [(best, best), (best, good), (unknown, unknown), (suspect, best)];
+        assert_eq!(by_trust(named.map(peer).into(), &restrictions), expected.map(peer));
     }
 }

@@ -1,4 +1,4 @@
-//! The proxy of HTTP through which a box reaches networks without a fixed port.
+//! The HTTP proxy through which a box reaches networks without a fixed port.
 
 use super::{
     box_api::BoxApi,
@@ -12,11 +12,11 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use hyper_util::rt::TokioIo;
 use std::sync::{Arc, Mutex};
 
-/// What follows on a connection to the proxy after its last response.
+/// The work that follows on a connection to the proxy after its last response.
 pub(super) type AfterResponse = Arc<Mutex<Option<BoxFuture<'static, anyhow::Result<()>>>>>;
 
 impl BoxApi {
-    /// Acts as a proxy of HTTP (RFC 9110, section 9.3.6; RFC 9112, section 3.2.2).
+    /// Acts as an HTTP proxy (RFC 9110, section 9.3.6; RFC 9112, section 3.2.2).
     pub(super) async fn forward(
         &self,
         mut request: Request<Incoming>,
@@ -27,7 +27,7 @@ impl BoxApi {
         if uri.scheme_str().is_some_and(|scheme| scheme != "http") {
             return Err((
                 StatusCode::BAD_REQUEST,
-                "ask for other schemes than http with CONNECT".into(),
+                "use CONNECT for schemes other than http".into(),
             ));
         }
         let host = uri.host().unwrap_or_default();

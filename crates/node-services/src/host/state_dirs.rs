@@ -72,7 +72,8 @@ impl Services {
             .collect()
     }
 
-    /// Makes the directories from the last snapshot. After a restart of the node they are there, and newer.
+    /// Creates the directories from the last snapshot. After a restart of the node they are there,
+    /// and newer.
     pub(super) async fn restore_state(
         &self,
         hosted: &Hosted,

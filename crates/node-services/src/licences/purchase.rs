@@ -113,7 +113,7 @@ impl Services {
         let grants = blocking(move || data.grants()).await.map_err(internal)?.map_err(internal)?;
         let chain = grants.into_iter().find(|chain| Some(chain.id()) == id).ok_or_else(|| {
             ApiError::new(Code::NotFound, "this machine has no such licence")
-                .next("see which it has with: polity grant list")
+                .next("list its licences with: polity grant list")
         })?;
         let issuer = self.context.check_grants(&chain).map_err(|refusal| {
             refused(refusal).next("get another licence from the service's owner")

@@ -69,7 +69,7 @@ impl MeasuredBoot {
         }
         if !self.context.home.chain.admits(&node) {
             return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
-                .next("see which there are with: polity node list"));
+                .next("list the nodes with: polity node list"));
         }
         let enrolling = async {
             let mut new = self.prove_tpm(node, fingerprint, makers).await?;

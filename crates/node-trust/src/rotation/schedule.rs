@@ -50,7 +50,7 @@ impl KeyRotation {
         self.context.home.require_rules(ROTATION_RULES).await?;
         if self.context.home.chain.ledger().recovery_keys(&owner).is_empty() {
             let reason = "a schedule needs a recovery line, because each rotation makes your backup of owner.key obsolete";
-            return Err(refused(reason).next("make one first: polity key recovery"));
+            return Err(refused(reason).next("create one first: polity key recovery"));
         }
         self.rotations_left()?;
         own_records::write(&self.catalog, NAME, &Period { every_ms }).await?;

@@ -87,6 +87,11 @@ impl Roster {
         self.nodes.get(node)
     }
 
+    /// The owner of a node, unless the node was removed.
+    pub fn owner_of(&self, node: &PublicKey) -> Option<PublicKey> {
+        self.node(node).map(|record| record.owner)
+    }
+
     /// The record of a node that was taken out of the network. Receipts about its work still need
     /// it.
     pub fn removed_node(&self, node: &PublicKey) -> Option<&NodeRecord> {
