@@ -3,7 +3,8 @@
 use crate::{
     services::cgi,
     test_network::{
-        CommandOutput, Node, fast_blocks, found, free_port, inputs, now, program, until, up_all,
+        CommandOutput, Node, assert_refused, fast_blocks, found, free_address, free_port, inputs,
+        now, program, until, up_all,
     },
 };
 use api::accounts::AccountInfo;
@@ -31,12 +32,6 @@ const STAGE: &str = r#"(module
 fn run(node: &Node, line: &str) -> CommandOutput {
     let words: Vec<_> = line.split(' ').map(|word| word.replace('@', "owner ")).collect();
     node.polity(&words.iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-#[track_caller]
-fn fails(output: CommandOutput, reason: &str) {
-    let text = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(output.code != Some(0) && text.contains(reason), "{text}");
 }
 
 fn sweep(node: &Node, options: &str) -> CommandOutput {
@@ -115,7 +110,7 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
 
     // A new machine has the whole account, and changes it for the other one too.
     let line = run(&nodes[1], "invite --mine").ok().out;
-    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+    let listen = free_address();
     let mut second =
         Node::up(&dir.join("second"), &["--join", "-", "--listen", &listen], Some(&line));
     second.ready(4);
@@ -133,9 +128,9 @@ fn prices_and_budgets(nodes: &[Node]) -> Sum {
     assert_eq!((used.tasks, used.charged), (12, Sum::ZERO));
     assert_eq!(account(&nodes[1], 1).provided, used);
 
-    fails(sweep(home, "--budget 5"), "needs --price");
-    fails(sweep(home, "--price 5 --budget 0"), "raise the budget");
-    fails(sweep(home, "--price 19.99 --verify 4of4"), "price");
+    assert_refused(sweep(home, "--budget 5"), "needs --price");
+    assert_refused(sweep(home, "--price 5 --budget 0"), "raise the budget");
+    assert_refused(sweep(home, "--price 19.99 --verify 4of4"), "price");
     let cheap = cost(&sweep(home, "--price 19.99 --verify 3of3 -o cheap").ok().json());
     assert!(run(home, "verify cheap").ok().out.contains("at its price of 19.99"));
     assert_eq!(account(home, 2).used, used);
@@ -144,7 +139,7 @@ fn prices_and_budgets(nodes: &[Node]) -> Sum {
     let first = run(home, &format!("{priced} --budget 0.000001"));
     let (task, settled) = (cost(&first.json()), first.json()["counts"]["settled"].clone());
     assert!(task > Sum::ZERO && settled == 1, "{}", first.out);
-    fails(first, "--failed --budget");
+    assert_refused(first, "--failed --budget");
     let estimate = run(home, &format!("{priced} --dry-run")).ok().json();
     assert_eq!(estimate["cost"]["expected"], Sum(11 * task.0).to_string());
     let rest = cost(&run(home, "rerun last --failed --budget 1000000 --json").ok().json());
@@ -158,7 +153,7 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
     let priced = "--verify 4of4 --price 1000000";
     let limited = sweep(&nodes[0], priced);
     assert_eq!(limited.json()["counts"]["settled"], 3);
-    fails(limited, "credit with its owner is used up");
+    assert_refused(limited, "credit with its owner is used up");
     restart(nodes, &[1], |_| ());
     let (debtor, creditor) = (&nodes[0], &nodes[1]);
     let debt = -account(debtor, 2).balance;
@@ -166,17 +161,17 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
         (account(creditor, 1).balance, account(creditor, 1).unacknowledged),
         (debt, Sum::ZERO)
     );
-    fails(sweep(debtor, "--verify single --owner @2"), "its price is higher");
+    assert_refused(sweep(debtor, "--verify single --owner @2"), "its price is higher");
 
     let paid = |rest: &str| run(debtor, &format!("account paid {rest}"));
-    fails(paid("@3 1 --reference BANK-1"), "no payment program");
-    fails(paid("@3 1 --reference BANK-1"), "to run: polity account settle ");
-    fails(paid("@3 1 --reference BANK-1"), " 1 --reference='BANK-1'");
-    fails(paid("@2 1 --reference $(true)"), "does not confirm");
+    assert_refused(paid("@3 1 --reference BANK-1"), "no payment program");
+    assert_refused(paid("@3 1 --reference BANK-1"), "to run: polity account settle ");
+    assert_refused(paid("@3 1 --reference BANK-1"), " 1 --reference='BANK-1'");
+    assert_refused(paid("@2 1 --reference $(true)"), "does not confirm");
     for _ in 0..2 {
         paid(&format!("@2 {debt} --reference BANK-1")).ok();
     }
-    fails(paid("@2 999999999999 --reference BANK-1"), "already has this reference");
+    assert_refused(paid("@2 999999999999 --reference BANK-1"), "already has this reference");
     assert_eq!(account(debtor, 2).balance, Sum::ZERO);
     run(creditor, "account credit @1 999999999999").ok();
     sweep(debtor, priced).ok();

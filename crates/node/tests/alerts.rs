@@ -3,12 +3,11 @@
 use crate::test_network::{
     CommandOutput,
     api_client::{self, ApiClient},
-    found, program, until, up_all,
+    crate_dir, found, program, until, up_all,
 };
 use api::{buckets::BucketChange, request::list::ChangeBucket};
 use protocol::{Params, RULES};
 use std::{
-    env,
     fs::{self, File},
     path::{Path, PathBuf},
     process::Command,
@@ -17,7 +16,7 @@ use std::{
 const FLOW: &str = "[source.lines]\nfrom = 'ward.csv'\n[sink.copy]\nin = 'lines'\nto = 'out.txt'\n";
 
 fn rules_dir() -> PathBuf {
-    PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../packaging/prometheus")
+    crate_dir().join("../../packaging/prometheus")
 }
 
 fn rules() -> String {

@@ -12,7 +12,7 @@ use std::{
     process::{Child, Command, Stdio},
     time::SystemTime,
 };
-use test_network::{CommandOutput, POLITY, found, inputs, program, until};
+use test_network::{CommandOutput, POLITY, crate_dir, found, inputs, program, until};
 
 const LABEL: &str = "3 replicas, 1 owner: shows determinism, not honesty";
 
@@ -217,7 +217,7 @@ fn guest(name: &str) -> PathBuf {
 #[test]
 fn every_example_runs_on_a_machine_that_has_never_seen_polity() {
     let machine = Machine::new();
-    let week = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/data/JFK-2013-W07.csv");
+    let week = crate_dir().join("../../examples/data/JFK-2013-W07.csv");
     let week = week.to_string_lossy();
     let cycles = ["--each", &week, "--arg", "{}"];
     let ising = ["--arg", "8", "--arg", "200", "--arg", "2.0"];
@@ -469,9 +469,9 @@ fn a_data_directory_of_an_earlier_version_opens_with_its_jobs() {
     // snapshots: three tasks, 3of3.
     let machine = Machine::new();
     fs::create_dir_all(machine.path("share")).unwrap();
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/older/home.tar.gz");
+    let archive = crate_dir().join("tests/older/home.tar.gz");
     let mut tar = Command::new("tar");
-    tar.args(["xzf", archive, "-C"]).arg(machine.path("share"));
+    tar.arg("xzf").arg(archive).arg("-C").arg(machine.path("share"));
     assert!(tar.status().unwrap().success());
 
     let jobs = machine.polity(&["job", "list", "--json"]).ok().json();

@@ -3,7 +3,7 @@
 use crate::{
     long_lived::{join, key},
     storage::TestNetwork,
-    test_network::{CommandOutput, Node, api_client::ApiClient, inputs, program, until},
+    test_network::{ENDLESS, Node, api_client::ApiClient, inputs, program, until},
 };
 use api::{
     Code,
@@ -16,12 +16,6 @@ use protocol::{JobId, TaskIndex};
 use std::{fs, path::Path};
 
 const SWEEP: &str = "job run copy.wasm --each in/*.txt --verify single --fresh";
-const SPIN: &str =
-    r#"(module (memory (export "memory") 1) (func (export "_start") (loop (br 0))))"#;
-
-fn run(node: &Node, line: &str) -> CommandOutput {
-    node.polity(&line.split(' ').collect::<Vec<_>>())
-}
 
 fn public(node: &Node) -> PublicKey {
     key(node).parse().unwrap()
@@ -61,22 +55,22 @@ fn a_view_gets_programs_failures_results_machines_and_grants() {
 }
 
 fn results_come_as_one_file_that_verifies(node: &Node, client: &ApiClient, dir: &Path) {
-    run(node, &format!("{SWEEP} --arg {{}} -o good")).ok();
+    node.run(&format!("{SWEEP} --arg {{}} -o good")).ok();
     let job = last_job(client);
-    let listed = run(node, "job list").ok().out;
+    let listed = node.run("job list").ok().out;
     assert!(listed.contains("copy.wasm") && listed.contains("3/3"), "{listed}");
-    assert_eq!(run(node, "job list --json").ok().json()[0]["program_name"], "copy.wasm");
+    assert_eq!(node.run("job list --json").ok().json()[0]["program_name"], "copy.wasm");
 
     let archive = client.results_archive(job).unwrap();
     tar::Archive::new(archive.as_slice()).unpack(dir.join("unpacked")).unwrap();
     let results = format!("unpacked/job-{}", client::text::short_id(job));
     assert_eq!(fs::read_to_string(dir.join(&results).join("2.txt")).unwrap(), "2\n2\n2\n");
-    run(node, &format!("verify {results} --genesis genesis.polity")).ok();
+    node.run(&format!("verify {results} --genesis genesis.polity")).ok();
 }
 
 fn failed_tasks_have_a_list_of_their_own(node: &Node, client: &ApiClient) {
     // Only one of the tasks has this file.
-    assert_ne!(run(node, &format!("{SWEEP} --arg 1.txt -o bad")).code, Some(0));
+    assert_ne!(node.run(&format!("{SWEEP} --arg 1.txt -o bad")).code, Some(0));
     let job = last_job(client);
     let failed = |from| {
         let tasks = client.call(ListFailedTasks { job, from: TaskIndex(from) }).unwrap();
@@ -87,17 +81,17 @@ fn failed_tasks_have_a_list_of_their_own(node: &Node, client: &ApiClient) {
 }
 
 fn a_node_shows_its_tasks(node: &Node, client: &ApiClient, dir: &Path) {
-    fs::write(dir.join("spin.wasm"), wat::parse_str(SPIN).unwrap()).unwrap();
+    fs::write(dir.join("spin.wasm"), wat::parse_str(ENDLESS).unwrap()).unwrap();
     let me = public(node);
-    run(node, &format!("run spin.wasm --verify single --memory 64M --node {me} --detach")).ok();
+    node.run(&format!("run spin.wasm --verify single --memory 64M --node {me} --detach")).ok();
     let task = until("the task", || client.call(ListNodeTasks { node: me }).unwrap().pop());
     assert_eq!((task.job, task.task), (client.jobs()[0].job, TaskIndex(0)));
     assert!(task.since.is_some() && !task.name.is_empty(), "{task:?}");
-    assert!(run(node, "job list").ok().out.contains("spin.wasm"));
+    assert!(node.run("job list").ok().out.contains("spin.wasm"));
     assert_eq!(client.results_archive(task.job).unwrap_err().code, Code::NotFinished);
     let failed = client.call(ListFailedTasks { job: task.job, from: TaskIndex(0) }).unwrap();
     assert!(failed.is_empty(), "{failed:?}");
-    run(node, "job cancel last").ok();
+    node.run("job cancel last").ok();
 }
 
 fn a_service_keeps_its_arguments(node: &Node, dir: &Path) {
@@ -106,7 +100,7 @@ fn a_service_keeps_its_arguments(node: &Node, dir: &Path) {
         [("one", "run show.toml --arg note.txt"), ("two", "update show show.toml")]
     {
         fs::write(dir.join("note.txt"), text).unwrap();
-        run(node, &format!("service {command}")).ok();
-        assert_eq!(run(node, "service call show").ok().out, text);
+        node.run(&format!("service {command}")).ok();
+        assert_eq!(node.run("service call show").ok().out, text);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     streams::mosquitto::Mosquitto,
-    test_network::{self, Node, api_client::ApiClient, until},
+    test_network::{self, Node, api_client::ApiClient, crate_dir, until},
 };
 use api::request::list::{AddEdgeDevices, GetCommand, ListDevices, OrderCommand};
 use bytes::Bytes;
@@ -22,7 +22,6 @@ use std::{
 };
 use tempfile::TempDir;
 
-const CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/edge/device.py");
 const NEWEST: &str = "newest";
 const COMPLETED: DeviceEnd = DeviceEnd::Ended(End::Exit(0));
 /// Counts its runs in the file that its argument names, and ends when the test allows it.
@@ -72,7 +71,8 @@ fn client(action: &str, dir: &Path) -> Command {
     };
     assert!(python.exists(), "the tools for Python are missing; run: cargo xtask test");
     let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL"]).arg(python).args([CLIENT, action, "--dir"]).arg(dir);
+    command.args(["--pdeathsig", "KILL"]).arg(python);
+    command.arg(crate_dir().join("../../examples/edge/device.py")).args([action, "--dir"]).arg(dir);
     command
 }
 

@@ -3,7 +3,7 @@
 
 use crate::{
     background_node::Machine,
-    test_network::{api_client::ApiClient, until},
+    test_network::{NOTHING, api_client::ApiClient, until},
 };
 use objects::{Cid, Codec};
 use std::fs;
@@ -46,8 +46,7 @@ fn has(machine: &Machine, content: &[u8]) -> bool {
 
 /// Writes `nothing.wasm`, which ends at once, and returns its bytes.
 fn write_program(machine: &Machine) -> Vec<u8> {
-    let text = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
-    let program = wat::parse_str(text).unwrap();
+    let program = wat::parse_str(NOTHING).unwrap();
     fs::write(machine.path("project/nothing.wasm"), &program).unwrap();
     program
 }

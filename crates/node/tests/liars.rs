@@ -15,7 +15,7 @@ use test_network::{
 
 /// Jobs after which every liar must have met an honest node.
 const JOBS: usize = 8;
-/// Placement weights of zero: all replicas are drawn by lot. Else the measured speed of a node,
+/// Placement weights of zero: all replicas are drawn at random. Otherwise the speed of a node,
 /// which depends on the others that start beside it, would decide whether it gets tasks.
 const DRAWN: &str =
     "weights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }\n";

@@ -6,12 +6,14 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-use test_network::{Node, fast_blocks, found, free_port, inputs, polity, program, until, up_all};
+use test_network::{
+    Node, crate_dir, fast_blocks, found, free_address, inputs, polity, program, until, up_all,
+};
 
 /// The arguments of the command in docs/operate.md that brings an owner back, with its files in
 /// `dir`.
 fn documented_args(dir: &Path) -> Vec<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate.md");
+    let page = crate_dir().join("../../docs/operate.md");
     let page = fs::read_to_string(page).unwrap();
     let line = page.lines().find_map(|line| line.trim().strip_prefix("polity up --owner-key"));
     let words = format!("--owner-key{}", line.expect("the page has the command"));
@@ -36,7 +38,7 @@ fn lose(dir: &Path, node: Node) {
 /// The directory of a new machine, with settings that say where it listens.
 fn new_machine(dir: &Path, name: &str) -> PathBuf {
     let data = dir.join(name);
-    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+    let listen = free_address();
     let settings = client::data::Settings { listen: vec![listen], ..Default::default() };
     client::data::DataDir::at(&data).set_settings(&settings).unwrap();
     data

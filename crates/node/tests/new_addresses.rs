@@ -1,6 +1,8 @@
 //! Machines that all get other addresses at once find each other again.
 
-use crate::test_network::{Node, fast_blocks, found_listening, namespace::Namespace, until};
+use crate::test_network::{
+    Node, fast_blocks, found_listening, namespace::Namespace, until_parties,
+};
 
 /// Gives two machines on one cable addresses in this network.
 fn address(machines: &[Namespace; 2], network: u8) {
@@ -8,16 +10,6 @@ fn address(machines: &[Namespace; 2], network: u8) {
         machine.prefix().shell(&format!(
             "ip address flush dev lan; ip address add 192.168.{network}.{n}/24 dev lan"
         ));
-    }
-}
-
-/// Waits until both nodes see two parties, or only one.
-#[track_caller]
-fn until_parties(nodes: &mut [Node], parties: u64) {
-    for node in nodes {
-        until(&format!("{parties} parties"), || {
-            (node.status()?["parties"].as_u64()? == parties).then_some(())
-        });
     }
 }
 

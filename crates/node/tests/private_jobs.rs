@@ -1,11 +1,11 @@
 //! Private jobs on real nodes: who gets their content, and when it is deleted.
 
 use crate::test_network::{
-    CommandOutput, Node,
+    CommandOutput, ENDLESS, Node,
     api_client::ApiClient,
     fast_blocks, found, inputs,
     planted::{Planted, recording},
-    polity, program, until,
+    polity, probe_config, program, until,
 };
 use api::{
     DisputeState,
@@ -94,14 +94,8 @@ fn get(addr: SocketAddr, path: &str, token: &str) -> Vec<u8> {
 fn door_opens(dir: &Path, owner: u8, peer: PublicKey, job: JobId) -> bool {
     let genesis = Genesis::decode(&fs::read(dir.join("genesis.polity")).unwrap()).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let config = network::Config {
-            listen: Vec::new(),
-            map_ports: false,
-            search_locally: false,
-            ..Default::default()
-        };
         let (network, service) =
-            network::start(config, &node_key(owner), genesis.network()).unwrap();
+            network::start(probe_config(), &node_key(owner), genesis.network()).unwrap();
         let founder = genesis.founders.iter().find(|it| it.payload.node == peer).unwrap();
         network.know(peer, founder.payload.addresses.clone());
         until("the connection", || network.peers().contains(&peer).then_some(()));
@@ -179,14 +173,7 @@ fn nothing_of_a_private_job_or_a_dataset_reaches_other_owners() {
     cancels_a_job_whose_results_never_arrive(&home);
 
     // A worker is killed with the data on its disk, and the job ends without it.
-    fs::write(
-        dir.join("endless.wasm"),
-        wat::parse_str(
-            r#"(module (memory (export "memory") 1) (func (export "_start") (loop (br 0))))"#,
-        )
-        .unwrap(),
-    )
-    .unwrap();
+    fs::write(dir.join("endless.wasm"), wat::parse_str(ENDLESS).unwrap()).unwrap();
     let [own, other] = [2, 3].map(|owner| node_key(owner).public().to_string());
     let places = ["--owner", "owner 3", "--owner", "owner 4", "--node", &own, "--node", &other];
     let endless =

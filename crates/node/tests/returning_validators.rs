@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
-use test_network::{Node, found, free_port, inputs, polity, program, until, up_all};
+use test_network::{Node, crate_dir, found, free_address, inputs, polity, program, until, up_all};
 
 /// More blocks than the engine keeps for others when it is configured to keep one: it deletes them
 /// in groups of 16, and checks every 16 blocks.
@@ -73,18 +73,19 @@ fn a_validator_that_was_away_for_longer_than_others_keep_blocks_votes_again() {
 
 /// Data directories of a released version: four of five validators; the fifth one's node is
 /// missing.
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/older/validators.tar.xz");
+const RELEASED: &str = "tests/older/validators.tar.xz";
 
 #[test]
 fn validators_of_a_released_version_continue_with_their_votes_and_blocks() {
     let dir = tempfile::tempdir().unwrap();
-    let unpacked = Command::new("tar").args(["xJf", RELEASED, "-C"]).arg(dir.path()).status();
+    let archive = crate_dir().join(RELEASED);
+    let unpacked = Command::new("tar").arg("xJf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.unwrap().success());
     let mut nodes: Vec<Node> = Vec::new();
     for n in 1..=4 {
         let data = dir.path().join(format!("owner-{n}"));
         assert!(data.join("consensus/engine/blocks-values").exists());
-        let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+        let listen = free_address();
         let mut args = vec!["--listen", &listen];
         let known = nodes.first_mut().map(|first| {
             let status = until("the first one to answer", || first.status());

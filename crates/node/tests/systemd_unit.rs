@@ -1,11 +1,10 @@
 //! A node under the system call filter of the packaged unit, as `systemd-analyze` expands it.
 
-use crate::test_network::{self, CommandOutput, Node};
+use crate::test_network::{self, CommandOutput, Node, crate_dir};
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 use tempfile::TempDir;
 
 const UNIT: &str = include_str!("../../../packaging/polity.service");
-const FILTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd_filter.py");
 
 /// Runs a line of the shell as a confined native command.
 fn run_under(unit: &str, line: &str) -> CommandOutput {
@@ -20,8 +19,9 @@ fn run_under(unit: &str, line: &str) -> CommandOutput {
     fs::write(data.join("config.toml"), config).unwrap();
     let (wrapper, polity) = (dir.path().join("filtered"), env!("CARGO_BIN_EXE_polity"));
     fs::write(wrapper.with_extension("service"), unit).unwrap();
+    let filter = crate_dir().join("tests/systemd_filter.py").display().to_string();
     let script =
-        format!("#!/bin/sh\nexec /usr/bin/python3 '{FILTER}' \"$0.service\" '{polity}' \"$@\"\n");
+        format!("#!/bin/sh\nexec /usr/bin/python3 '{filter}' \"$0.service\" '{polity}' \"$@\"\n");
     fs::write(&wrapper, script).unwrap();
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
     let genesis = dir.path().join("genesis.polity");

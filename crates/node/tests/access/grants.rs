@@ -89,7 +89,7 @@ fn commands_name_the_missing_right(node: &Node) {
     let dir = node.data.parent().unwrap();
     let guest = |args: &[&str]| polity(dir, &[args, &["--data", "guest"]].concat());
     let key = guest(&["key", "show", "--json"]).ok().json();
-    let api = DataDir::at(&node.data).api().unwrap().unwrap().addr.to_string();
+    let api = node.api_addr().to_string();
     let accept = |right| {
         let line = node.polity(&["grant", key["owner"].as_str().unwrap(), "--may", right]).ok().out;
         fs::write(dir.join("grant"), line).unwrap();

@@ -7,7 +7,6 @@ use crate::{
     test_network::{CommandOutput, api_client::ApiClient, free_port, grpc_tools, program},
 };
 use api::request::list::{OrderJob, RevokeGrant};
-use client::data::DataDir;
 use std::{
     fs,
     io::{BufRead, BufReader, read_to_string},
@@ -24,7 +23,7 @@ fn grpcio_runs_a_job_to_its_receipt_and_every_call_has_the_rights_of_its_token()
     let mut network = TestNetwork::up(1, |_| format!("[gateway.tls]\naddr = '{tls}'\n"));
     let dir = network.path("");
     let node = &*network.node(0);
-    let plain = DataDir::at(&node.data).api().unwrap().unwrap().addr.to_string();
+    let plain = node.api_addr().to_string();
     fs::write(dir.join("owner.pem"), node.polity(&["key", "authority"]).ok().out).unwrap();
     program(&dir);
     let owner = Holder::owner_of(node);
@@ -69,7 +68,7 @@ fn grpcurl_lists_the_services_over_tls_and_loses_its_stream_with_its_grant() {
     let mut network = TestNetwork::up(1, |_| format!("[gateway.tls]\naddr = '{tls}'\n"));
     let dir = network.path("");
     let node = &*network.node(0);
-    let plain = DataDir::at(&node.data).api().unwrap().unwrap().addr.to_string();
+    let plain = node.api_addr().to_string();
     fs::write(dir.join("owner.pem"), node.polity(&["key", "authority"]).ok().out).unwrap();
     let owner = Holder::owner_of(node);
     let reader = owner.grant("read");

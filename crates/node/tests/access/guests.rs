@@ -2,7 +2,9 @@
 
 use crate::{
     storage::TestNetwork,
-    test_network::{CommandOutput, Node, POLITY, api_client::ApiClient, inputs, program},
+    test_network::{
+        CommandOutput, Node, POLITY, api_client::ApiClient, assert_refused, inputs, program,
+    },
 };
 use api::{
     Code, JobOrder,
@@ -11,7 +13,6 @@ use api::{
         OrderJob, RepeatJob,
     },
 };
-use client::data::DataDir;
 use protocol::{JobEvent, JobId, Kind, TaskIndex};
 use std::{fs, path::PathBuf, process::Command};
 
@@ -48,7 +49,7 @@ impl User {
             "--budget",
             budget,
             "--api",
-            &address(node),
+            &node.api_addr().to_string(),
         ]);
         fs::write(self.home.with_extension("grant"), given.ok().out).unwrap();
         let name = self.home.file_name().unwrap().display();
@@ -67,16 +68,6 @@ impl User {
     }
 }
 
-fn address(node: &Node) -> String {
-    DataDir::at(&node.data).api().unwrap().unwrap().addr.to_string()
-}
-
-#[track_caller]
-fn assert_fails(output: &CommandOutput, text: &str) {
-    let words = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(output.code != Some(0) && words.contains(text), "{words}");
-}
-
 #[test]
 fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     let mut network = TestNetwork::up(2, |_| "[guests]\nstorage_bytes = 1000000".into());
@@ -90,13 +81,13 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     // The first task uses this up.
     ana.add_network(node, "0.000001");
 
-    assert_fails(&ana.polity("grant accept ana.grant"), "would send all your commands");
-    assert_fails(&ana.north("storage tier list"), "cannot be used with");
-    assert_fails(&ana.north("run copy.wasm --private"), "nothing was sent");
-    assert_fails(&ana.north("run copy.wasm --priority high"), "cannot go ahead");
-    assert_fails(&ana.north("run copy.wasm --price 1"), "one task can cost");
-    assert_fails(
-        &ana.north("run copy.wasm --arg {} --each in/*.txt -o first"),
+    assert_refused(ana.polity("grant accept ana.grant"), "would send all your commands");
+    assert_refused(ana.north("storage tier list"), "cannot be used with");
+    assert_refused(ana.north("run copy.wasm --private"), "nothing was sent");
+    assert_refused(ana.north("run copy.wasm --priority high"), "cannot go ahead");
+    assert_refused(ana.north("run copy.wasm --price 1"), "one task can cost");
+    assert_refused(
+        ana.north("run copy.wasm --arg {} --each in/*.txt -o first"),
         "budget of your grant is used up",
     );
     assert!(ana.polity("verify first").ok().out.contains("north"));
@@ -114,15 +105,15 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     the_jobs_of_others_do_not_exist(node, &ben);
     the_files_of_others_do_not_exist(node, &ben);
     fs::write(dir.join("large"), vec![1; 1_000_000]).unwrap();
-    assert_fails(
-        &ben.north("run copy.wasm --arg {} --each large"),
+    assert_refused(
+        ben.north("run copy.wasm --arg {} --each large"),
         "would exceed the 1000000 bytes",
     );
     let open = ben.api().jobs().iter().find(|job| job.open).unwrap().job;
     node.polity(&["grant", "revoke", &grant]).ok();
     ApiClient::of(&node.data)
         .events_until(open, |event| matches!(event, JobEvent::Finished { .. }));
-    assert_fails(&ben.north("job list"), "revoked");
+    assert_refused(ben.north("job list"), "revoked");
 
     ben.add_network(node, "100");
     let standing = tables_and_outputs_use_storage(&ben);
@@ -132,9 +123,9 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     network.restart(0);
     let node = network.node(0);
     node.ready(2);
-    ana.polity(&format!("network add north ana.grant --api {}", address(node))).ok();
-    assert_fails(
-        &ana.north("run copy.wasm --arg {} --each in/0.txt"),
+    ana.polity(&format!("network add north ana.grant --api {}", node.api_addr())).ok();
+    assert_refused(
+        ana.north("run copy.wasm --arg {} --each in/0.txt"),
         "budget of your grant is used up",
     );
     assert_eq!(ana.polity("network list --json").ok().json()[0]["usage"]["budget_left"], "0");
@@ -143,12 +134,12 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     ana.north("rerun last --failed -o rest").ok();
     assert_eq!(ana.api().jobs()[0].settled, 5);
     ana.polity("verify rest").ok();
-    ben.polity(&format!("network add north ben.grant --api {}", address(node))).ok();
+    ben.polity(&format!("network add north ben.grant --api {}", node.api_addr())).ok();
     assert!(ben.api().job(standing).summary.open);
     assert_eq!(ben.storage_left(), left, "a restart counts no output again");
     ana.polity("network remove north").ok();
     assert_eq!(ana.polity("verify rest").code, Some(1));
-    assert_fails(&ana.north("job list"), "no network 'north'");
+    assert_refused(ana.north("job list"), "no network 'north'");
 }
 
 /// Returns an open job with one result.

@@ -2,7 +2,7 @@
 
 use crate::{
     storage::TestNetwork,
-    test_network::{Node, api_client::ApiClient, until},
+    test_network::{NOTHING, Node, api_client::ApiClient, until},
 };
 use api::{
     FlowState,
@@ -10,7 +10,6 @@ use api::{
 };
 use std::fs;
 
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 /// The second flow has no stage, and so no order.
 const FLOWS: [(&str, &str); 2] = [
     ("staged", "stage.all = { run = 'shop.wasm', in = 'in', verify = 'single' }"),

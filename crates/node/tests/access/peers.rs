@@ -3,7 +3,7 @@
 //! The lists come from the running node, which announces all that it accepts. A new protocol or topic
 //! fails the test until it has a row here.
 
-use crate::test_network::{MAX_WAIT, Node, fast_blocks, found, now, until, up_all};
+use crate::test_network::{MAX_WAIT, Node, fast_blocks, found, now, probe_config, until, up_all};
 use client::data::{DataDir, Settings};
 use futures::{AsyncReadExt, FutureExt, StreamExt, future::join_all};
 use identity::{PublicKey, SecretKey, Signed, canonical};
@@ -105,13 +105,7 @@ struct Probe {
 
 impl Probe {
     fn connect(genesis: &Genesis, key: &SecretKey, nodes: &[PublicKey]) -> Self {
-        let config = network::Config {
-            listen: Vec::new(),
-            map_ports: false,
-            search_locally: false,
-            ..Default::default()
-        };
-        let (network, _service) = network::start(config, key, genesis.network()).unwrap();
+        let (network, _service) = network::start(probe_config(), key, genesis.network()).unwrap();
         let topics = TOPICS.map(|topic| network.subscribe(Topic(topic)));
         for founder in genesis.founders.iter().filter(|it| nodes.contains(&it.payload.node)) {
             network.know(founder.payload.node, founder.payload.addresses.clone());

@@ -97,7 +97,7 @@ impl Answer {
 
 /// `route` is the method and the path.
 pub(super) fn send(node: &Node, token: &str, route: &str, body: &str) -> Answer {
-    let addr = DataDir::at(&node.data).api().unwrap().unwrap().addr;
+    let addr = node.api_addr();
     let mut stream = TcpStream::connect(addr).unwrap();
     stream.set_read_timeout(Some(MAX_WAIT)).unwrap();
     let request = format!(

@@ -176,7 +176,7 @@ fn bad_requests_get_their_status_and_change_nothing() {
         );
     }
     assert_eq!(send(node, "GET /gossip/status", "").1["merkle_root"], before["merkle_root"]);
-    let addr = DataDir::at(&node.data).api().unwrap().unwrap().addr;
+    let addr = node.api_addr();
     assert_eq!(curl(&[&format!("http://{addr}/gossip/status")], "").0, 401);
 }
 

@@ -9,6 +9,7 @@ mod machine_client;
 use super::{
     test_cluster::{Location, TestCluster},
     test_network::{
+        SetOnDrop, env_number,
         star_network::{HUB, StarNetwork},
         until,
     },
@@ -20,31 +21,16 @@ use machine_client::MachineClient;
 use sim::Random;
 use std::{
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::atomic::AtomicBool,
     thread,
     time::Duration,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A number from the environment: `cargo xtask soak` sets higher ones than the usual run.
-fn number(name: &str, usual: u64) -> u64 {
-    let text = std::env::var(name).ok();
-    text.map_or(usual, |text| text.parse().unwrap_or_else(|e| panic!("{name}={text}: {e}")))
-}
-
-/// Sets a flag when it is dropped, also if the test panics.
-struct SetOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for SetOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
-}
-
 #[test]
 fn in_chaos_every_task_is_final_once_and_clients_see_one_register() {
-    let (seconds, seed) = (number("POLITY_CHAOS", 20), number("POLITY_SEED", 1));
+    let (seconds, seed) = (env_number("POLITY_CHAOS", 20), env_number("POLITY_SEED", 1));
     eprintln!("{seconds} s of faults, seed {seed}");
     // A failed soak test is analysed: its directories stay where the environment says.
     let given_dir = std::env::var_os("POLITY_SOAK_DIR").map(PathBuf::from);

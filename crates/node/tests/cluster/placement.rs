@@ -1,13 +1,9 @@
 //! Pre-emption and cached copies among real nodes.
 
 use super::test_cluster::TestCluster;
-use crate::test_network::{Node, api_client::ApiClient, until};
+use crate::test_network::{ENDLESS, NOTHING, Node, api_client::ApiClient, until};
 use objects::{Cid, Codec};
 use std::fs;
-
-const SPINS: &str =
-    r#"(module (memory (export "memory") 1) (func (export "_start") (loop (br 0))))"#;
-const ENDS: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 fn has(node: &Node, cid: Cid) -> bool {
     let request = api::request::list::HasBlocks { cids: vec![cid] };
@@ -22,8 +18,8 @@ fn read_content_is_cached_and_a_critical_job_passes_endless_background_tasks() {
     let cid = Cid::of(Codec::Raw, &content);
     let client = ApiClient::of(&cluster.node(0).data);
     assert_eq!(client.put(content.into()), cid);
-    fs::write(dir.path().join("spins.wasm"), wat::parse_str(SPINS).unwrap()).unwrap();
-    fs::write(dir.path().join("ends.wasm"), wat::parse_str(ENDS).unwrap()).unwrap();
+    fs::write(dir.path().join("spins.wasm"), wat::parse_str(ENDLESS).unwrap()).unwrap();
+    fs::write(dir.path().join("ends.wasm"), wat::parse_str(NOTHING).unwrap()).unwrap();
     let worker = cluster.key(1);
     let mut run = |line: &str| {
         let line = format!("run {line} --verify single --node {worker}");

@@ -1,16 +1,14 @@
 //! A cluster for tests: the machines of one owner, and a validator of another owner.
 
 use super::test_network::{
-    Node, POLITY, fast_blocks, found_at, free_port, namespace::CommandPrefix, polity, until,
+    NOTHING, Node, POLITY, fast_blocks, found_at, free_address, free_port,
+    namespace::CommandPrefix, polity, until,
 };
 use serde_json::Value;
 use std::{
     fs,
     path::{Path, PathBuf},
 };
-
-/// A program that does nothing: `_start` and a page of memory.
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 /// The address of a machine, and the prefix of commands that reach it.
 #[derive(Clone)]
@@ -22,14 +20,14 @@ pub(crate) struct Location {
 impl Location {
     /// A free address on the loopback of this machine.
     pub(crate) fn local() -> Self {
-        let address = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+        let address = free_address();
         Self { prefix: CommandPrefix::default(), address }
     }
 }
 
 pub(crate) struct TestCluster {
     pub(crate) dir: PathBuf,
-    /// The node that keeps the ledger; it is no member of the cluster.
+    /// The node that keeps the ledger; it is not a member of the cluster.
     validator: Node,
     /// The machines of the cluster; `None` for one that does not run now.
     pub(crate) machines: Vec<Option<Node>>,

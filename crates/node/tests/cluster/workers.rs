@@ -47,7 +47,7 @@ fn a_worker_serves_every_client_and_becomes_the_next_spare() {
     assert_eq!(workers(&mut cluster, WORKER), [cluster.key(WORKER)]);
     wait_until_detached(&mut cluster);
 
-    // It knows what happened meanwhile, but its log is no base for a recovery.
+    // It knows what happened meanwhile, but its log cannot be used for a recovery.
     let missed = cluster.submit(0, 3);
     let data = cluster.stop(WORKER);
     let refused = polity(dir, &["cluster", "recover", "--yes", "--data", "machine-4"]);

@@ -2,8 +2,8 @@
 
 use super::{
     explanation::until_explained,
-    order::{NOTHING, Order, counting},
-    test_network::{Node, fast_blocks, found, up_all},
+    order::{Order, counting},
+    test_network::{NOTHING, Node, fast_blocks, found, up_all},
 };
 use identity::Digest;
 use protocol::Params;

@@ -51,11 +51,3 @@ pub(crate) fn until_explained(home: &Node, job: JobId, facts: &[&str], next: &st
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
     found
 }
-
-/// Waits until the node sees exactly this many parties.
-#[track_caller]
-pub(crate) fn until_parties(home: &mut Node, parties: u64) {
-    until(&format!("{parties} parties"), || {
-        (home.status()?["parties"].as_u64()? == parties).then_some(())
-    });
-}

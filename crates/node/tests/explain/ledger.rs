@@ -1,9 +1,9 @@
 //! Jobs that wait for the ledger or for validators.
 
 use super::{
-    explanation::{explain, until_explained, until_parties},
-    order::{NOTHING, Order, counting},
-    test_network::{Node, fast_blocks, found, until, up_all},
+    explanation::{explain, until_explained},
+    order::{Order, counting},
+    test_network::{NOTHING, Node, fast_blocks, found, until, until_parties, up_all},
 };
 use protocol::{Params, Placement, RULES};
 use std::{
@@ -20,7 +20,7 @@ fn start_without_quorum(dir: &Path) -> Vec<Node> {
     nodes.iter_mut().for_each(|node| node.ready(4));
     until("a block", || (nodes[0].height() > 0).then_some(()));
     nodes.drain(2..).for_each(|node| drop(node.kill()));
-    until_parties(&mut nodes[0], 2);
+    until_parties(&mut nodes[..1], 2);
     nodes
 }
 

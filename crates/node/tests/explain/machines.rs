@@ -2,8 +2,10 @@
 
 use super::{
     explanation::until_explained,
-    order::{NOTHING, Order, RANDOM},
-    test_network::{Node, fast_blocks, found, free_port, namespace::Namespace, until, up_all},
+    order::{Order, RANDOM},
+    test_network::{
+        NOTHING, Node, fast_blocks, found, free_port, namespace::Namespace, until, up_all,
+    },
 };
 use std::fs;
 

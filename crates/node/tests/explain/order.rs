@@ -7,10 +7,6 @@ use objects::{Cid, file};
 use protocol::{Job, JobId, Limits, Placement, Scheduling, TaskSpec, TaskTable, Verification};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A program that ends at once with exit code 0.
-pub(crate) const NOTHING: &str =
-    r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
-
 /// A program that counts to this number times ten million.
 pub(crate) fn counting(tens_of_millions: u64) -> String {
     format!(

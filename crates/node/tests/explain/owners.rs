@@ -1,9 +1,9 @@
 //! Jobs that wait for owners who are disconnected or sanctioned.
 
 use super::{
-    explanation::{until_explained, until_parties},
-    order::{NOTHING, Order},
-    test_network::{fast_blocks, found, up_all},
+    explanation::until_explained,
+    order::Order,
+    test_network::{NOTHING, fast_blocks, found, until_parties, up_all},
 };
 use protocol::Params;
 use std::fs;
@@ -15,7 +15,7 @@ fn missing_owners_are_named_when_too_few_are_connected() {
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(3));
     nodes.drain(1..).for_each(|node| drop(node.kill()));
-    until_parties(&mut nodes[0], 1);
+    until_parties(&mut nodes[..1], 1);
     let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
     let facts = [
         "2 different owners must agree, and of 3 owners only owner 1 is connected.",
@@ -32,7 +32,7 @@ fn a_single_missing_owner_is_named() {
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(3));
     drop(nodes.remove(2).kill());
-    until_parties(&mut nodes[0], 2);
+    until_parties(&mut nodes[..1], 2);
     let job = Order::of(NOTHING, "3of3").submit(&nodes[0]);
     let facts = [
         "3 different owners must agree, and of 3 owners 2 are connected (owner 1, owner 2).",
@@ -50,7 +50,7 @@ fn a_sanctioned_owner_is_named_with_the_end_of_the_sanction() {
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(3));
     drop(nodes.remove(1).kill());
-    until_parties(&mut nodes[0], 2);
+    until_parties(&mut nodes[..1], 2);
     // The first job waits for the disconnected owner, while another job proves that the third owner
     // lies.
     let waiting_job = Order::of(NOTHING, "3of3").submit(&nodes[0]);

@@ -3,8 +3,8 @@
 use super::{
     executors::start_two,
     explanation::until_explained,
-    order::{NOTHING, Order, counting},
-    test_network::{Node, fast_blocks},
+    order::{Order, counting},
+    test_network::{NOTHING, Node, fast_blocks},
 };
 use identity::SecretKey;
 use protocol::{Class, NodeRequirements, Priority, Scheduling};
@@ -38,7 +38,7 @@ fn a_paused_job_says_so_and_continues_when_it_is_resumed() {
     for key in &keys {
         nodes[0].polity(&["node", "uncordon", key]).ok();
     }
-    let facts = ["Paused: running tasks go on, and no new ones start", "of 50 tasks"];
+    let facts = ["Paused: running tasks continue, and no new ones start", "of 50 tasks"];
     until_explained(&nodes[0], job, &facts, "polity job resume");
     nodes[0].polity(&["job", "resume", &job.to_string()]).ok();
     until_explained(&nodes[0], job, &["Finished: 50 of 50 tasks final"], "");
@@ -97,7 +97,7 @@ fn a_missing_processor_architecture_is_named() {
     until_explained(
         &nodes[0],
         job,
-        &["Of 2 nodes, none", "Another processor than riscv64: "],
+        &["Of 2 nodes, none", "A processor other than riscv64: "],
         "lower the requirements",
     );
 }
@@ -193,7 +193,7 @@ fn an_owner_is_told_its_own_quota_and_refused_beyond_it() {
     let refused = nodes[0].polity(&run);
     assert_eq!(refused.code, Some(121), "{refused:?}");
     assert!(
-        refused.err.contains("no more jobs here at a time (allowed: 1, yours: 1)"),
+        refused.err.contains("your quota of jobs here (allowed: 1, yours: 1)"),
         "{}",
         refused.err
     );

@@ -1,9 +1,9 @@
 //! Jobs that end or wait because of their submitter: an early expiry, a dependency, a cancellation.
 
 use super::{
-    explanation::{explain, until_explained, until_parties},
-    order::{NOTHING, Order},
-    test_network::{fast_blocks, found, up_all},
+    explanation::{explain, until_explained},
+    order::Order,
+    test_network::{NOTHING, fast_blocks, found, until_parties, up_all},
 };
 
 #[test]
@@ -13,7 +13,7 @@ fn an_expired_job_tells_its_expiry_and_the_missing_owner() {
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(2));
     drop(nodes.remove(1).kill());
-    until_parties(&mut nodes[0], 1);
+    until_parties(&mut nodes[..1], 1);
     let lifetime_ms = 2_000;
     let job = Order { lifetime_ms, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
     let facts = [
@@ -34,7 +34,7 @@ fn a_held_job_names_the_job_that_it_waits_for_and_ends_with_it() {
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(2));
     drop(nodes.remove(1).kill());
-    until_parties(&mut nodes[0], 1);
+    until_parties(&mut nodes[..1], 1);
     let home = &nodes[0];
     let first = Order::of(NOTHING, "2of2").submit(home);
     let after = vec![first];

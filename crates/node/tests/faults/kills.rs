@@ -5,8 +5,8 @@ use super::{
     chain_index::ChainIndex,
     load::{Ended, Load},
     test_network::{
-        MAX_WAIT, Node, api_client::ApiClient, fast_blocks, found, inputs, polity, program, until,
-        up_all,
+        MAX_WAIT, Node, api_client::ApiClient, env_number, fast_blocks, found, inputs, polity,
+        program, until, up_all,
     },
 };
 use api::JobState;
@@ -29,15 +29,9 @@ const MAX_START_MS: u64 = 1_000;
 const INTERRUPTED_ONE_IN: u64 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A number from the environment: `cargo xtask soak` sets higher ones than the usual run.
-fn number(name: &str, usual: u64) -> u64 {
-    let text = std::env::var(name).ok();
-    text.map_or(usual, |text| text.parse().unwrap_or_else(|e| panic!("{name}={text}: {e}")))
-}
-
 #[test]
 fn any_node_may_die_at_any_moment_and_every_acknowledged_job_ends_once() {
-    let (kills, seed) = (number("POLITY_SOAK_KILLS", 8), number("POLITY_SOAK_SEED", 1));
+    let (kills, seed) = (env_number("POLITY_SOAK_KILLS", 8), env_number("POLITY_SOAK_SEED", 1));
     eprintln!("{kills} kills, seed {seed}");
     // A failed soak test is analysed: its directories stay where the environment says.
     let given_dir = std::env::var_os("POLITY_SOAK_DIR").map(PathBuf::from);

@@ -3,7 +3,7 @@
 use super::test_network::{
     Node, fast_blocks, found_at, inputs, program,
     split_network::{LEFT, RIGHT, SplitNetwork},
-    until,
+    until, until_parties,
 };
 
 /// The log filter with which the leader timeouts of a validator can be counted, and the log message
@@ -37,15 +37,6 @@ fn timeouts_of(nodes: &[Node]) -> Vec<usize> {
     nodes.iter().map(|node| node.log().matches(TIMEOUT_MESSAGE).count()).collect()
 }
 
-/// Waits until every node sees exactly this many parties, including its own.
-fn wait_for_parties(nodes: &mut [Node], parties: u64) {
-    for node in nodes {
-        until(&format!("{} to see {parties} parties", node.data.display()), || {
-            (node.status()?["parties"].as_u64()? == parties).then_some(())
-        });
-    }
-}
-
 #[test]
 fn halves_of_a_split_network_finalise_nothing_and_the_rejoined_network_continues() {
     let dir = tempfile::tempdir().unwrap();
@@ -70,7 +61,7 @@ fn halves_of_a_split_network_finalise_nothing_and_the_rejoined_network_continues
     fetch(&nodes[0], "whole");
 
     split_network.cut();
-    wait_for_parties(&mut nodes, 2);
+    until_parties(&mut nodes, 2);
     run_until_agreed(&nodes[0], "left");
     run_until_agreed(&nodes[2], "right");
     // Blocks that had a quorum before the split have arrived by now.
@@ -87,7 +78,7 @@ fn halves_of_a_split_network_finalise_nothing_and_the_rejoined_network_continues
     }
 
     split_network.heal();
-    wait_for_parties(&mut nodes, 4);
+    until_parties(&mut nodes, 4);
     fetch(&nodes[0], "left");
     fetch(&nodes[2], "right");
     let target = before.iter().max().unwrap() + 10;

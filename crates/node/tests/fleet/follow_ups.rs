@@ -1,10 +1,7 @@
 //! Cancellations and rollbacks among reruns, later commands, and the commands of other owners.
 
-use super::{
-    grants::NOTHING,
-    test_fleet::{TestFleet, UNDO, UPDATE, job_of, params},
-};
-use crate::test_network::{Node, found, until, up_all};
+use super::test_fleet::{TestFleet, UNDO, UPDATE, job_of, params};
+use crate::test_network::{NOTHING, Node, found, until, up_all};
 use client::text::short_id;
 use serde_json::json;
 use std::fs;

@@ -1,13 +1,8 @@
 //! Rights that are passed on offline, used through a node's API, and revoked.
 
 use super::test_fleet::{TestFleet, job_of};
-use crate::test_network::{CommandOutput, polity, until};
-use client::DataDir;
+use crate::test_network::{CommandOutput, NOTHING, assert_refused, polity, until};
 use std::{fs, path::Path};
-
-/// Ends at once, with exit code 0.
-pub(super) const NOTHING: &str =
-    r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 /// Somebody with a key and without a node.
 struct Holder<'a> {
@@ -30,11 +25,6 @@ impl Holder<'_> {
     }
 }
 
-#[track_caller]
-fn assert_refused(output: &CommandOutput, reason: &str) {
-    assert!(output.code != Some(0) && output.err.contains(reason), "{output:?}");
-}
-
 #[test]
 fn a_right_that_was_narrowed_offline_works_until_it_is_revoked() {
     let mut fleet = TestFleet::start(4);
@@ -43,17 +33,17 @@ fn a_right_that_was_narrowed_offline_works_until_it_is_revoked() {
     let [ana, ben] = ["ana", "ben"].map(|name| Holder { dir: &dir, name });
     let for_ana = ["grant", &ana.key(), "--may", "run", "--label", "site=odd", "--until", "2d"];
     let first = fleet.polity(&for_ana).ok().out;
-    assert_refused(&ben.accept(&first, &[]), "has no key");
+    assert_refused(ben.accept(&first, &[]), "has no key");
     let for_ben = ["grant", &ben.key(), "--may", "run"];
-    assert_refused(&ben.accept(&first, &[]), "not for you");
+    assert_refused(ben.accept(&first, &[]), "not for you");
 
     // Ana's directory knows no node.
     ana.accept(&first, &[]).ok();
     let pass_on = |options: &[&str]| ana.polity(&[&for_ben[..], options].concat());
-    assert_refused(&pass_on(&["--until", "3d"]), "wider");
-    assert_refused(&pass_on(&["--label", "site=even"]), "wider");
+    assert_refused(pass_on(&["--until", "3d"]), "wider");
+    assert_refused(pass_on(&["--label", "site=even"]), "wider");
     let second = pass_on(&["--label", "name=n3"]).ok().out;
-    let api = DataDir::at(&fleet.node(0).data).api().unwrap().unwrap().addr.to_string();
+    let api = fleet.node(0).api_addr().to_string();
     ben.accept(&second, &["--api", &api]).ok();
 
     let run = ["run", "nothing.wasm", "--all-nodes", "--json"];
@@ -63,15 +53,15 @@ fn a_right_that_was_narrowed_offline_works_until_it_is_revoked() {
     assert_eq!(verified["submitter"], ben.key());
     assert_eq!(verified["grants"][0].as_array().unwrap().len(), 2);
     assert_refused(
-        &ben.polity(&[&run[..], &["--label", "name=n1"]].concat()),
+        ben.polity(&[&run[..], &["--label", "name=n1"]].concat()),
         "you may command none",
     );
     // The operator has granted the shell to the owner alone.
     let shell = ben.polity(&["run", "--all-nodes", "--native", "/bin/sh", "--json"]);
     assert_eq!(fleet.states_in(&shell.json())[3], "refused");
-    assert_refused(&ben.polity(&["invite"]), "does not allow managing");
+    assert_refused(ben.polity(&["invite"]), "does not allow managing");
     assert_refused(
-        &ben.polity(&["unpin", verified["program"].as_str().unwrap()]),
+        ben.polity(&["unpin", verified["program"].as_str().unwrap()]),
         "your grant does not allow",
     );
 
@@ -79,10 +69,10 @@ fn a_right_that_was_narrowed_offline_works_until_it_is_revoked() {
     fleet.wait_for_online(3);
     let pending = job_of(&ben.polity(&[&run[..], &["--detach"]].concat()).ok());
     let of_owner = fleet.polity(&[&run[..], &["--label", "name=n3", "--detach"]].concat()).ok();
-    assert_refused(&ben.polity(&["job", "cancel", &job_of(&of_owner)]), "not yours");
+    assert_refused(ben.polity(&["job", "cancel", &job_of(&of_owner)]), "not yours");
     fleet.polity(&["grant", "revoke", &ana.key()]).ok();
     assert_eq!(fleet.states_in(&fleet.describe(&pending))[3], "not_run");
-    assert_refused(&ben.polity(&run), "was revoked");
+    assert_refused(ben.polity(&run), "was revoked");
     assert_eq!(fleet.polity(&["grant", "list", "--json"]).ok().json()[0]["state"], "revoked");
 
     // The device runs commands in their order, so it has passed over the revoked one by then.

@@ -1,6 +1,7 @@
 //! The label `name` stands for the key of a node.
 
-use super::{grants::NOTHING, test_fleet::TestFleet};
+use super::test_fleet::TestFleet;
+use crate::test_network::NOTHING;
 use std::fs;
 
 #[test]

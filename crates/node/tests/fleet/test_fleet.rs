@@ -2,7 +2,7 @@
 //! the state of a device.
 
 use crate::test_network::{
-    CommandOutput, Node, fast_blocks, found, free_port, namespace::CommandPrefix, until,
+    CommandOutput, Node, fast_blocks, found, free_address, namespace::CommandPrefix, until,
 };
 use data_encoding::HEXLOWER;
 use identity::Digest;
@@ -40,7 +40,7 @@ impl TestFleet {
         fleet.wait_until_ready(0);
         for n in 1..count {
             let line = fleet.polity(&["invite", "--mine"]).ok().out;
-            let address = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+            let address = free_address();
             fleet.launch(n, &["--join", "-", "--listen", &address], Some(&line));
         }
         for n in 0..count {

@@ -5,6 +5,7 @@ use super::{STRONG, set};
 use crate::{
     cluster::test_cluster::{Location, TestCluster},
     test_network::{
+        SetOnDrop,
         namespace::CommandPrefix,
         split_network::{LEFT, RIGHT, SplitNetwork},
         until,
@@ -195,15 +196,6 @@ impl Clients {
     }
 }
 
-/// Stops the clients also when the test fails.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, SeqCst);
-    }
-}
-
 /// Causes a fault among running clients, and waits for enough successes after it. `then` runs while
 /// their last operations may still wait.
 fn phase(all: &[Clients; 2], apis: &[Api; 3], fault: impl FnOnce(), then: impl FnOnce()) {
@@ -217,7 +209,7 @@ fn phase(all: &[Clients; 2], apis: &[Api; 3], fault: impl FnOnce(), then: impl F
     };
     let stop = &AtomicBool::new(false);
     thread::scope(|scope| {
-        let running = StopOnDrop(stop);
+        let running = SetOnDrop(stop);
         for clients in all {
             for at in 0..apis.len() {
                 scope.spawn(move || clients.run(apis, at, stop));

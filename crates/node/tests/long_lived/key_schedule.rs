@@ -1,7 +1,7 @@
 //! A key that is replaced on a schedule, and the machines that follow it.
 
-use super::{assert_refused, catch_up, key, run, start, start_new, verify};
-use crate::test_network::{Node, api_client::ApiClient, until};
+use super::{catch_up, key, run, start, start_new, verify};
+use crate::test_network::{Node, api_client::ApiClient, assert_refused, probe_config, until};
 use api::{
     KeySchedule,
     request::list::{ChangeKey, GetKeySchedule},
@@ -63,14 +63,9 @@ async fn gives_key(
     machine: &DataDir,
     requests: &[(&SecretKey, PublicKey)],
 ) -> Vec<bool> {
-    let config = network::Config {
-        listen: Vec::new(),
-        map_ports: false,
-        search_locally: false,
-        ..Default::default()
-    };
     let (network, _service) =
-        network::start(config, &machine.node_key().unwrap().unwrap(), status.network).unwrap();
+        network::start(probe_config(), &machine.node_key().unwrap().unwrap(), status.network)
+            .unwrap();
     network.know(status.node, status.addresses);
     let mut answers = Vec::new();
     for &(signer, from) in requests {

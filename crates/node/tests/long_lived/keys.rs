@@ -1,10 +1,10 @@
 //! Keys of owners that are replaced, stolen and lost.
 
 use super::{
-    assert_refused, catch_up, describe, join, key, open_order, report_of, run, settle_task, start,
-    start_new, verify,
+    catch_up, describe, join, key, open_order, report_of, run, settle_task, start, start_new,
+    verify,
 };
-use crate::test_network::{Node, POLITY, api_client::ApiClient, until};
+use crate::test_network::{Node, POLITY, api_client::ApiClient, assert_refused, until};
 use api::request::list::GetReceipt;
 use protocol::{Params, Receipt};
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};

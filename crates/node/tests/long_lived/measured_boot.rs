@@ -3,9 +3,9 @@
 #[path = "../../../tpm/tests/swtpm/software_tpm.rs"]
 mod software_tpm;
 
-use super::{assert_refused, join, key, verify};
+use super::{join, key, verify};
 use crate::test_network::{
-    CommandOutput, Node, api_client::ApiClient, found, inputs, namespace::CommandPrefix, program,
+    Node, api_client::ApiClient, assert_refused, found, inputs, namespace::CommandPrefix, program,
     until, up_all,
 };
 use protocol::{Params, RULES};
@@ -13,21 +13,17 @@ use serde_json::Value;
 use software_tpm::SoftwareTpm;
 use std::{collections::BTreeSet, fs};
 
-fn polity(node: &Node, line: &str) -> CommandOutput {
-    node.polity(&line.split(' ').collect::<Vec<_>>())
-}
-
 /// Runs a job with measured boot, and gives the nodes that got a replica.
 fn executors(home: &Node, verification: &str, out: &str) -> BTreeSet<String> {
     let run = "run copy.wasm --each in/*.txt --arg {} --measured-boot --timeout 60s --json";
-    let report = polity(home, &format!("{run} --verify {verification} -o {out}")).ok().json();
+    let report = home.run(&format!("{run} --verify {verification} -o {out}")).ok().json();
     verify(home.data.parent().unwrap(), out);
     let job = ApiClient::of(&home.data).job(report["job"].as_str().unwrap().parse().unwrap());
     job.tasks.iter().flat_map(|task| &task.replicas).map(|it| it.node.to_string()).collect()
 }
 
 fn level(home: &Node, node: &str) -> Value {
-    let owner = polity(home, &format!("trust describe {node} --json")).ok().json();
+    let owner = home.run(&format!("trust describe {node} --json")).ok().json();
     let found = owner["nodes"].as_array().unwrap().iter().find(|it| it["node"] == node);
     found.unwrap()["judgement"]["level"].clone()
 }
@@ -48,8 +44,8 @@ fn a_job_runs_only_on_nodes_that_show_the_pinned_values() {
     nodes.iter_mut().for_each(|node| node.ready(4));
     let [own, steady, updated, twin] = [0, 1, 2, 3].map(|at| key(&nodes[at]));
     let (twin_node, home) = (nodes.remove(3), &nodes[0]);
-    let boot = |line: String| polity(home, &format!("trust boot {line}"));
-    let shown = polity(&nodes[2], "trust boot show --json").ok().json();
+    let boot = |line: String| home.run(&format!("trust boot {line}"));
+    let shown = nodes[2].run("trust boot show --json").ok().json();
     let fingerprint = format!("--fingerprint {}", shown["fingerprint"].as_str().unwrap());
 
     boot(format!("enrol {steady} --maker issuer.pem")).ok();
@@ -82,8 +78,7 @@ fn a_job_runs_only_on_nodes_that_show_the_pinned_values() {
     // Another machine of the cluster knows the enrolment, and accepts the update for all.
     let second = join(home, &["invite", "--mine"], "second");
     let pinned = until("the enrolment", || {
-        Some(polity(&second, &format!("trust boot pin {updated} --yes")))
-            .filter(|it| it.code == Some(0))
+        Some(second.run(&format!("trust boot pin {updated} --yes"))).filter(|it| it.code == Some(0))
     });
     assert_eq!(pinned.err.matches("CHANGED").count(), 1, "{pinned:?}");
     until("the release", || (level(home, &updated) != "observed").then_some(()));
@@ -94,5 +89,5 @@ fn a_job_runs_only_on_nodes_that_show_the_pinned_values() {
     let without_tools = CommandPrefix::default().with("PATH", dir.to_str().unwrap());
     let mut twin_node = Node::up_with(&without_tools, &twin_node.stop(), &[], None);
     until("the node to answer", || twin_node.status());
-    assert_refused(polity(&twin_node, "trust boot show"), "tpm2-tools is not installed");
+    assert_refused(twin_node.run("trust boot show"), "tpm2-tools is not installed");
 }

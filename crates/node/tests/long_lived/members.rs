@@ -1,7 +1,7 @@
 //! Who gets into a network, and who is put out of it.
 
-use super::{assert_refused, catch_up, describe, join, run, start, start_new, verify};
-use crate::test_network::{Node, until};
+use super::{catch_up, describe, join, run, start, start_new, verify};
+use crate::test_network::{Node, assert_refused, until};
 use protocol::Params;
 use serde_json::Value;
 

@@ -9,8 +9,8 @@ mod pruning;
 mod validators;
 
 use crate::test_network::{
-    CommandOutput, Node, api_client::ApiClient, found, free_port, inputs, polity, program, until,
-    up_all,
+    CommandOutput, Node, api_client::ApiClient, found, free_address, inputs, polity, program,
+    until, up_all,
 };
 use api::{
     JobOrder, TaskOrder,
@@ -38,7 +38,7 @@ fn start(
 
 /// Starts a further node on a port of its own.
 fn start_new(data: &Path, args: &[&str], stdin: Option<&str>) -> Node {
-    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+    let listen = free_address();
     Node::up(data, &[args, &["--listen", &listen]].concat(), stdin)
 }
 
@@ -139,10 +139,4 @@ pub(crate) fn wait_for_validators(node: &Node, count: usize) {
 fn catch_up(node: &Node, with: &Node) {
     let height = with.height();
     until("a node to catch up", || (node.height() >= height).then_some(()));
-}
-
-/// Checks that a command failed for this reason.
-#[track_caller]
-fn assert_refused(output: CommandOutput, reason: &str) {
-    assert!(output.code != Some(0) && output.err.contains(reason), "{output:?}");
 }

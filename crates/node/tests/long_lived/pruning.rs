@@ -1,7 +1,7 @@
 //! A network all of whose nodes delete old blocks.
 
-use super::{assert_refused, catch_up, change_validators, join, key, run, start, verify};
-use crate::test_network::{Node, until};
+use super::{catch_up, change_validators, join, key, run, start, verify};
+use crate::test_network::{Node, assert_refused, until};
 use protocol::Params;
 use std::fs;
 

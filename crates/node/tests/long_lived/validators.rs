@@ -1,10 +1,10 @@
 //! Validators whose machines are gone for good, and the nodes of other owners that replace them.
 
 use super::{
-    assert_refused, catch_up, change_validators, is_validator, join, key, open_order,
-    propose_recovery, report_of, run, settle_task, start, verify, wait_for_validators,
+    catch_up, change_validators, is_validator, join, key, open_order, propose_recovery, report_of,
+    run, settle_task, start, verify, wait_for_validators,
 };
-use crate::test_network::{Node, until};
+use crate::test_network::{Node, assert_refused, until};
 use protocol::Params;
 use std::{process::Command, thread};
 

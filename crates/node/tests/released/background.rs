@@ -1,7 +1,6 @@
 //! Data of a node in the background, whose user has configured nothing.
 
-use super::f90a517;
-use super::{ARCHIVES, User, files};
+use super::{User, archives_dir, f90a517, files};
 use crate::test_network::api_client::ApiClient;
 use api::{JobOrder, request::list::OrderJob};
 use serde_json::Value;
@@ -53,7 +52,7 @@ fn json_output_still_has_all_released_fields() {
     // block.
     let run = ["run", "job/cycles.wasm", "--input", "job/data/EWR-2013-W01.csv", "--fresh"];
     user.polity(&[&run[..], &["--arg", "EWR-2013-W01.csv", "-o", "new"]].concat()).ok();
-    let released = fs::read_to_string(format!("{ARCHIVES}/shapes.txt")).unwrap();
+    let released = fs::read_to_string(archives_dir().join("shapes.txt")).unwrap();
     let calls: BTreeSet<_> =
         released.lines().map(|line| line.split_once('\t').unwrap().0).collect();
     let mut missing = Vec::new();

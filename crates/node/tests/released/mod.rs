@@ -14,17 +14,22 @@ use std::{
     process::{Command, Stdio},
 };
 use tempfile::TempDir;
-use test_network::{CommandOutput, POLITY};
+use test_network::{CommandOutput, POLITY, crate_dir};
 
 /// The directory of the archives.
-const ARCHIVES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/d399c3e");
+fn archives_dir() -> PathBuf {
+    crate_dir().join("tests/released/d399c3e")
+}
 
 /// Unpacks these archives into a temporary directory.
 fn unpacked(archives: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     for archive in archives {
         let mut tar = Command::new("tar");
-        tar.arg("xJf").arg(format!("{ARCHIVES}/{archive}.tar.xz")).arg("-C").arg(dir.path());
+        tar.arg("xJf")
+            .arg(archives_dir().join(format!("{archive}.tar.xz")))
+            .arg("-C")
+            .arg(dir.path());
         assert!(tar.status().unwrap().success(), "{archive}: is `xz` installed?");
     }
     dir

@@ -126,7 +126,7 @@ fn the_holder_of_a_grant_calls_only_the_service_that_it_names() {
     let key = guest(&["key", "show", "--json"]).ok().json()["owner"].as_str().unwrap().to_string();
     fs::write(dir.join("grant"), node.polity(&["grant", &key, "--may", "call:echo"]).ok().out)
         .unwrap();
-    let api = client::data::DataDir::at(&node.data).api().unwrap().unwrap().addr.to_string();
+    let api = node.api_addr().to_string();
     guest(&["grant", "accept", "grant", "--api", &api]).ok();
     assert_eq!(until("the call", || Some(guest(&["service", "call", "echo"]).ok().out)), "hello");
     assert!(guest(&["service", "call", "raw"]).err.contains("does not allow 'call:raw'"));

@@ -1,8 +1,7 @@
 //! The four types of licences, their sale, and what a service expects of its host.
 
 use super::{SHELL_SERVER, SLOT, cgi::PROGRAM, inside, nodes, shell, until_explained, write_box};
-use crate::test_network::{CommandOutput, Node, free_port, polity, until};
-use client::data::DataDir;
+use crate::test_network::{CommandOutput, Node, free_address, free_port, polity, until};
 use serde_json::Value;
 use std::{
     fs,
@@ -14,10 +13,6 @@ use std::{
 struct Licence {
     id: String,
     token: String,
-}
-
-fn run(node: &Node, line: &str) -> CommandOutput {
-    node.polity(&line.split(' ').collect::<Vec<_>>())
 }
 
 fn as_holder(dir: &Path, line: &str) -> CommandOutput {
@@ -44,7 +39,7 @@ fn write_service(dir: &Path, more: &str) {
 
 fn publish(node: &Node) -> String {
     let address = format!("127.0.0.1:{}", free_port());
-    run(node, &format!("service publish env --licensed --listen {address}")).ok();
+    node.run(&format!("service publish env --licensed --listen {address}")).ok();
     until("the address", || TcpStream::connect(&address).ok());
     address
 }
@@ -52,9 +47,9 @@ fn publish(node: &Node) -> String {
 /// Gives a licence to somebody without a node, who uses it at the owner's API from then on.
 fn give(dir: &Path, owner: &Node, options: &str) -> Licence {
     let key = field(as_holder(dir, "key show --json"), "owner");
-    fs::write(dir.join("grant"), run(owner, &format!("grant {key} --may {options}")).ok().out)
+    fs::write(dir.join("grant"), owner.run(&format!("grant {key} --may {options}")).ok().out)
         .unwrap();
-    let api = DataDir::at(&owner.data).api().unwrap().unwrap().addr;
+    let api = owner.api_addr();
     let id = field(as_holder(dir, &format!("grant accept grant --api {api} --json")), "grant");
     Licence { token: field(as_holder(dir, &format!("grant token {id} --json")), "token"), id }
 }
@@ -68,7 +63,7 @@ impl Licence {
     }
 
     fn listed(&self, node: &Node) -> Value {
-        let all = run(node, "grant list --json").ok().json();
+        let all = node.run("grant list --json").ok().json();
         all.as_array().unwrap().iter().find(|it| it["grant"] == *self.id).unwrap().clone()
     }
 }
@@ -78,14 +73,14 @@ fn each_of_the_four_licences_is_used_exhausted_and_ended() {
     let mut network = nodes(1);
     let dir = &network.path("");
     let line = network.polity(0, &["invite", "--mine"]).ok().out;
-    let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+    let listen = free_address();
     let mut second =
         Node::up(&dir.join("second"), &["--join", "-", "--listen", &listen], Some(&line));
     second.ready(1);
     let first = &*network.node(0);
-    let [a, b] = [first, &second].map(|node| field(run(node, "status --json"), "node"));
+    let [a, b] = [first, &second].map(|node| field(node.run("status --json"), "node"));
     write_service(dir, "");
-    run(first, &format!("service run env --node {b}")).ok();
+    first.run(&format!("service run env --node {b}")).ok();
     let [here, there] = &[first, &second].map(publish);
     assert!(shell(dir, &format!("curl -s {here}")).contains("needs the token of a licence"));
     // Many clients send the whole body before they read the answer.
@@ -101,7 +96,7 @@ fn each_of_the_four_licences_is_used_exhausted_and_ended() {
     let expiring = ["", " --calls 9"].map(|more| {
         let licence = give(dir, first, &format!("call:env --offline --until 45s{more}"));
         assert_eq!(licence.statuses(dir, here), [201]);
-        fails(run(first, &format!("grant revoke {}", licence.id)), "cannot be revoked");
+        fails(first.run(&format!("grant revoke {}", licence.id)), "cannot be revoked");
         licence
     });
     let large = give(dir, first, "call:env --calls 1000");
@@ -113,7 +108,7 @@ fn each_of_the_four_licences_is_used_exhausted_and_ended() {
         let seen = shell(dir, &curl);
         assert!(seen.contains("REMOTE_ADDR=127.0.0.1") && !seen.contains(&licence.token), "{seen}");
         assert_eq!(licence.statuses(dir, here), [201]);
-        run(first, &format!("grant revoke {}", licence.id)).ok();
+        first.run(&format!("grant revoke {}", licence.id)).ok();
         assert_eq!(licence.statuses(dir, here), [401]);
         until("the revocation", || (licence.statuses(dir, there) == [401]).then_some(()));
         fails(as_holder(dir, "service call env"), "revoked");
@@ -174,40 +169,40 @@ fn a_licence_is_bought_once_at_the_published_price_and_within_the_credit() {
     let buy = |options: &str| format!("service buy {seller} env --for 100m {options}");
     let priced = |call| format!("[cost]\ncall = {call}\nminute = '0.01'\nterms = 'Net 30'");
     write_service(dir, &priced("-1"));
-    fails(run(network.node(0), "service run env"), "line 3");
+    fails(network.node(0).run("service run env"), "line 3");
     write_service(dir, &priced("2.5"));
-    run(network.node(0), "service run env").ok();
-    fails(run(network.node(1), &buy("--dry-run")), "no licence for env is for sale");
+    network.node(0).run("service run env").ok();
+    fails(network.node(1).run(&buy("--dry-run")), "no licence for env is for sale");
     publish(network.node(0));
-    let quote = run(network.node(1), &buy("--calls 2 --dry-run")).ok().out;
+    let quote = network.node(1).run(&buy("--calls 2 --dry-run")).ok().out;
     assert!(
         quote.contains("2.5 per call + 0.01 per minute") && quote.contains("Net 30"),
         "{quote}"
     );
     let order = buy("--calls 2 --budget 6 --json");
-    fails(run(network.node(1), &order), "ask the service's owner for credit");
-    run(network.node(0), &format!("account credit {buyer} 10")).ok();
+    fails(network.node(1).run(&order), "ask the service's owner for credit");
+    network.node(0).run(&format!("account credit {buyer} 10")).ok();
 
     // The buyer cannot store the licence, so its order stays open while the price rises.
     let grants = network.node(1).data.join("grants");
     fs::write(&grants, "").unwrap();
-    fails(run(network.node(1), &order), "you pay once");
+    fails(network.node(1).run(&order), "you pay once");
     fs::remove_file(grants).unwrap();
     write_service(dir, &priced("3"));
-    run(network.node(0), "service update env env").ok();
+    network.node(0).run("service update env env").ok();
     let node = &*network.node(1);
-    let call = format!("service call env --licence {}", field(run(node, &order), "grant"));
-    fails(run(node, &order), "costs 7, and the budget is 6");
-    fails(run(node, &buy("--calls 2 --budget 7")), "4 of your credit is left");
-    fails(run(node, &format!("{call} --slot admin")), "only for the slot http");
+    let call = format!("service call env --licence {}", field(node.run(&order), "grant"));
+    fails(node.run(&order), "costs 7, and the budget is 6");
+    fails(node.run(&buy("--calls 2 --budget 7")), "4 of your credit is left");
+    fails(node.run(&format!("{call} --slot admin")), "only for the slot http");
     for _ in 0..2 {
-        assert!(run(node, &call).ok().out.contains("REQUEST_METHOD=GET"));
+        assert!(node.run(&call).ok().out.contains("REQUEST_METHOD=GET"));
     }
-    fails(run(node, &call), "used up");
-    assert_eq!(run(node, "grant list --json").ok().json()[0]["state"], "unknown");
-    assert!(run(node, "account list").ok().out.contains("count in full when bought"));
+    fails(node.run(&call), "used up");
+    assert_eq!(node.run("grant list --json").ok().json()[0]["state"], "unknown");
+    assert!(node.run("account list").ok().out.contains("count in full when bought"));
     for (at, balance) in [(0, "6"), (1, "-6")] {
-        let accounts = run(network.node(at), "account list --json").ok().json().to_string();
+        let accounts = network.node(at).run("account list --json").ok().json().to_string();
         assert!(accounts.contains(&format!(r#""balance":"{balance}""#)), "{accounts}");
     }
 }
@@ -219,7 +214,7 @@ fn a_box_gets_the_newest_common_api_or_explain_says_what_its_host_lacks() {
     let host = field(network.polity(1, &["status", "--json"]), "node");
     let node = &*network.node(0);
     let described = until("the host's features", || {
-        Some(run(node, &format!("node describe {host}")).ok().out)
+        Some(node.run(&format!("node describe {host}")).ok().out)
             .filter(|it| it.contains("about/4"))
     });
     assert!(described.contains("service/2") && described.contains("wasm-module"), "{described}");
@@ -228,9 +223,9 @@ fn a_box_gets_the_newest_common_api_or_explain_says_what_its_host_lacks() {
         "app",
         &[SHELL_SERVER, SLOT, "[expects]\napi = [1, 7]\nconfig = '/etc/app/node'"],
     );
-    run(node, &format!("service run app --node {host}")).ok();
+    node.run(&format!("service run app --node {host}")).ok();
     assert!(inside(node, "app", "cat /etc/app/node").contains(r#""api_version": 1"#));
     write_box(&dir, "later", &[SHELL_SERVER, SLOT, "[expects]\napi = [7]"]);
-    fails(run(node, "service run later"), "lacks version 7");
+    fails(node.run("service run later"), "lacks version 7");
     until_explained(node, "later", "lacks version 7 of the API for boxes (it has 1)");
 }

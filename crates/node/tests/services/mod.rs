@@ -18,7 +18,7 @@ mod without_root;
 
 use crate::{
     storage::TestNetwork,
-    test_network::{Node, namespace::CommandPrefix, until},
+    test_network::{Node, shell, until},
 };
 use serde_json::Value;
 use std::{fs, path::Path};
@@ -33,11 +33,6 @@ const API: &str = r#"printf '%s %s HTTP/1.0\r\nAuthorization: Bearer %s\r\n\r\n'
 
 fn nodes(count: u8) -> TestNetwork {
     TestNetwork::up(count, |_| SETTINGS.into())
-}
-
-#[track_caller]
-fn shell(dir: &Path, line: &str) -> String {
-    CommandPrefix::default().shell(&format!("set -e; cd '{}'; {line}", dir.display()))
 }
 
 /// Like [`shell`], with a private store for buildah.

@@ -104,7 +104,7 @@ fn a_box_reaches_only_the_hosts_that_are_allowed_and_not_denied() {
 #[test]
 fn a_box_does_not_reach_the_api_of_its_node() {
     let world = World::with(&[]);
-    let api = client::data::DataDir::at(&world.node.data).api().unwrap().unwrap().addr.to_string();
+    let api = world.node.api_addr().to_string();
     assert!(inside(&world.node, "a", &direct(&api)).contains("Connection refused"));
     assert!(
         [by_proxy(&api), by_tunnel(&api)]

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     storage::TestNetwork,
-    test_network::{Node, free_port, now, until},
+    test_network::{Node, free_address, now, until},
 };
 use serde_json::Value;
 use std::{
@@ -57,7 +57,7 @@ fn a_database_costs_what_changed_on_its_host_and_on_each_machine_of_its_cluster(
     let dir = network.path("");
     let others = ["second", "third"].map(|name| {
         let line = network.polity(0, &["invite", "--mine"]).ok().out;
-        let listen = format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port());
+        let listen = free_address();
         fs::create_dir(dir.join(name)).unwrap();
         fs::write(dir.join(name).join("config.toml"), &settings).unwrap();
         let mut node =

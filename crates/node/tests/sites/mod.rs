@@ -5,7 +5,7 @@ mod faults;
 mod plans;
 
 use crate::test_network::{
-    CommandOutput, Node, api_client, found_listening, free_port,
+    CommandOutput, Node, api_client, found_listening, free_address,
     planted::{Planted, recording},
     until,
 };
@@ -134,7 +134,7 @@ fn no_node_has_the_planted_value(sites: &Sites) {
 
 impl Sites {
     fn start(dir: &Path) -> Self {
-        let address = |_| vec![format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port())];
+        let address = |_| vec![free_address()];
         let addresses: Vec<_> = (0..5).map(address).chain([Vec::new()]).collect();
         let homes = found_listening(
             dir,

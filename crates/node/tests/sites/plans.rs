@@ -2,7 +2,7 @@
 //! plans.
 
 use super::{Sites, assert_fails};
-use crate::test_network::{now, until};
+use crate::test_network::{now, probe_config, until};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Sign, Signed, canonical};
 use network::Network;
 use protocol::{
@@ -48,13 +48,7 @@ pub(super) fn sites_check_each_message(sites: &Sites) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _entered = runtime.enter();
     let genesis = Genesis::decode(&fs::read(sites.dir.join("genesis.polity")).unwrap()).unwrap();
-    let config = network::Config {
-        listen: Vec::new(),
-        map_ports: false,
-        search_locally: false,
-        ..Default::default()
-    };
-    let (network, _service) = network::start(config, &key(6), genesis.network()).unwrap();
+    let (network, _service) = network::start(probe_config(), &key(6), genesis.network()).unwrap();
     for founder in genesis.founders.iter().filter(|it| it.payload.node != network.me()) {
         network.know(founder.payload.node, founder.payload.addresses.clone());
     }

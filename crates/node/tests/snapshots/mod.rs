@@ -9,7 +9,7 @@ mod round_trip;
 
 use crate::{
     storage::{TestNetwork, random_bytes},
-    test_network::namespace::CommandPrefix,
+    test_network::shell,
 };
 use identity::Digest;
 use rustix::fs::{XattrFlags, lgetxattr, setxattr};
@@ -26,11 +26,6 @@ use std::{
 
 fn one_node() -> TestNetwork {
     TestNetwork::up(1, |_| String::new())
-}
-
-#[track_caller]
-fn shell(dir: &Path, line: &str) -> String {
-    CommandPrefix::default().shell(&format!("cd '{}'; {line}", dir.display()))
 }
 
 /// A tree with every kind of item and of metadata.

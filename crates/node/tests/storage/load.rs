@@ -5,7 +5,7 @@
 
 use super::{
     TestNetwork, random_bytes,
-    test_network::{polity, until},
+    test_network::{SetOnDrop, polity, until},
 };
 use std::{
     fs,
@@ -50,15 +50,6 @@ struct Load {
     is_over: AtomicBool,
 }
 
-/// Sets `is_over` when the writer ends, also if it panics, so that the readers end too.
-struct EndOnDrop<'a>(&'a Load);
-
-impl Drop for EndOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.is_over.store(true, Ordering::SeqCst);
-    }
-}
-
 impl Load {
     fn known(&self) -> Vec<Acknowledged> {
         self.acknowledged.lock().unwrap().clone()
@@ -67,7 +58,8 @@ impl Load {
     /// Stores objects through one writer node after the other. Content that a killed node did not
     /// acknowledge may be lost.
     fn write(&self) {
-        let _end = EndOnDrop(self);
+        // The readers must end even if the writer panics.
+        let _end = SetOnDrop(&self.is_over);
         let mut writer = 0;
         while self.known().len() < OBJECTS {
             let number = self.known().len();

@@ -49,7 +49,7 @@ fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_
     let params =
         Params { demonstration: true, sanctions_ms: vec![1_000], rules: RULES, ..fast_blocks() };
     let homes = found(dir.path(), 4, 3, params);
-    // With these weights every replica is drawn by lot, so the liar gets its share.
+    // With these weights every replica is drawn at random, so the liar gets its share.
     let drawn = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }";
     let forgiving =
         "[trust]\nquarantine_ms = [0]\nobservation_ms = 0\nhalf_life_ms = 1\nban_strikes = 1000";

@@ -1,9 +1,6 @@
 //! Finds the gRPC clients that `cargo xtask test` has installed.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 pub(crate) fn grpcurl() -> PathBuf {
     installed("grpcurl/bin/grpcurl")
@@ -15,8 +12,7 @@ pub(crate) fn python() -> PathBuf {
 }
 
 pub(crate) fn proto() -> PathBuf {
-    Path::new(&env::var_os("CARGO_MANIFEST_DIR").unwrap())
-        .join("../grpc-endpoint/proto/polity.proto")
+    super::crate_dir().join("../grpc-endpoint/proto/polity.proto")
 }
 
 fn installed(path: &str) -> PathBuf {

@@ -14,12 +14,13 @@ use identity::{NetworkId, SecretKey, Signed};
 use namespace::CommandPrefix;
 use protocol::{Founder, Genesis, Params, Time};
 use std::{
+    env,
     fs::{self, File},
     io::Write,
-    net::{TcpListener, UdpSocket},
+    net::{SocketAddr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
+    sync::atomic::{AtomicBool, AtomicU32, Ordering},
     thread,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
@@ -32,6 +33,13 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_millis(300);
 /// Lines of each node's log that a failed test shows.
 const LOG_LINES: usize = 40;
+
+/// A program that ends at once with exit code 0.
+pub(crate) const NOTHING: &str =
+    r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
+/// A program that never ends.
+pub(crate) const ENDLESS: &str =
+    r#"(module (memory (export "memory") 1) (func (export "_start") (loop (br 0))))"#;
 
 /// What a command printed, and how it ended.
 #[derive(Debug)]
@@ -61,6 +69,39 @@ impl CommandOutput {
     }
 }
 
+/// The directory of this crate. `env!` would rebuild the tests in every new clone.
+pub(crate) fn crate_dir() -> PathBuf {
+    env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it").into()
+}
+
+/// A number from the environment, where `cargo xtask soak` sets higher ones than the default.
+pub(crate) fn env_number(name: &str, default: u64) -> u64 {
+    let text = env::var(name).ok();
+    text.map_or(default, |text| text.parse().unwrap_or_else(|e| panic!("{name}={text}: {e}")))
+}
+
+/// Sets a flag when it is dropped, even if the test panics.
+pub(crate) struct SetOnDrop<'a>(pub(crate) &'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+}
+
+/// Checks that a command failed for this reason, whatever the line breaks in its message.
+#[track_caller]
+pub(crate) fn assert_refused(output: CommandOutput, reason: &str) {
+    let words = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.code != Some(0) && words.contains(reason), "{output:?}");
+}
+
+/// Runs a shell command that must succeed, and returns its output.
+#[track_caller]
+pub(crate) fn shell(dir: &Path, line: &str) -> String {
+    CommandPrefix::default().shell(&format!("cd '{}'; {line}", dir.display()))
+}
+
 /// Runs a command line to its end.
 pub(crate) fn polity(dir: &Path, args: &[&str]) -> CommandOutput {
     Command::new(POLITY).args(args).current_dir(dir).output().unwrap().into()
@@ -79,6 +120,31 @@ pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
         // The pause grows with the wait: most probes start a process, which slows the nodes.
         thread::sleep((waited / 8).clamp(MIN_PAUSE, MAX_PAUSE));
     }
+}
+
+/// Waits until each node sees exactly this many parties, including its own.
+#[track_caller]
+pub(crate) fn until_parties(nodes: &mut [Node], parties: u64) {
+    for node in nodes {
+        until(&format!("{} to see {parties} parties", node.data.display()), || {
+            (node.status()?["parties"].as_u64()? == parties).then_some(())
+        });
+    }
+}
+
+/// The settings of a peer inside the test, which only dials.
+pub(crate) fn probe_config() -> network::Config {
+    network::Config {
+        listen: Vec::new(),
+        map_ports: false,
+        search_locally: false,
+        ..Default::default()
+    }
+}
+
+/// An address on loopback at which a node can listen.
+pub(crate) fn free_address() -> String {
+    format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port())
 }
 
 /// A port that is free for UDP and TCP, outside of the range that the system uses for outgoing
@@ -141,6 +207,15 @@ impl Node {
     /// Runs a command for this node.
     pub(crate) fn polity(&self, args: &[&str]) -> CommandOutput {
         self.command(args).output().unwrap().into()
+    }
+
+    /// As [`Self::polity`], with arguments that are separated by spaces.
+    pub(crate) fn run(&self, line: &str) -> CommandOutput {
+        self.polity(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    pub(crate) fn api_addr(&self) -> SocketAddr {
+        client::data::DataDir::at(&self.data).api().unwrap().unwrap().addr
     }
 
     /// A command for this node, which runs beside its directory.
