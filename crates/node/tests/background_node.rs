@@ -110,6 +110,16 @@ impl Drop for Machine {
     }
 }
 
+/// Founds the user's own node without starting it, and returns its directory.
+fn found_own(machine: &Machine) -> PathBuf {
+    let own_dir = machine.path("share/polity");
+    let homes = found(&machine.path("project"), 1, 1, Params::default());
+    fs::create_dir_all(machine.path("share")).unwrap();
+    fs::rename(&homes[0], &own_dir).unwrap();
+    fs::copy(machine.path("project/genesis.polity"), own_dir.join("genesis.polity")).unwrap();
+    own_dir
+}
+
 fn wait(child: Child) -> CommandOutput {
     child.wait_with_output().unwrap().into()
 }
@@ -371,12 +381,7 @@ fn a_waiting_command_restarts_a_killed_node_but_not_a_stopped_one() {
 #[test]
 fn no_background_node_starts_in_place_of_a_named_or_own_node() {
     let machine = Machine::new();
-    // The user's own node, founded and not started.
-    let own_dir = machine.path("share/polity");
-    let homes = found(&machine.path("project"), 1, 1, protocol::Params::default());
-    fs::create_dir_all(machine.path("share")).unwrap();
-    fs::rename(&homes[0], &own_dir).unwrap();
-    fs::copy(machine.path("project/genesis.polity"), own_dir.join("genesis.polity")).unwrap();
+    let own_dir = found_own(&machine);
     let result = CommandOutput::from(machine.sweep("own").output().unwrap());
     assert_eq!(result.code, Some(122), "{result:?}");
     assert!(result.err.contains("polity up"), "{}", result.err);
@@ -423,11 +428,7 @@ fn began_after(began: &str) -> Child {
 #[test]
 fn down_stops_only_the_background_node_or_a_named_one() {
     let machine = Machine::new();
-    let own_dir = machine.path("share/polity");
-    let homes = found(&machine.path("project"), 1, 1, protocol::Params::default());
-    fs::create_dir_all(machine.path("share")).unwrap();
-    fs::rename(&homes[0], &own_dir).unwrap();
-    fs::copy(machine.path("project/genesis.polity"), own_dir.join("genesis.polity")).unwrap();
+    let own_dir = found_own(&machine);
     let mut node =
         test_network::Node::up(&own_dir, &["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"], None);
     node.ready(1);

@@ -4,7 +4,7 @@ use crate::{
     background_node::Machine,
     cluster::test_cluster::TestCluster,
     storage::TestNetwork,
-    test_network::{api_client::ApiClient, until},
+    test_network::{Node, api_client::ApiClient, until},
 };
 use api::{
     ApiError, Code,
@@ -276,19 +276,16 @@ fn a_cluster_decides_conditions_once_and_survives_the_loss_of_a_machine() {
     });
     cluster.start(leader, &dirs[leader]);
     until("the machine to fetch what it missed", || at(leader).stores(b"later").then_some(()));
+
+    an_object_comes_from_another_machine_while_its_tier_is_away(cluster.node(next));
 }
 
-#[test]
-fn an_object_comes_from_another_machine_while_its_tier_is_away() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut cluster = TestCluster::with_newest_rules(dir.path());
-    let node = &*cluster.node(0);
-    let (bucket, tier) = (Bucket::at(&node.data), dir.path().join("cold"));
-    bucket.change(BucketChange::Create, &[]).unwrap();
+fn an_object_comes_from_another_machine_while_its_tier_is_away(node: &Node) {
+    let (bucket, tier) = (Bucket::at(&node.data), node.data.with_file_name("cold"));
     let cid = bucket.put("key", b"content", None).unwrap().unwrap().cid.to_string();
     fs::create_dir(&tier).unwrap();
     node.polity(&["storage", "tier", "add", "cold", tier.to_str().unwrap()]).ok();
     node.polity(&["storage", "move", &cid, "--to", "cold"]).ok();
-    fs::rename(&tier, dir.path().join("away")).unwrap();
+    fs::rename(&tier, tier.with_file_name("away")).unwrap();
     assert_eq!(bucket.get("key"), "content");
 }

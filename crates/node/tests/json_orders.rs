@@ -117,19 +117,13 @@ fn an_order_that_cannot_run_is_refused_with_the_next_step() {
     assert_eq!(client.jobs(), []);
     // An order that was refused does not use up its key.
     let idempotency_key = Some("k".to_string());
-    let wrong = JobOrder { idempotency_key, timeout_ms: Some(0), ..order };
+    let wrong = JobOrder { idempotency_key, timeout_ms: Some(0), ..order.clone() };
     assert_eq!(refusal(wrong.clone()).0, Code::Refused);
     let job = client.call(OrderJob { order: JobOrder { timeout_ms: None, ..wrong } }).unwrap().job;
     assert_eq!(client.call(GetJob { job, from: TaskIndex(0) }).unwrap().summary.job, job);
     node.stop();
-}
 
-#[test]
-fn a_node_without_the_owners_key_signs_nothing() {
-    let lab = Lab::new();
-    let (node, client) = lab.up();
-    let order = lab.order(&client);
-    node.stop();
+    // A node without the owner's key signs nothing.
     fs::rename(lab.home.join("owner.key"), lab.dir.path().join("owner.key")).unwrap();
     let (_node, client) = lab.up();
     let error = client.call(OrderJob { order }).unwrap_err();

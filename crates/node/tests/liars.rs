@@ -278,40 +278,30 @@ fn a_node_misbehaves_only_in_a_demonstration() {
 }
 
 #[test]
-fn a_validator_that_proposes_nothing_or_invalid_blocks_or_censors_stops_no_job() {
-    for how in ["forfeiter", "spoiler", "censor"] {
+fn a_faulty_validator_stops_no_job_and_a_cheating_home_harms_only_its_own() {
+    let pairs =
+        [("forfeiter", Some("two-sets")), ("spoiler", Some("withholding")), ("censor", None)];
+    for (how, as_home) in pairs {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         program(dir);
         inputs(dir, 4);
-        let nodes = start_with_liars(dir, demonstration(), &[(4, how)]);
+        let mut liars = vec![(4, how)];
+        liars.extend(as_home.map(|how| (5, how)));
+        let nodes = start_with_liars(dir, demonstration(), &liars);
+        if as_home.is_some() {
+            // The job of the misbehaving home ends too, with the tasks that were agreed on before
+            // it expired.
+            let run = "run copy.wasm --fresh --each in/*.txt --arg {} --timeout 5s --verify 2of2";
+            let output = nodes[4].run(&format!("{run} -o cheated"));
+            assert!(output.code.is_some(), "{}", output.err);
+        }
         // The censored owner is among these three.
         for (n, home) in nodes.iter().enumerate().take(3) {
             sweep(dir, home, "2of2", &format!("out-{n}"));
         }
         assert!(sanctions(&nodes[0]).is_empty(), "{how}: {:?}", sanctions(&nodes[0]));
         assert!(evidence(&nodes[0]).is_empty(), "{how}");
-    }
-}
-
-#[test]
-fn a_home_that_shows_different_sets_or_none_harms_only_its_own_jobs() {
-    for how in ["two-sets", "withholding"] {
-        let dir = tempfile::tempdir().unwrap();
-        let dir = dir.path();
-        program(dir);
-        inputs(dir, 4);
-        let nodes = start_with_liars(dir, demonstration(), &[(5, how)]);
-        // The job of the misbehaving home ends too, with the tasks that were agreed on before it
-        // expired.
-        let run =
-            ["run", "copy.wasm", "--fresh", "--each", "in/*.txt", "--arg", "{}", "--timeout", "5s"];
-        let output = nodes[4].polity(&[&run[..], &["--verify", "2of2", "-o", "cheated"]].concat());
-        assert!(output.code.is_some(), "{}", output.err);
-        for (n, home) in nodes.iter().enumerate().take(2) {
-            sweep(dir, home, "2of2", &format!("out-{n}"));
-        }
-        assert!(sanctions(&nodes[0]).is_empty(), "{how}: {:?}", sanctions(&nodes[0]));
         assert!(disputes(&nodes[0]).is_empty(), "{how}: {:?}", disputes(&nodes[0]));
     }
 }

@@ -10,7 +10,7 @@ use protocol::{JobEvent, JobId, Kind, TaskIndex, Verification};
 use std::fs;
 
 /// Opens an order for a program that copies its inputs.
-fn open(machine: &Machine) -> (ApiClient, JobId) {
+fn open(machine: &Machine) -> JobId {
     assert_eq!(machine.polity(&["job", "list"]).code, Some(0), "this starts the node");
     let client = ApiClient::of(&machine.embedded());
     let program = client.put(fs::read(machine.path("project/copy.wasm")).unwrap().into());
@@ -18,7 +18,7 @@ fn open(machine: &Machine) -> (ApiClient, JobId) {
     let order = JobOrder { kind: Kind::Standing, verify, ..JobOrder::of(program) };
     let ordered = client.call(OrderJob { order }).unwrap();
     assert_eq!((ordered.tasks, ordered.verify.k), (0, 2));
-    (client, ordered.job)
+    ordered.job
 }
 
 /// A request for one task that copies this text.
@@ -43,7 +43,13 @@ fn agreed(events: &[JobEvent]) -> usize {
 #[test]
 fn tasks_are_added_while_the_order_is_open_and_the_receipt_has_them_all() {
     let machine = Machine::new();
-    let (client, job) = open(&machine);
+    let job = open(&machine);
+    // An open order with nothing to do does not keep the node from stopping.
+    machine.polity(&["down"]).ok();
+    let listed = machine.polity(&["job", "list", "--json"]);
+    assert!(listed.out.contains(&job.to_string()) && listed.out.contains(r#""open":true"#));
+
+    let client = ApiClient::of(&machine.embedded());
     let first = copy(&client, job, "one", Some(0));
     let added = AddedTasks { first: TaskIndex(0), tasks: 1 };
     assert_eq!(client.call(first.clone()).unwrap(), added);
@@ -83,14 +89,4 @@ fn tasks_are_added_while_the_order_is_open_and_the_receipt_has_them_all() {
     assert_eq!(again.code, Some(0), "{}{}", again.out, again.err);
     fs::write(machine.path("project/out/0/a.txt"), "two").unwrap();
     assert_ne!(machine.polity(&["verify", "out"]).code, Some(0), "results cannot be swapped");
-}
-
-#[test]
-fn a_node_stops_although_an_order_is_open_that_has_nothing_to_do() {
-    let machine = Machine::new();
-    let (_, job) = open(&machine);
-    let stopped = machine.polity(&["down"]);
-    assert_eq!(stopped.code, Some(0), "{}", stopped.err);
-    let listed = machine.polity(&["job", "list", "--json"]);
-    assert!(listed.out.contains(&job.to_string()) && listed.out.contains(r#""open":true"#));
 }

@@ -62,37 +62,7 @@ fn one_of_four_validators_is_killed_and_returns_and_a_follower_has_the_same_chai
 }
 
 #[test]
-fn a_validator_that_lost_its_votes_does_not_vote_again() {
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path();
-    let homes = found(dir, 4, 4, fast_blocks());
-    let mut nodes = up_all(dir, &homes);
-    nodes.iter_mut().for_each(|node| node.ready(4));
-    until("some blocks", || (nodes[0].height() >= 8).then_some(()));
-
-    // Only the journal of votes is lost.
-    let data = nodes.remove(3).kill();
-    fs::remove_dir_all(data.join("consensus")).unwrap();
-    let output = Node::up(&data, &[], None).expect_start_failure();
-    assert!(output.contains("votes") && output.contains("polity invite --mine"), "{output}");
-
-    // Everything but the keys and the genesis is lost: the chain of the others shows that this key
-    // has voted.
-    for gone in ["consensus", "chain", "cluster", "store", "cache", "validator"] {
-        let path = data.join(gone);
-        if path.is_dir() {
-            fs::remove_dir_all(path).unwrap();
-        } else if path.exists() {
-            fs::remove_file(path).unwrap();
-        }
-    }
-    fs::write(data.with_extension("log"), "").unwrap();
-    let output = Node::up(&data, &[], None).expect_start_failure();
-    assert!(output.contains("votes"), "{output}");
-}
-
-#[test]
-fn a_killed_home_finishes_its_jobs_after_its_return() {
+fn a_killed_home_finishes_its_jobs_and_a_validator_without_its_votes_stays_out() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     program(dir);
@@ -138,4 +108,30 @@ fn a_killed_home_finishes_its_jobs_after_its_return() {
         assert_eq!(fs::read(dir.join(format!("fetched/{n}.txt"))).unwrap(), input, "{n}");
     }
     polity(dir, &["verify", "fetched", "--genesis", "genesis.polity"]).ok();
+
+    a_validator_that_lost_its_votes_does_not_vote_again(nodes.pop().unwrap());
+}
+
+fn a_validator_that_lost_its_votes_does_not_vote_again(validator: Node) {
+    until("some blocks", || (validator.height() >= 8).then_some(()));
+
+    // Only the journal of votes is lost.
+    let data = validator.kill();
+    fs::remove_dir_all(data.join("consensus")).unwrap();
+    let output = Node::up(&data, &[], None).expect_start_failure();
+    assert!(output.contains("votes") && output.contains("polity invite --mine"), "{output}");
+
+    // Everything but the keys and the genesis is lost: the chain of the others shows that this key
+    // has voted.
+    for gone in ["consensus", "chain", "cluster", "store", "cache", "validator"] {
+        let path = data.join(gone);
+        if path.is_dir() {
+            fs::remove_dir_all(path).unwrap();
+        } else if path.exists() {
+            fs::remove_file(path).unwrap();
+        }
+    }
+    fs::write(data.with_extension("log"), "").unwrap();
+    let output = Node::up(&data, &[], None).expect_start_failure();
+    assert!(output.contains("votes"), "{output}");
 }

@@ -3,7 +3,7 @@
 mod decube;
 mod model_programs;
 mod names;
-mod partition;
+pub(crate) mod partition;
 mod registry;
 mod tls;
 

@@ -83,15 +83,14 @@ fn a_minority_has_no_leader_and_refuses_jobs() {
     cluster.leader();
     let job = cluster.submit(0, 20);
     cluster.fetch(1, &job, 20);
+
+    a_follower_that_starts_alone_names_no_leader(cluster);
 }
 
-#[test]
-fn a_follower_that_starts_alone_names_no_leader() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut cluster = TestCluster::new(dir.path());
+fn a_follower_that_starts_alone_names_no_leader(mut cluster: TestCluster) {
     cluster.make_leader(0);
     // Its disk names the leader, but does not say which entries a majority has.
-    let [follower, ..] = [1, 2, 0].map(|n| cluster.kill(n));
+    let [follower, _] = [1, 0].map(|n| cluster.kill(n));
     cluster.begin(1, &follower, Path::new(POLITY));
     until("the follower to answer", || cluster.node(1).status());
     let status = cluster.node(1).polity(&["cluster", "status"]).ok().out;

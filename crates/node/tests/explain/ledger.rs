@@ -28,7 +28,7 @@ const NO_QUORUM: &str = "The ledger has stalled: a new block needs 3 of the 4 va
                          node reaches only 2 (itself included); the last block on this node, ";
 
 #[test]
-fn an_agreement_without_a_quorum_names_the_missing_validators() {
+fn agreed_and_sealed_jobs_without_a_quorum_name_the_missing_validators() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = start_without_quorum(dir.path());
     let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
@@ -47,12 +47,7 @@ fn an_agreement_without_a_quorum_names_the_missing_validators() {
         "{doctor:?}"
     );
     assert!(doctor.out.lines().all(|line| line.chars().count() <= 80), "{}", doctor.out);
-}
 
-#[test]
-fn a_sealed_order_without_a_quorum_says_that_the_ledger_makes_no_progress() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_without_quorum(dir.path());
     let placement = Placement::Sealed;
     let job = Order { placement, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
     let facts = ["Its placement is sealed: once the ledger has the job", NO_QUORUM];

@@ -14,23 +14,6 @@ fn missing_owners_are_named_when_too_few_are_connected() {
     let homes = found(dir.path(), 3, 1, fast_blocks());
     let mut nodes = up_all(dir.path(), &homes);
     nodes.iter_mut().for_each(|node| node.ready(3));
-    nodes.drain(1..).for_each(|node| drop(node.kill()));
-    until_parties(&mut nodes[..1], 1);
-    let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
-    let facts = [
-        "2 different owners must agree, and of 3 owners only owner 1 is connected.",
-        "Not connected: owner 2, owner 3.",
-        "The job expires at ",
-    ];
-    until_explained(&nodes[0], job, &facts, "polity up");
-}
-
-#[test]
-fn a_single_missing_owner_is_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let homes = found(dir.path(), 3, 1, fast_blocks());
-    let mut nodes = up_all(dir.path(), &homes);
-    nodes.iter_mut().for_each(|node| node.ready(3));
     drop(nodes.remove(2).kill());
     until_parties(&mut nodes[..1], 2);
     let job = Order::of(NOTHING, "3of3").submit(&nodes[0]);
@@ -40,6 +23,17 @@ fn a_single_missing_owner_is_named() {
         "Finished, with a result that stays secret",
     ];
     until_explained(&nodes[0], job, &facts, "polity node list");
+
+    nodes[0].polity(&["job", "cancel", &job.to_string()]).ok();
+    nodes.drain(1..).for_each(|node| drop(node.kill()));
+    until_parties(&mut nodes[..1], 1);
+    let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
+    let facts = [
+        "2 different owners must agree, and of 3 owners only owner 1 is connected.",
+        "Not connected: owner 2, owner 3.",
+        "The job expires at ",
+    ];
+    until_explained(&nodes[0], job, &facts, "polity up");
 }
 
 #[test]

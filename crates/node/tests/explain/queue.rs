@@ -6,6 +6,7 @@ use super::{
     order::{Order, counting},
     test_network::{NOTHING, Node, fast_blocks},
 };
+use crate::long_lived::key;
 use identity::SecretKey;
 use protocol::{Class, NodeRequirements, Priority, Scheduling};
 use std::{collections::BTreeSet, fs, path::Path};
@@ -15,20 +16,47 @@ fn start_two_default(dir: &Path) -> Vec<Node> {
     start_two(dir, fast_blocks(), ["", ""])
 }
 
-fn key_of(node: &mut Node) -> String {
-    node.status().unwrap()["node"].as_str().unwrap().to_string()
-}
-
 /// An order with these requirements.
 fn order_with(needs: NodeRequirements) -> Order<'static> {
     Order { terms: Scheduling { needs, ..Scheduling::default() }, ..Order::of(NOTHING, "single") }
 }
 
 #[test]
-fn a_paused_job_says_so_and_continues_when_it_is_resumed() {
+fn a_job_that_no_node_can_take_names_the_reason() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two_default(dir.path());
-    let keys: Vec<_> = nodes.iter_mut().map(key_of).collect();
+    let nodes = start_two_default(dir.path());
+    cordoned_nodes_are_named_with_the_reason(&nodes);
+    a_paused_job_says_so_and_continues_when_it_is_resumed(&nodes);
+    unmet_requirements_are_named(&nodes[0]);
+    reserved_cores_are_not_used_until_the_reservation_ends(&nodes);
+    a_node_gets_no_task_during_its_maintenance_window(&nodes);
+}
+
+fn unmet_requirements_are_named(home: &Node) {
+    let none = NodeRequirements::default;
+    let labels = [("zone".to_string(), "moon".to_string())].into();
+    let arch = Some("riscv64".to_string());
+    let owners = BTreeSet::from([SecretKey::from_seed([77; 32]).public()]);
+    let lower = "lower the requirements";
+    for (needs, fact, next) in [
+        (NodeRequirements { labels, ..none() }, "Without the label zone=moon: ", "labels = { zone"),
+        (NodeRequirements { arch, ..none() }, "A processor other than riscv64: ", lower),
+        (NodeRequirements { cpus: 4_096, ..none() }, "Fewer than 4,096 cores: ", lower),
+        (
+            NodeRequirements { class: Class::Restricted, ..none() },
+            "May not see restricted data: ",
+            "",
+        ),
+        (NodeRequirements { owners, ..none() }, "Of owners that the job does not name: ", ""),
+    ] {
+        let job = order_with(needs).submit(home);
+        until_explained(home, job, &["Of 2 nodes, none", fact], next);
+        home.polity(&["job", "cancel", &job.to_string()]).ok();
+    }
+}
+
+fn a_paused_job_says_so_and_continues_when_it_is_resumed(nodes: &[Node]) {
+    let keys: Vec<_> = nodes.iter().map(key).collect();
     // While the nodes are cordoned, the job cannot end before it is paused.
     for key in &keys {
         nodes[0].polity(&["node", "cordon", key]).ok();
@@ -44,101 +72,27 @@ fn a_paused_job_says_so_and_continues_when_it_is_resumed() {
     until_explained(&nodes[0], job, &["Finished: 50 of 50 tasks final"], "");
 }
 
-#[test]
-fn cordoned_nodes_are_named_with_the_reason() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two_default(dir.path());
-    for n in 0..2 {
-        let key = key_of(&mut nodes[n]);
+fn cordoned_nodes_are_named_with_the_reason(nodes: &[Node]) {
+    for key in nodes.iter().map(key) {
         nodes[0].polity(&["node", "cordon", &key, "--reason", "new disk"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
     let facts = ["Of 2 nodes, none can take a task of it now.", "Cordoned (new disk): "];
     until_explained(&nodes[0], job, &facts, "polity node uncordon");
-    let key = key_of(&mut nodes[1]);
-    nodes[0].polity(&["node", "uncordon", &key]).ok();
+    nodes[0].polity(&["node", "uncordon", &key(&nodes[1])]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
+    nodes[0].polity(&["node", "uncordon", &key(&nodes[0])]).ok();
 }
 
-#[test]
-fn a_node_gets_no_task_during_its_maintenance_window() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two_default(dir.path());
-    for n in 0..2 {
-        let key = key_of(&mut nodes[n]);
+fn a_node_gets_no_task_during_its_maintenance_window(nodes: &[Node]) {
+    for key in nodes.iter().map(key) {
         nodes[0].polity(&["node", "window", &key, "--for", "1h"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
     let facts = ["none can take a task of it now.", "In maintenance now, or soon"];
     until_explained(&nodes[0], job, &facts, "");
-    let key = key_of(&mut nodes[0]);
-    nodes[0].polity(&["node", "window", &key, "--none"]).ok();
+    nodes[0].polity(&["node", "window", &key(&nodes[0]), "--none"]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
-}
-
-#[test]
-fn a_missing_label_is_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two_default(dir.path());
-    let labels = [("zone".to_string(), "moon".to_string())].into();
-    let job =
-        order_with(NodeRequirements { labels, ..NodeRequirements::default() }).submit(&nodes[0]);
-    let facts = ["Of 2 nodes, none", "Without the label zone=moon: "];
-    until_explained(&nodes[0], job, &facts, "labels = { zone");
-}
-
-#[test]
-fn a_missing_processor_architecture_is_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two_default(dir.path());
-    let arch = Some("riscv64".to_string());
-    let job =
-        order_with(NodeRequirements { arch, ..NodeRequirements::default() }).submit(&nodes[0]);
-    until_explained(
-        &nodes[0],
-        job,
-        &["Of 2 nodes, none", "A processor other than riscv64: "],
-        "lower the requirements",
-    );
-}
-
-#[test]
-fn more_cores_than_any_node_has_are_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two_default(dir.path());
-    let job = order_with(NodeRequirements { cpus: 4_096, ..NodeRequirements::default() })
-        .submit(&nodes[0]);
-    until_explained(
-        &nodes[0],
-        job,
-        &["Of 2 nodes, none", "Fewer than 4,096 cores: "],
-        "lower the requirements",
-    );
-}
-
-#[test]
-fn a_data_class_that_no_node_may_see_is_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two_default(dir.path());
-    let job =
-        order_with(NodeRequirements { class: Class::Restricted, ..NodeRequirements::default() })
-            .submit(&nodes[0]);
-    until_explained(&nodes[0], job, &["Of 2 nodes, none", "May not see restricted data: "], "");
-}
-
-#[test]
-fn nodes_of_owners_outside_the_order_are_named() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two_default(dir.path());
-    let owners = BTreeSet::from([SecretKey::from_seed([77; 32]).public()]);
-    let job =
-        order_with(NodeRequirements { owners, ..NodeRequirements::default() }).submit(&nodes[0]);
-    until_explained(
-        &nodes[0],
-        job,
-        &["Of 2 nodes, none", "Of owners that the job does not name: "],
-        "",
-    );
 }
 
 #[test]
@@ -168,8 +122,8 @@ fn a_submitter_at_its_replica_quota_is_told_so() {
 }
 
 /// The key of the owner of a node.
-fn owner_of(node: &mut Node) -> String {
-    let key = key_of(node);
+fn owner_of(node: &Node) -> String {
+    let key = key(node);
     let nodes = node.polity(&["node", "list", "--json"]).ok().json();
     let all = nodes.as_array().expect("a list");
     let info_of_node =
@@ -180,8 +134,8 @@ fn owner_of(node: &mut Node) -> String {
 #[test]
 fn an_owner_is_told_its_own_quota_and_refused_beyond_it() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two_default(dir.path());
-    let owner = owner_of(&mut nodes[0]);
+    let nodes = start_two_default(dir.path());
+    let owner = owner_of(&nodes[0]);
     nodes[0].polity(&["cluster", "quota", &owner, "--jobs", "1", "--replicas", "1"]).ok();
     let order = Order { tasks: 20, ..Order::of(&counting(3_000), "single") };
     let job = order.submit(&nodes[0]);
@@ -202,12 +156,9 @@ fn an_owner_is_told_its_own_quota_and_refused_beyond_it() {
     nodes[0].polity(&run).ok();
 }
 
-#[test]
-fn reserved_cores_are_not_used_until_the_reservation_ends() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two_default(dir.path());
-    let other = owner_of(&mut nodes[1]);
-    let keys: Vec<_> = nodes.iter_mut().map(key_of).collect();
+fn reserved_cores_are_not_used_until_the_reservation_ends(nodes: &[Node]) {
+    let other = owner_of(&nodes[1]);
+    let keys: Vec<_> = nodes.iter().map(key).collect();
     let reserved = ["--owner", &other, "--node", &keys[0], "--node", &keys[1], "--cpus", "4096"];
     let reserve = ["cluster", "reserve", "nightly", "--for", "1h"];
     nodes[0].polity(&[&reserve[..], &reserved].concat()).ok();
@@ -219,5 +170,5 @@ fn reserved_cores_are_not_used_until_the_reservation_ends() {
     nodes[0].polity(&["cluster", "reserve", "nightly", "--none"]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
     let gone = nodes[0].polity(&["cluster", "reserve", "nightly", "--none"]);
-    assert!(gone.err.contains("nothing is held back that is called 'nightly'"), "{gone:?}");
+    assert!(gone.err.contains("there is no reservation named 'nightly'"), "{gone:?}");
 }

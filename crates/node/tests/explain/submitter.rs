@@ -3,11 +3,11 @@
 use super::{
     explanation::{explain, until_explained},
     order::Order,
-    test_network::{NOTHING, fast_blocks, found, until_parties, up_all},
+    test_network::{NOTHING, Node, fast_blocks, found, until_parties, up_all},
 };
 
 #[test]
-fn an_expired_job_tells_its_expiry_and_the_missing_owner() {
+fn expired_held_and_cancelled_jobs_say_why_they_ended() {
     let dir = tempfile::tempdir().unwrap();
     let homes = found(dir.path(), 2, 1, fast_blocks());
     let mut nodes = up_all(dir.path(), &homes);
@@ -25,17 +25,11 @@ fn an_expired_job_tells_its_expiry_and_the_missing_owner() {
         "(owner owner 2)",
     ];
     until_explained(&nodes[0], job, &facts, "--timeout");
+
+    a_held_job_names_the_job_that_it_waits_for_and_ends_with_it(&nodes[0]);
 }
 
-#[test]
-fn a_held_job_names_the_job_that_it_waits_for_and_ends_with_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let homes = found(dir.path(), 2, 1, fast_blocks());
-    let mut nodes = up_all(dir.path(), &homes);
-    nodes.iter_mut().for_each(|node| node.ready(2));
-    drop(nodes.remove(1).kill());
-    until_parties(&mut nodes[..1], 1);
-    let home = &nodes[0];
+fn a_held_job_names_the_job_that_it_waits_for_and_ends_with_it(home: &Node) {
     let first = Order::of(NOTHING, "2of2").submit(home);
     let after = vec![first];
     let second = Order { after, ..Order::of(NOTHING, "single") }.submit(home);

@@ -51,11 +51,13 @@ fn failures_pause_a_command_and_a_later_one_waits_for_it() {
 
     let listed = fleet.polity(&["job", "list"]).ok().out;
     assert!(listed.contains("undoes"), "{listed}");
+
+    a_command_ends_at_its_time_limit_or_when_it_is_cancelled_and_a_drain_waits_for_it(&fleet);
 }
 
-#[test]
-fn a_command_ends_at_its_time_limit_or_when_it_is_cancelled_and_a_drain_waits_for_it() {
-    let fleet = TestFleet::start(3);
+fn a_command_ends_at_its_time_limit_or_when_it_is_cancelled_and_a_drain_waits_for_it(
+    fleet: &TestFleet,
+) {
     let gated = r#"until test -e "$STATE/open"; do sleep 0.05; done"#;
     let job = job_of(&fleet.run(gated, &["--node", "n0", "--detach", "--json"]).ok());
     fleet.wait_for_states(&job, &["running", "-", "-"]);

@@ -178,4 +178,6 @@ fn three_of_seven_nodes_are_cut_off_and_all_end_with_one_value_and_its_losers() 
     });
     right.shows("h/both", "new", "linearizable", &[]);
     right.until("/v1/names?query=prefix%3D.kv/h/", |page| page["entries"] == json!([]));
+
+    crate::catalog::partition::names_end_with_one_root(&nodes, &split);
 }

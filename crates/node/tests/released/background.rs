@@ -29,11 +29,11 @@ fn old_jobs_results_and_pins_are_readable_and_new_jobs_run() {
     user.polity(&["verify", "new"]).ok();
     let after = user.polity(&["job", "list", "--json"]).ok().json();
     assert_eq!(after.as_array().unwrap().len(), before.len() + 1);
+
+    saved_jobs_run_from_any_directory(&user);
 }
 
-#[test]
-fn saved_jobs_run_from_any_directory() {
-    let user = User::new();
+fn saved_jobs_run_from_any_directory(user: &User) {
     fs::create_dir(user.path("elsewhere")).unwrap();
     for (directory, job) in [("job", "job.toml"), ("elsewhere", "../job/job.toml")] {
         user.polity_in(directory, &["run", job]).ok();

@@ -102,8 +102,14 @@ fn a_box_reaches_only_the_hosts_that_are_allowed_and_not_denied() {
 }
 
 #[test]
-fn a_box_does_not_reach_the_api_of_its_node() {
+fn a_box_reaches_nothing_else_on_its_machine() {
     let world = World::with(&[]);
+    a_box_does_not_reach_the_api_of_its_node(&world);
+    a_box_does_not_reach_the_files_and_processes_of_its_machine(&world);
+    a_box_does_not_reach_its_neighbour(&world);
+}
+
+fn a_box_does_not_reach_the_api_of_its_node(world: &World) {
     let api = world.node.api_addr().to_string();
     assert!(inside(&world.node, "a", &direct(&api)).contains("Connection refused"));
     assert!(
@@ -118,9 +124,7 @@ fn a_box_does_not_reach_the_api_of_its_node() {
     assert!(inside(&world.node, "a", "api GET /v1/services").contains("404 Not Found"));
 }
 
-#[test]
-fn a_box_does_not_reach_the_files_and_processes_of_its_machine() {
-    let world = World::with(&[]);
+fn a_box_does_not_reach_the_files_and_processes_of_its_machine(world: &World) {
     let file = world.dir.path().join("index.html").display().to_string();
     for way in ["", "/..", "/proc/1/root", "/proc/self/root/..", "/proc/1/cwd/../../.."] {
         assert!(!world.reaches(&format!("cat {way}{file}")), "{way}");
@@ -146,9 +150,7 @@ fn a_box_does_not_reach_the_files_and_processes_of_its_machine() {
     );
 }
 
-#[test]
-fn a_box_does_not_reach_its_neighbour() {
-    let world = World::with(&[]);
+fn a_box_does_not_reach_its_neighbour(world: &World) {
     write_box(
         world.dir.path(),
         "b",

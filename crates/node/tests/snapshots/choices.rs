@@ -1,6 +1,7 @@
 //! Which paths a snapshot has, and what keeps a user from losing the good ones.
 
 use super::{one_node, shell};
+use crate::storage::TestNetwork;
 use std::collections::BTreeSet;
 
 #[test]
@@ -18,17 +19,17 @@ fn named_paths_are_saved_whatever_is_excluded_around_them() {
         .chain(exclude.iter().map(String::as_str));
     let created = network.polity(0, &create.collect::<Vec<_>>()).ok();
     assert!(created.err.contains("Note:\n  no/such: --exclude matches no path\n"), "{created:?}");
-    let files = |network: &mut crate::storage::TestNetwork, name| {
+    let files = |network: &mut TestNetwork, name| {
         network.polity(0, &["snapshot", "describe", name, "--files"]).ok().out
     };
     assert_eq!(files(&mut network, "t"), "a/\na/build\ncache/\ncache/keep/\ncache/keep/y\n");
     network.polity(0, &["snapshot", "create", "both", "t/a/log", "owner-1/config.toml"]).ok();
     assert_eq!(files(&mut network, "both"), "owner-1/\nowner-1/config.toml\nt/\nt/a/\nt/a/log\n");
+
+    one_file_comes_back_as_a_file(&mut network);
 }
 
-#[test]
-fn one_file_comes_back_as_a_file() {
-    let mut network = one_node();
+fn one_file_comes_back_as_a_file(network: &mut TestNetwork) {
     let dir = network.path("");
     shell(&dir, "mkdir from into; echo text > from/notes.txt");
     network.polity(0, &["snapshot", "create", "n", "from/notes.txt"]).ok();

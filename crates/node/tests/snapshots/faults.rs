@@ -2,7 +2,7 @@
 
 use super::{assert_same, describe_tree, one_node, shell, unlock, write_tree};
 use crate::{
-    storage::random_bytes,
+    storage::{TestNetwork, random_bytes},
     test_network::{CommandOutput, POLITY, namespace::Namespace, until},
 };
 use age::secrecy::ExposeSecret;
@@ -166,6 +166,23 @@ fn the_second_command_runs_whatever_happens_and_a_failure_leaves_no_snapshot() {
         "after\n".repeat(5) + "before\nafter\n"
     );
     assert_eq!(network.polity(0, &["snapshot", "list"]).ok().out, "");
+
+    a_pipeline_fails_with_any_of_its_programs(&mut network);
+}
+
+fn a_pipeline_fails_with_any_of_its_programs(network: &mut TestNetwork) {
+    let mut create =
+        |more: &[&str]| network.polity(0, &[&["snapshot", "create", "db"], more].concat());
+    create(&["--stdout-of", "echo whole | cat"]).ok();
+    for (more, reason) in [
+        (&["--stdout-of", "(echo partial; exit 3) | cat"][..], "exit status: 3"),
+        (&["--stdout-of", "echo stale", "--before", "false | cat"], "--before failed"),
+        (&["--stdout-of", "yes | head -1"], "stopped reading"),
+    ] {
+        let failed = create(more);
+        assert!(failed.code != Some(0) && failed.err.contains(reason), "{failed:?}");
+    }
+    assert_eq!(network.polity(0, &["snapshot", "restore", "db", "-o", "-"]).ok().out, "whole\n");
 }
 
 #[test]
@@ -189,21 +206,4 @@ fn a_file_that_changes_is_named_and_the_keys_of_the_node_stay_out() {
             .out
             .contains("owner.key")
     );
-}
-
-#[test]
-fn a_pipeline_fails_with_any_of_its_programs() {
-    let mut network = one_node();
-    let mut create =
-        |more: &[&str]| network.polity(0, &[&["snapshot", "create", "db"], more].concat());
-    create(&["--stdout-of", "echo whole | cat"]).ok();
-    for (more, reason) in [
-        (&["--stdout-of", "(echo partial; exit 3) | cat"][..], "exit status: 3"),
-        (&["--stdout-of", "echo stale", "--before", "false | cat"], "--before failed"),
-        (&["--stdout-of", "yes | head -1"], "stopped reading"),
-    ] {
-        let failed = create(more);
-        assert!(failed.code != Some(0) && failed.err.contains(reason), "{failed:?}");
-    }
-    assert_eq!(network.polity(0, &["snapshot", "restore", "db", "-o", "-"]).ok().out, "whole\n");
 }

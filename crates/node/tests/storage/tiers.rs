@@ -228,20 +228,16 @@ fn a_collection_keeps_a_named_file_whose_bundle_is_damaged() {
 }
 
 #[test]
-fn a_refused_tier_leaves_no_key_or_says_that_it_stays() {
+fn content_without_tiers_is_in_the_store_and_a_refused_tier_leaves_no_key_or_says_so() {
     let mut network = TestNetwork::up(1, |_| String::new());
+    network.store("weather", 2, 1_000);
+    network.fails("storage where weather", "is in this node's store");
+
     network.fails("storage tier add cold ./cold", "does not exist");
     assert!(!network.path("polity-cold.key").exists());
     network.add_directory("cold");
     network.fails("storage tier add warm ./cold", "The new key stays in");
     assert!(network.path("polity-warm.key").exists());
-}
-
-#[test]
-fn a_node_without_tiers_says_that_content_is_in_its_store() {
-    let mut network = TestNetwork::up(1, |_| String::new());
-    network.store("weather", 2, 1_000);
-    network.fails("storage where weather", "is in this node's store");
 }
 
 #[test]

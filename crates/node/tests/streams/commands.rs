@@ -80,11 +80,19 @@ pub(super) fn assert_fails(output: &CommandOutput, code: i32, text: &str) {
     assert!(output.code == Some(code) && output.err.contains(text), "{output:?}");
 }
 
+/// The steps share a node, so that it compiles each stage once.
 #[test]
-fn a_pipe_prints_results_and_dead_lines_and_leaves_no_flow() {
+fn pipes_and_flows_run_change_and_fail() {
     let machine = Machine::new();
-    write(&machine, "lines", b"{\"n\":1}\ncaf\xe9\n{\"n\":1}\n{\"m\":5}\n{\"n\":2}");
-    let piped = typed(&machine, "polity stream pipe dedup --key n --with last=9 < lines");
+    a_pipe_prints_results_and_dead_lines_and_leaves_no_flow(&machine);
+    a_flow_is_fed_changed_traced_and_proven(&machine);
+    typed(&machine, "polity stream remove pick --yes").ok();
+    a_part_that_fails_ends_the_command_and_shows_everywhere(&machine);
+}
+
+fn a_pipe_prints_results_and_dead_lines_and_leaves_no_flow(machine: &Machine) {
+    write(machine, "lines", b"{\"n\":1}\ncaf\xe9\n{\"n\":1}\n{\"m\":5}\n{\"n\":2}");
+    let piped = typed(machine, "polity stream pipe dedup --key n --with last=9 < lines");
     assert_eq!(piped.out, numbers(&[1, 2]));
     assert_fails(&piped, 1, "2 lines could not be processed");
     assert!(
@@ -93,48 +101,27 @@ fn a_pipe_prints_results_and_dead_lines_and_leaves_no_flow() {
     );
 
     // Long enough for many reads, which end inside of quoted cells.
-    write(&machine, "table", format!("n,text\n{}", "1,\"a\n\n\n\nb\"\n".repeat(20_000)));
+    write(machine, "table", format!("n,text\n{}", "1,\"a\n\n\n\nb\"\n".repeat(20_000)));
     let count =
         "polity stream pipe aggregate --format csv --key n --with compute=count --with final";
-    let counted = typed(&machine, &format!("cat table | {count}")).ok().json();
+    let counted = typed(machine, &format!("cat table | {count}")).ok().json();
     assert_eq!(counted["count"], 20_000);
 
-    let wrong = typed(&machine, "polity stream pipe dedup --with colour=red < lines");
+    let wrong = typed(machine, "polity stream pipe dedup --with colour=red < lines");
     assert_fails(&wrong, 121, "dedup has no option \"colour\"");
 
-    let interrupted = interrupt(start_and_pass_a_line(&machine, "polity stream pipe select"));
+    let interrupted = interrupt(start_and_pass_a_line(machine, "polity stream pipe select"));
     assert_eq!(interrupted.code, Some(130));
-    let mut unread = start_and_pass_a_line(&machine, "polity stream pipe select");
+    let mut unread = start_and_pass_a_line(machine, "polity stream pipe select");
     drop(unread.stdout.take());
     end_of(unread).ok();
-    assert_eq!(typed(&machine, "polity stream list --json").ok().json(), json!([]));
+    assert_eq!(typed(machine, "polity stream list --json").ok().json(), json!([]));
 }
 
-#[test]
-fn explain_names_a_followed_file_that_may_have_lost_lines() {
-    let machine = Machine::new();
-    let polity = |line: &str| typed(&machine, &format!("polity {line}")).ok().out;
-    let flow =
-        "[source.log]\nfrom = 'app.log'\nfollow = true\n[sink.out]\nin = 'log'\nto = 'out.txt'";
-    let wait_for =
-        |text: &str| until("the lines", || (polity("stream read logs/log") == text).then_some(()));
-    write(&machine, "logs.toml", flow);
-    write(&machine, "app.log", "a\n");
-    polity("stream run logs.toml --detach");
-    wait_for("a\n");
-    write(&machine, "app.log", "b\n");
-    wait_for("a\nb\n");
-    let explained = polity("stream explain logs");
-    assert!(explained.contains("may have lost lines of"), "{explained}");
-    assert!(polity("stream read logs/log.dead").contains("was truncated"));
-}
-
-#[test]
-fn a_flow_is_fed_changed_traced_and_proven() {
-    let machine = Machine::new();
-    let polity = |line: &str| typed(&machine, &format!("polity {line}"));
+fn a_flow_is_fed_changed_traced_and_proven(machine: &Machine) {
+    let polity = |line: &str| typed(machine, &format!("polity {line}"));
     let send = |values: &[u32], options: &str| {
-        write(&machine, "lines", numbers(values));
+        write(machine, "lines", numbers(values));
         polity(&format!("stream send pick lines {options}")).ok();
     };
     let wait_for = |values: &[u32]| {
@@ -142,7 +129,7 @@ fn a_flow_is_fed_changed_traced_and_proven() {
             (polity("stream read pick").ok().out == numbers(values)).then_some(())
         })
     };
-    write(&machine, "pick.toml", PICK);
+    write(machine, "pick.toml", PICK);
     assert_eq!(polity("stream run pick.toml --detach").ok().out, "pick\n");
     send(&[1, 2, 3], "");
     wait_for(&[2, 3]);
@@ -200,6 +187,25 @@ fn a_flow_outlives_its_command_and_is_replaced_only_with_consent() {
     assert_eq!(polity("stream run copy.toml --restart --yes < lines").ok().out, numbers(&[2]));
     polity("stream remove copy --yes").ok();
     assert_eq!(polity("stream describe copy").code, Some(125));
+
+    explain_names_a_followed_file_that_may_have_lost_lines(&machine);
+}
+
+fn explain_names_a_followed_file_that_may_have_lost_lines(machine: &Machine) {
+    let polity = |line: &str| typed(machine, &format!("polity {line}")).ok().out;
+    let flow =
+        "[source.log]\nfrom = 'app.log'\nfollow = true\n[sink.out]\nin = 'log'\nto = 'out.txt'";
+    let wait_for =
+        |text: &str| until("the lines", || (polity("stream read logs/log") == text).then_some(()));
+    write(machine, "logs.toml", flow);
+    write(machine, "app.log", "a\n");
+    polity("stream run logs.toml --detach");
+    wait_for("a\n");
+    write(machine, "app.log", "b\n");
+    wait_for("a\nb\n");
+    let explained = polity("stream explain logs");
+    assert!(explained.contains("may have lost lines of"), "{explained}");
+    assert!(polity("stream read logs/log.dead").contains("was truncated"));
 }
 
 #[test]
@@ -236,20 +242,18 @@ fn a_flow_needs_its_secrets_and_these_are_never_arguments() {
     assert!(!machine.embedded().join("api.json").exists(), "a check starts no node");
 }
 
-#[test]
-fn a_part_that_fails_ends_the_command_and_shows_everywhere() {
-    let machine = Machine::new();
-    let polity = |line: &str| typed(&machine, &format!("polity {line}"));
+fn a_part_that_fails_ends_the_command_and_shows_everywhere(machine: &Machine) {
+    let polity = |line: &str| typed(machine, &format!("polity {line}"));
     let stage = "run = 'dedup'\nin = 'a'\nkey = 'n'\nwith = { last = 9 }";
     let flow = format!("source.a = {{ from = 'lines', follow = false }}\n[stage.b]\n{stage}\n");
-    write(&machine, "lines", numbers(&[1, 1, 2]));
-    write(&machine, "full.toml", format!("{flow}state = 1\n"));
+    write(machine, "lines", numbers(&[1, 1, 2]));
+    write(machine, "full.toml", format!("{flow}state = 1\n"));
     assert_fails(&polity("stream run full.toml"), 126, "b: the state");
     for command in ["stream list", "stream explain full", "top --once", "doctor"] {
         let shown = polity(command).out;
         assert!(shown.contains("b: the state"), "{command}: {shown}");
     }
-    write(&machine, "full.toml", flow);
+    write(machine, "full.toml", flow);
     polity("stream run full.toml").ok();
     assert_eq!(polity("stream read full --follow").ok().out, numbers(&[1, 2]));
 }
