@@ -367,7 +367,7 @@ test("a guest runs and verifies a job, and sees no other", async () => {
   await sees("Verified", guest);
   await sees(/^guest: [\d.]+ spent, 9[\d.]+ left/, guest);
   await guest.goto(view.origin + new URL(jobUrl).pathname);
-  await sees(/takes care of no job/, guest);
+  await sees(/has no job/, guest);
   await guest.close();
   assert.deepEqual(complaints, []);
 });

@@ -4,7 +4,7 @@ use crate::fetch::ObjectError;
 use api::{ApiError, Code, path};
 use ledger::Refusal;
 use objects::Cid;
-use protocol::port::BlobError;
+use protocol::{JobId, port::BlobError};
 use storage::exchange::FetchError;
 
 pub fn internal(error: impl std::fmt::Display) -> ApiError {
@@ -13,6 +13,11 @@ pub fn internal(error: impl std::fmt::Display) -> ApiError {
 
 pub fn refused(error: impl ToString) -> ApiError {
     ApiError::new(Code::Refused, error.to_string())
+}
+
+pub fn unknown_job(job: &JobId) -> ApiError {
+    ApiError::new(Code::NotFound, format!("this node has no job {job}"))
+        .next("list the jobs with: polity job list")
 }
 
 /// The store lacks an object that a request names.

@@ -9,7 +9,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// The most changes that one event gathers. Further ones wait for the next.
+/// Further changes wait for the next event.
 const MAX_CHANGES_PER_EVENT: usize = 4_096;
 
 /// A topic for every change of a value.

@@ -54,7 +54,7 @@ pub async fn recover(
     let node = StoppedNode::of(data)?;
     let dir = node.root.join(CLUSTER_DIR);
     if !dir.try_exists().with_context(|| dir.display().to_string())? {
-        bail!("{} does not exist: this machine was in no cluster", dir.display());
+        bail!("{} does not exist: this machine was never in a cluster", dir.display());
     }
     // From here on the journal's lock keeps other processes out.
     let log = Journal::open(&dir)?;
@@ -77,7 +77,7 @@ pub async fn recover(
     );
     ensure!(
         held.members.len() > 1,
-        "this machine is all there is of its cluster; start it with: polity up"
+        "this machine is the only member of its cluster; start it with: polity up"
     );
     if !agree(&node.describe(&held)) {
         return Ok(None);
@@ -110,7 +110,7 @@ pub async fn restore(
     let held = held_from_backup(copy)?;
     ensure!(
         held.machine.network() == node.genesis.network(),
-        "the copy is of another network than this directory"
+        "the copy and this directory belong to different networks"
     );
     if !agree(&node.describe(&held)) {
         return Ok(None);
@@ -184,7 +184,7 @@ impl StoppedNode {
         };
         ensure!(
             owner(&by) == Some(mine),
-            "the copy was made by {by}, which is no node of this machine's owner"
+            "the copy was made by {by}, which is not a node of this machine's owner"
         );
         Ok(())
     }

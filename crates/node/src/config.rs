@@ -14,8 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
 
 pub(crate) const FILE: &str = "config.toml";
-/// The most executors in one process.
-const EXECUTORS: u8 = 32;
+const MAX_EXECUTORS: u8 = 32;
 
 /// All settings, with one section for each crate. Every field has a default, and an unknown field
 /// is an error.
@@ -124,8 +123,11 @@ impl Config {
     /// The first setting that is wrong, in one sentence for the owner.
     pub(crate) fn check(&self, genesis: &Genesis, data_dir: &Path) -> anyhow::Result<()> {
         protocol::check_labels(&self.labels).context("config.toml")?;
-        if self.executors == 0 || self.executors > EXECUTORS {
-            bail!("config.toml says executors = {}; 1 to {EXECUTORS} are possible", self.executors);
+        if self.executors == 0 || self.executors > MAX_EXECUTORS {
+            bail!(
+                "config.toml says executors = {}; 1 to {MAX_EXECUTORS} are possible",
+                self.executors
+            );
         }
         if self.executors > 1 && genesis.params.distinct != Distinct::Nodes {
             bail!(
@@ -173,7 +175,7 @@ impl Config {
                 None => error.into(),
             }
         });
-        parsed.with_context(|| format!("{} holds something that is no setting", path.display()))
+        parsed.with_context(|| format!("{} has an invalid setting", path.display()))
     }
 }
 

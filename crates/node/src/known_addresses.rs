@@ -11,7 +11,7 @@ use std::{
 };
 
 const FILE: &str = "addresses.json";
-/// Above the size with the most peers that a node remembers by default.
+/// More than the file takes with the default maximum number of peers.
 const MAX_BYTES: u64 = 64 << 20;
 /// The shortest time between two writes.
 const PAUSE: Duration = Duration::from_secs(5);

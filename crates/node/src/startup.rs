@@ -29,7 +29,7 @@ pub(crate) struct StartupContext {
 }
 
 impl StartupContext {
-    /// Reads the data directory, and makes the keys that are missing.
+    /// Reads the data directory, and creates the keys that are missing.
     ///
     /// # Errors
     /// One clear sentence that also says what to do.

@@ -6,7 +6,7 @@ use super::{
     mirror::{copy_from, copy_to_majority, other_voters},
 };
 use crate::{
-    errors::{blob_error, unavailable},
+    errors::{blob_error, unavailable, unknown_job},
     private::PrivateStore,
 };
 use api::{ApiError, Code, path};
@@ -33,8 +33,7 @@ impl Home {
         match found {
             Some(Some(order)) => self.private.open(&order).await.map_err(blob_error),
             Some(None) => Ok(None),
-            None => Err(ApiError::new(Code::NotFound, format!("this node has no job {job}"))
-                .next("list the jobs with: polity job list")),
+            None => Err(unknown_job(&job)),
         }
     }
 

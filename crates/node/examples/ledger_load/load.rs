@@ -126,7 +126,7 @@ impl Load {
     }
 }
 
-/// Connects to the network as a node that is no validator.
+/// Connects to the network as a node that is not a validator.
 pub(crate) fn connect(
     key: &SecretKey,
     genesis: &protocol::Genesis,

@@ -72,5 +72,5 @@ fn number<T: FromStr>(text: &str) -> anyhow::Result<T>
 where
     T::Err: std::error::Error + Send + Sync + 'static,
 {
-    text.parse().with_context(|| format!("{text} is no number"))
+    text.parse().with_context(|| format!("{text} is not a number"))
 }

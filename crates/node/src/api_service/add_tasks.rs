@@ -1,6 +1,6 @@
 //! Adds tasks to standing orders, and closes them.
 
-use super::{ApiService, jobs};
+use super::ApiService;
 use api::{
     AddedTasks, ApiError, Code,
     request::list::{AddTasks, CloseJob},
@@ -9,7 +9,7 @@ use api::{
 use futures::FutureExt;
 use node_core::{
     RoutesTo,
-    errors::unavailable,
+    errors::{unavailable, unknown_job},
     home::{Files, table_block},
 };
 use protocol::JobId;
@@ -42,13 +42,13 @@ impl ApiService {
                 self.home().submit_input_with_timeout(input).await.map_err(unavailable)
             }
             (Some(false), _) => {
-                let message = format!("{job} is no standing order, and ends by itself");
+                let message = format!("{job} is not a standing order; it ends by itself");
                 Err(ApiError::new(Code::Refused, message)
                     .next("end it early with: polity job cancel"))
             }
             // It has ended, also if the answer to an earlier request was lost.
             (None, true) => Ok(()),
-            (None, false) => Err(jobs::unknown(&job)),
+            (None, false) => Err(unknown_job(&job)),
         }
     }
 }

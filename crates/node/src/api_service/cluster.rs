@@ -63,7 +63,7 @@ impl ApiService {
             biased;
             state = self.home().cluster.read(QueueState::of) => state.map_err(unavailable)?,
             () = late => {
-                let message = format!("no majority was heard within {CURRENT_TIMEOUT_MS} ms");
+                let message = format!("no majority answered within {CURRENT_TIMEOUT_MS} ms");
                 return Err(ApiError::new(Code::Unavailable, message)
                     .next("polity cluster status, for what this node knows"));
             }
@@ -263,7 +263,7 @@ impl ApiService {
                     work.reservations().any(|reservation| reservation.0 == id)
                 };
                 if !cluster.read(is_kept).await.map_err(unavailable)? {
-                    let message = format!("nothing is held back that is called '{name}'");
+                    let message = format!("there is no reservation named '{name}'");
                     return Err(
                         ApiError::new(Code::NotFound, message).next("polity cluster reserve")
                     );
@@ -288,29 +288,12 @@ impl ApiService {
         self.home().submit_input_with_timeout(input).await.map_err(unavailable)
     }
 
-    fn check_owner_admitted(&self, owner: &PublicKey) -> Result<(), ApiError> {
-        if self.home().chain.ledger().roster().owner(owner).is_some() {
-            return Ok(());
-        }
-        let message = format!("{owner} is no admitted owner");
-        Err(ApiError::new(Code::NotFound, message).next("polity node list"))
-    }
-
     async fn cordon(&self, node: PublicKey, reason: Option<String>) -> Result<(), ApiError> {
         self.check_node_admitted(&node)?;
         self.home()
             .submit_input_with_timeout(Input::Cordon { node, reason })
             .await
             .map_err(unavailable)
-    }
-
-    fn check_node_admitted(&self, node: &PublicKey) -> Result<(), ApiError> {
-        if self.home().chain.ledger().roster().node(node).is_some() {
-            return Ok(());
-        }
-        let message = format!("{node} is no admitted node");
-        Err(ApiError::new(Code::NotFound, message)
-            .next("see which there are with: polity node list"))
     }
 }
 
@@ -332,7 +315,7 @@ fn cluster_refusal(error: cluster::Error) -> ApiError {
     match error {
         cluster::Error::Members(_) | cluster::Error::UnderWay => {
             ApiError::new(Code::Refused, error.to_string())
-                .next("see how the members stand with: polity cluster status")
+                .next("see the state of the members with: polity cluster status")
         }
         other => unavailable(other),
     }

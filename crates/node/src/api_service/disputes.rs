@@ -10,7 +10,7 @@ use ledger::{DisputeRecord, DisputeStatus, Ledger};
 use node_core::RoutesTo;
 use protocol::{Certificate, OutcomeDigest, dispute_id};
 
-fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
+pub(super) fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
     ledger.roster().owner(owner).map(|record| record.name.clone()).unwrap_or_default()
 }
 
@@ -83,21 +83,7 @@ pub(crate) fn evidence_of(ledger: &Ledger) -> Vec<EvidenceInfo> {
 }
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    routes.on_sync(|api, ListDisputes {}, _| Ok(api.list_disputes()));
-    routes.on_sync(|api, ListSanctions {}, _| Ok(api.list_sanctions()));
-    routes.on_sync(|api, ListEvidence {}, _| Ok(api.list_evidence()));
-}
-
-impl ApiService {
-    fn list_disputes(&self) -> Vec<DisputeInfo> {
-        disputes_of(&self.home().chain.ledger())
-    }
-
-    fn list_sanctions(&self) -> Vec<SanctionInfo> {
-        sanctions_of(&self.home().chain.ledger())
-    }
-
-    fn list_evidence(&self) -> Vec<EvidenceInfo> {
-        evidence_of(&self.home().chain.ledger())
-    }
+    routes.on_sync(|api, ListDisputes {}, _| Ok(disputes_of(&api.home().chain.ledger())));
+    routes.on_sync(|api, ListSanctions {}, _| Ok(sanctions_of(&api.home().chain.ledger())));
+    routes.on_sync(|api, ListEvidence {}, _| Ok(evidence_of(&api.home().chain.ledger())));
 }

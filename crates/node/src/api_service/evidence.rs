@@ -53,7 +53,7 @@ impl ApiService {
         let DisputeStatus::Decided { height, .. } = record.status else {
             let message = format!("the validators did not decide about task {}", record.task);
             return Err(ApiError::new(Code::NotFinished, message)
-                .next("see how it stands with: polity ledger disputes"));
+                .next("see its state with: polity ledger disputes"));
         };
         let chain = &self.home().chain;
         let epoch = chain.epoch_of(height);
@@ -89,5 +89,5 @@ impl ApiService {
 
 fn unknown(id: Digest) -> ApiError {
     ApiError::new(Code::NotFound, format!("the ledger holds no evidence named {id}"))
-        .next("see what there is with: polity ledger evidence")
+        .next("list the evidence with: polity ledger evidence")
 }

@@ -54,10 +54,8 @@ pub(super) fn pending(ledger: &Ledger) -> Vec<ExpulsionInfo> {
 
 fn describe(ledger: &Ledger, owner: PublicKey) -> ExpulsionInfo {
     let roster = ledger.roster();
-    let named = |key: PublicKey| NamedOwner {
-        key,
-        name: roster.owner(&key).map(|record| record.name.clone()).unwrap_or_default(),
-    };
+    let named =
+        |key: PublicKey| NamedOwner { key, name: super::disputes::owner_name(ledger, &key) };
     let dependants = roster.with_dependants(&owner).into_iter().filter(|key| *key != owner);
     ExpulsionInfo {
         owner: named(owner),

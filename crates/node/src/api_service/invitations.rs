@@ -1,4 +1,4 @@
-//! Makes the lines with which other machines join, and lists and withdraws them.
+//! Creates the lines with which other machines join, and lists and withdraws them.
 
 use super::ApiService;
 use api::{
@@ -49,13 +49,13 @@ impl ApiService {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed)
             .map_err(|error| ApiError::new(Code::Internal, format!("no randomness: {error}")))?;
-        // Block time stands still while there are no new blocks. The invitation must not last too
+        // Block time does not advance if there are no new blocks. The invitation must not last too
         // long by block time either.
         let now = self.home().clock.now();
         let expires = ledger.next_time(now).after_ms(lifetime_ms);
         let expires = expires.min(ledger.tip().time.after_ms(longest));
         if expires <= now {
-            let message = format!("the last block here is of {}", ledger.tip().time);
+            let message = format!("the last block on this node dates from {}", ledger.tip().time);
             return Err(ApiError::new(Code::Unavailable, message)
                 .next("invite once this node has the newest block: polity status"));
         }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use node_core::{
     RoutesTo,
-    errors::{internal, unavailable},
+    errors::{internal, unavailable, unknown_job},
     job_events::Missed,
     private::PrivateStore,
 };
@@ -28,11 +28,6 @@ use std::{borrow::Cow, collections::BTreeSet};
 use work::{Input, Summary};
 
 const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
-
-pub(crate) fn unknown(job: &JobId) -> ApiError {
-    ApiError::new(Code::NotFound, format!("this node takes care of no job {job}"))
-        .next("see which there are with: polity job list")
-}
 
 pub(super) fn not_finished(job: &JobId) -> ApiError {
     ApiError::new(Code::NotFinished, format!("{job} is not finished"))
@@ -79,7 +74,7 @@ impl ApiService {
             live.or_else(|| finished().map(|summary| FoundJob::Finished(Box::new(summary))))
         };
         let found = self.home().cluster.read(find).await.map_err(unavailable)?;
-        found.ok_or_else(|| unknown(&job))
+        found.ok_or_else(|| unknown_job(&job))
     }
 
     async fn list_jobs(&self, caller: Caller) -> Result<Vec<JobSummary>, ApiError> {
@@ -118,7 +113,7 @@ impl ApiService {
         }
         match self.find_job(job).await? {
             // The job was admitted a moment ago.
-            FoundJob::Live => Err(unknown(&job)),
+            FoundJob::Live => Err(unknown_job(&job)),
             FoundJob::Finished(summary) => {
                 let receipt = self.read_receipt(&summary).await?;
                 let report = receipt.verify(None).map_err(internal)?;
@@ -207,7 +202,7 @@ impl ApiService {
             return self.fleet.change_command(caller, job, change).await;
         }
         if let FoundJob::Finished(_) = self.find_job(job).await? {
-            return Err(ApiError::new(Code::NotFound, format!("the job {job} has ended already"))
+            return Err(ApiError::new(Code::NotFound, format!("the job {job} has already ended"))
                 .next(format!("see how: polity job describe {job}")));
         }
         let input = match change {

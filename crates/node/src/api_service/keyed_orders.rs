@@ -12,8 +12,8 @@ use protocol::{Job, JobId};
 use std::{collections::VecDeque, sync::Mutex};
 use work::have_same_key;
 
-/// The most orders that are kept.
-const ORDERS: usize = 1_024;
+const MAX_ORDERS: usize = 1_024;
+
 /// The error for a key that was used with another request.
 pub(super) fn used_before(job: &JobId) -> ApiError {
     let message = format!("this idempotency key belongs to another order, that of job {job}");
@@ -39,7 +39,7 @@ impl KeyedOrders {
                 false => Err(used_before(&earlier.payload.id())),
             };
         }
-        if orders.len() == ORDERS {
+        if orders.len() == MAX_ORDERS {
             orders.pop_front();
         }
         orders.push_back(order.clone());

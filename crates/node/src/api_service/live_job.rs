@@ -161,8 +161,8 @@ impl LiveJobView<'_> {
 fn why_waiting(record: &JobRecord) -> String {
     let mut held = record.held();
     match (held.next(), held.count()) {
-        (Some(job), 0) => format!("held until job {job} has ended well"),
-        (Some(job), more) => format!("held until job {job} and {more} more have ended well"),
+        (Some(job), 0) => format!("held until job {job} has succeeded"),
+        (Some(job), more) => format!("held until job {job} and {more} more have succeeded"),
         (None, _) if record.drawn().is_none() => "its executors are not drawn yet".into(),
         (None, _) => "nobody was asked yet: others come first".into(),
     }

@@ -1,4 +1,4 @@
-//! Answers what only a live view asks: news of changes, and tokens for readers.
+//! Answers the requests that only a live view sends: news of changes, and tokens for readers.
 
 use super::{ApiService, order_job::random_nonce};
 use crate::changes::{of_watch, paced};

@@ -35,7 +35,7 @@ impl ApiService {
         node: PublicKey,
         sees_private: bool,
     ) -> Result<Vec<NodeTask>, ApiError> {
-        self.check_admitted(&node)?;
+        self.check_node_admitted(&node)?;
         let read = move |work: &Work| tasks_on(work, &node, sees_private);
         let jobs = self.home().cluster.read(read).await.map_err(unavailable)?;
         let mut all = Vec::new();
@@ -52,7 +52,7 @@ impl ApiService {
     }
 
     async fn node_usage(&self, node: PublicKey) -> Result<NodeUsage, ApiError> {
-        self.check_admitted(&node)?;
+        self.check_node_admitted(&node)?;
         if !self.home().chain.has_same_owner(&node, &self.me()) {
             return Err(refused("a machine shows its memory and history only to its owner"));
         }
@@ -61,14 +61,6 @@ impl ApiService {
             ApiError::new(Code::Unavailable, message)
                 .next("check that it is online and up to date: polity node list --json")
         })
-    }
-
-    fn check_admitted(&self, node: &PublicKey) -> Result<(), ApiError> {
-        if self.home().chain.admits(node) {
-            return Ok(());
-        }
-        Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
-            .next("list the nodes with: polity node list"))
     }
 }
 

@@ -20,8 +20,8 @@ use std::collections::BTreeSet;
 use storage::{Pin, erasure, exchange::DagLimits};
 use tokio::sync::mpsc;
 
-/// The most blocks of one protected object.
-const BLOCKS: usize = 100_000_000;
+/// Per protected object.
+const MAX_BLOCKS: usize = 100_000_000;
 /// Progress reports that wait for the client. When the queue is full, further reports are dropped.
 const PROGRESS_QUEUE: usize = 16;
 
@@ -116,12 +116,12 @@ fn parse_peers(ipfs: Option<&Ipfs>, from: &[String]) -> Result<Vec<PublicKey>, A
         return Ok(Vec::new());
     }
     if from.len() > path::FROM {
-        let message = format!("{} peers are named, {} at most can be", from.len(), path::FROM);
+        let message = format!("{} peers are named; the maximum is {}", from.len(), path::FROM);
         return Err(ApiError::new(Code::Malformed, message));
     }
     let ipfs = ipfs.ok_or_else(|| {
-        ApiError::new(Code::Refused, "this node has nothing to do with peers of IPFS")
-            .next("write enabled = true below [ipfs] in config.toml, and start the node again")
+        ApiError::new(Code::Refused, "IPFS is not enabled on this node")
+            .next("set enabled = true under [ipfs] in config.toml, and restart the node")
     })?;
     ipfs.know(from).map_err(|error| {
         let message = match error {
@@ -196,7 +196,7 @@ async fn protect(
             .next(format!("bring it back with: polity storage recall {root}")));
         }
     }
-    let limits = DagLimits { blocks: BLOCKS, bytes: u64::MAX };
+    let limits = DagLimits { blocks: MAX_BLOCKS, bytes: u64::MAX };
     let made = maintenance
         .objects
         .shard_manager
@@ -225,7 +225,7 @@ pub(super) fn erasure_error(error: erasure::Error) -> ApiError {
         erasure::Error::Store(error) => blob_error(error),
         erasure::Error::Unknown(_) => ApiError::new(Code::NotFound, error.to_string()),
         error @ erasure::Error::NotPlaced { .. } => ApiError::new(Code::Refused, error.to_string())
-            .next("see which nodes are there with: polity node list"),
+            .next("list the nodes with: polity node list"),
         error => ApiError::new(Code::ObjectUnavailable, error.to_string()),
     }
 }

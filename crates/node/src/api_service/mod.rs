@@ -47,6 +47,7 @@ pub(crate) use router::Router;
 pub(crate) use status::admitted_nodes;
 
 use crate::{load_history::LoadHistory, maintenance::Maintenance};
+use api::{ApiError, Code};
 use identity::PublicKey;
 use node_core::{
     Capability, NodeContext, RoutesTo, chain::RecoveryExchange, home::Home, measure::OwnProfiles,
@@ -118,7 +119,24 @@ impl ApiService {
         self.context.me()
     }
 
+    fn check_node_admitted(&self, node: &PublicKey) -> Result<(), ApiError> {
+        if self.home().chain.admits(node) { Ok(()) } else { Err(not_admitted(node)) }
+    }
+
+    fn check_owner_admitted(&self, owner: &PublicKey) -> Result<(), ApiError> {
+        if self.home().chain.ledger().roster().owner(owner).is_some() {
+            return Ok(());
+        }
+        Err(ApiError::new(Code::NotFound, format!("{owner} is not an admitted owner"))
+            .next("list the owners with: polity node list --json"))
+    }
+
     fn connected_nodes(&self) -> BTreeSet<PublicKey> {
         self.context.online_nodes()
     }
+}
+
+pub(crate) fn not_admitted(node: &PublicKey) -> ApiError {
+    ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
+        .next("list the nodes with: polity node list")
 }

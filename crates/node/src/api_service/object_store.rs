@@ -26,7 +26,7 @@ use storage::{
 
 /// Bytes of blocks that are written together.
 const BATCH_BYTES: usize = 16 << 20;
-/// The most blocks that are written together, however small they are.
+/// The maximum number of blocks that are written together, however small they are.
 const MAX_BATCH_BLOCKS: usize = 4_096;
 /// Batches that are written at once.
 const WRITES_AT_ONCE: usize = 2;

@@ -278,5 +278,5 @@ pub(super) fn random_nonce() -> Result<Digest, ApiError> {
 }
 
 fn no_file(what: &str, error: objects::Error) -> ApiError {
-    ApiError::new(Code::Refused, format!("{what} is no file: {error}"))
+    ApiError::new(Code::Refused, format!("{what} is not a file: {error}"))
 }

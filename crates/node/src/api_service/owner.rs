@@ -39,7 +39,7 @@ impl ApiService {
         if self.find_owner_keys(change.by)?.owner != owner {
             return Err(ApiError::new(
                 Code::Refused,
-                format!("{} is no key of {owner}", change.by),
+                format!("{} is not a key of {owner}", change.by),
             ));
         }
         KeyChange::check(&change, self.home().chain.network())
@@ -53,13 +53,12 @@ impl ApiService {
     async fn remove_node(&self, node: PublicKey) -> Result<(), ApiError> {
         let ((_, key), network) = (self.context.owner_key()?, self.home().chain.network());
         if node == self.me() {
-            return Err(ApiError::new(Code::Refused, "this is the node that you ask")
+            return Err(ApiError::new(Code::Refused, "a node cannot remove itself")
                 .next("remove it from another machine of yours"));
         }
         let ledger = self.home().chain.ledger();
         if ledger.roster().node(&node).or(ledger.roster().removed_node(&node)).is_none() {
-            return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
-                .next("see which there are with: polity node list"));
+            return Err(super::not_admitted(&node));
         }
         let tx = Tx::Remove(Signed::new(Removal { node }, network, &key));
         let is_removed = |ledger: &Ledger| ledger.roster().removed_node(&node).is_some();
@@ -73,11 +72,7 @@ impl ApiService {
     /// Endorses an owner with this machine's owner key, and waits until that is final.
     async fn endorse_owner(&self, owner: PublicKey) -> Result<Digest, ApiError> {
         let (endorser, key) = self.context.owner_key()?;
-        if self.home().chain.ledger().roster().owner(&owner).is_none() {
-            let message = format!("{owner} is not an admitted owner");
-            return Err(ApiError::new(Code::NotFound, message)
-                .next("see which there are with: polity node list --json"));
-        }
+        self.check_owner_admitted(&owner)?;
         let network = self.home().chain.network();
         let tx = Tx::Second(Signed::new(Endorsement { owner }, network, &key));
         let is_endorsed = |ledger: &Ledger| {

@@ -1,6 +1,6 @@
 //! Answers the requests that only private jobs have, and hides these jobs from the holders of grants.
 
-use super::{ApiService, jobs::unknown, order_job::input_sizes_in};
+use super::{ApiService, order_job::input_sizes_in};
 use api::{
     ApiError, Blocks, Code, JobOrder, defaults,
     path::UPLOADS_PATH,
@@ -17,7 +17,7 @@ use identity::{Digest, PublicKey};
 use node_core::{
     RoutesTo,
     engine_settings::inspect,
-    errors::{blob_error, internal, refused, unavailable},
+    errors::{blob_error, internal, refused, unavailable, unknown_job},
     home::store_blobs,
     private::PrivateStore,
 };
@@ -65,7 +65,7 @@ impl ApiService {
             if !self.home().cluster.read(is_ordinary).await.map_err(unavailable)?
                 && self.home().cached_receipt(&job).await?.is_none()
             {
-                return Err(unknown(&job));
+                return Err(unknown_job(&job));
             }
         }
         answer.await

@@ -53,7 +53,7 @@ impl ApiService {
         let ledger = self.home().chain.ledger();
         if !ledger.validators().contains(&self.me()) {
             return Err(refused(
-                "only a remaining validator proposes a recovery, and this node is none",
+                "only a remaining validator proposes a recovery, and this node is not one",
             )
             .next("ask the owners of those in: polity validator list"));
         }
@@ -67,7 +67,7 @@ impl ApiService {
         let open = self.recovery.list().await.map_err(internal)?;
         let chosen = open.iter().find(|open| open.recovery.id() == id).ok_or_else(|| {
             ApiError::new(Code::NotFound, format!("no connected node knows a recovery {id}"))
-                .next("see which there are with: polity validator recover")
+                .next("list the recoveries with: polity validator recover")
         })?;
         self.check_recovery(chosen, &open).await?;
         self.agree(chosen.clone()).await

@@ -2,7 +2,7 @@
 
 use super::{
     ApiService,
-    jobs::{FoundJob, listed_tasks, task_name, unknown},
+    jobs::{FoundJob, listed_tasks, task_name},
     listed_tables::places_of,
 };
 use api::{
@@ -12,7 +12,7 @@ use api::{
 use futures::FutureExt;
 use node_core::{
     RoutesTo,
-    errors::{internal, unavailable},
+    errors::{internal, unavailable, unknown_job},
 };
 use protocol::{Height, JobId, Outcome, TaskIndex};
 use work::{TaskStatus, Work};
@@ -50,7 +50,7 @@ impl ApiService {
         }
         match self.find_job(job).await? {
             // The job was admitted a moment ago.
-            FoundJob::Live => Err(unknown(&job)),
+            FoundJob::Live => Err(unknown_job(&job)),
             FoundJob::Finished(summary) => self.results_in(&summary, from).await,
         }
     }

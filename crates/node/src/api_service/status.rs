@@ -1,4 +1,4 @@
-//! Tells how this node is, and which other nodes it knows.
+//! Reports the status of this node, and the other nodes that it knows.
 
 use super::{ApiService, disputes, owner, reach};
 use api::{
@@ -142,7 +142,7 @@ pub(crate) fn admitted_nodes(
         .map(|(node, record, party)| NodeInfo {
             node: *node,
             owner: record.owner,
-            owner_name: roster.owner(&record.owner).map(|o| o.name.clone()).unwrap_or_default(),
+            owner_name: disputes::owner_name(ledger, &record.owner),
             party,
             barred_until: roster.barred_until(&party),
             lost: disputes::lost_rights(ledger, &record.owner),

@@ -59,14 +59,13 @@ impl ApiService {
         if !ledger.validators().contains(&me) {
             return Err(ApiError::new(
                 Code::Refused,
-                "only validators vote, and this node is none",
+                "only validators vote, and this node is not one",
             )
             .next("ask the owners of those in: polity validator list"));
         }
         // The ledger waits for nodes that it does not know, because their admission may be under way.
         if let Some(node) = change.add.iter().find(|node| ledger.roster().node(node).is_none()) {
-            return Err(ApiError::new(Code::NotFound, format!("{node} is not an admitted node"))
-                .next("see which there are with: polity node list"));
+            return Err(super::not_admitted(node));
         }
         let after = change.apply(ledger.validators());
         let after = after.map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
@@ -110,7 +109,7 @@ impl ApiService {
         }
         let names: Vec<_> = away.iter().map(|node| format!("…{}", node.short())).collect();
         Err(refused(format!(
-            "the ledger would stand: there would be {} validators, {needed} of them make a block, \
+            "the ledger would stall: there would be {} validators, {needed} of them make a block, \
              and this node reaches {there}",
             after.len(),
         ))

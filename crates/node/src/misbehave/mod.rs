@@ -1,12 +1,11 @@
 //! Nodes that misbehave on purpose, for demonstrations and tests.
 //!
 //! The worker, the proposer and the home each ask a trait at the places where a node could cheat:
-//! [`FaultInjection`], [`Proposing`] and [`HomeFaultInjection`]. Each kind of misbehaviour is one file. Only a
-//! network that was founded as a demonstration allows any of them.
+//! [`FaultInjection`], [`Proposing`] and [`HomeFaultInjection`]. Only a network that was founded as
+//! a demonstration allows any misbehaviour.
 
 mod censor;
 mod cheaper_model;
-mod colluding;
 mod copied;
 mod false_accuser;
 mod forfeiter;
@@ -38,6 +37,7 @@ use protocol::Genesis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use storage::Store;
+use wrong_result::WrongResult;
 
 /// How a node misbehaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ pub(crate) enum Misbehaviour {
     VanishingAggregator,
 }
 
-/// Refuses misbehaviour in a network that is no demonstration.
+/// Refuses misbehaviour in a network that is not a demonstration.
 ///
 /// # Errors
 /// A message for the user that names the setting.
@@ -93,7 +93,7 @@ pub(crate) fn check(misbehaviour: Option<Misbehaviour>, genesis: &Genesis) -> an
     if misbehaviour.is_some() && !genesis.params.demonstration {
         bail!(
             "config.toml says misbehave, which only a network founded as a demonstration allows; \
-             take that line out"
+             remove that line"
         );
     }
     Ok(())
@@ -110,8 +110,8 @@ pub(crate) fn fault_injection(
     tracing::warn!(?misbehaviour, "this node misbehaves on purpose");
     let liar = Liar::new(key.public(), store.clone(), unrevealed.clone());
     match misbehaviour {
-        Misbehaviour::WrongResult => Arc::new(wrong_result::WrongResult(liar)),
-        Misbehaviour::Colluding => Arc::new(colluding::Colluding(liar)),
+        Misbehaviour::WrongResult => Arc::new(WrongResult { seed: liar.own_seed().to_vec(), liar }),
+        Misbehaviour::Colluding => Arc::new(WrongResult { seed: b"colluding".to_vec(), liar }),
         Misbehaviour::Selective => Arc::new(selective::Selective(liar)),
         Misbehaviour::Copied => Arc::new(copied::Copied::default()),
         Misbehaviour::CheaperModel => Arc::new(cheaper_model::CheaperModel),

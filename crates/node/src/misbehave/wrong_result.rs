@@ -5,7 +5,11 @@ use super::lie::{self, Liar};
 use node_core::worker::{Execution, Executor, FaultInjection, Replica};
 use protocol::{NoResult, Outcome, port::Answer};
 
-pub(super) struct WrongResult(pub(super) Liar);
+pub(super) struct WrongResult {
+    pub(super) liar: Liar,
+    /// Nodes with the same seed claim the same wrong outcomes, without talking to each other.
+    pub(super) seed: Vec<u8>,
+}
 
 impl FaultInjection for WrongResult {
     fn execute<'a>(
@@ -15,8 +19,8 @@ impl FaultInjection for WrongResult {
     ) -> Answer<'a, Result<Execution, NoResult>> {
         Box::pin(async move {
             let honest = executor.outcome(replica).await?;
-            if lie::is_chosen(&replica.job, replica.task, self.0.own_seed()) {
-                self.0.falsify(honest, self.0.own_seed()).await
+            if lie::is_chosen(&replica.job, replica.task, &self.seed) {
+                self.liar.falsify(honest, &self.seed).await
             } else {
                 Ok(honest)
             }
@@ -24,8 +28,8 @@ impl FaultInjection for WrongResult {
     }
 
     fn ruling(&self, honest: Outcome) -> Outcome {
-        if lie::is_chosen(&honest.job, honest.task, self.0.own_seed()) {
-            lie::wrong(honest, self.0.own_seed()).0
+        if lie::is_chosen(&honest.job, honest.task, &self.seed) {
+            lie::wrong(honest, &self.seed).0
         } else {
             honest
         }

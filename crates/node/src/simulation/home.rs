@@ -2,7 +2,7 @@
 
 use super::{job_logs::JobLogs, unsupported};
 use crate::{
-    api_service::{admitted_nodes, finished_job, jobs, live_job},
+    api_service::{admitted_nodes, finished_job, live_job, not_admitted},
     changes::of_watch,
 };
 use api::{
@@ -12,8 +12,9 @@ use api::{
 };
 use bytes::Bytes;
 use identity::PublicKey;
+use node_core::errors::{refused, unknown_job};
 use protocol::{Height, JobId, TaskIndex, port::Events, trust::Opinion};
-use sim::world::{EndlessWorld, NodeFaults, Refused};
+use sim::world::{EndlessWorld, NodeFaults};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 use work::Input;
@@ -171,11 +172,11 @@ impl SimulatedHome {
             let (receipt, report) = self.world.receipt(&job)?;
             Some(finished_job::detail(ledger, summary, receipt, report, from))
         };
-        live().or_else(finished).ok_or_else(|| jobs::unknown(&job))
+        live().or_else(finished).ok_or_else(|| unknown_job(&job))
     }
 
     pub(super) fn events(&self, job: JobId) -> Result<JobEvents, ApiError> {
-        self.job_logs.follow(&job).ok_or_else(|| jobs::unknown(&job))
+        self.job_logs.follow(&job).ok_or_else(|| unknown_job(&job))
     }
 
     pub(super) fn receipt(&self, job: JobId) -> Result<Bytes, ApiError> {
@@ -188,7 +189,7 @@ impl SimulatedHome {
     pub(super) fn change_job(&mut self, job: JobId, input: Input) -> Result<(), ApiError> {
         self.check_job(&job)?;
         if self.world.work().job(&job).is_none() {
-            return Err(ApiError::new(Code::NotFound, format!("the job {job} has ended already")));
+            return Err(ApiError::new(Code::NotFound, format!("the job {job} has already ended")));
         }
         self.world.submit_input(input);
         Ok(())
@@ -232,12 +233,11 @@ impl SimulatedHome {
     }
 
     fn check_job(&self, job: &JobId) -> Result<(), ApiError> {
-        if self.world.work().knows(job) { Ok(()) } else { Err(jobs::unknown(job)) }
+        if self.world.work().knows(job) { Ok(()) } else { Err(unknown_job(job)) }
     }
 
     fn check_node(&self, node: &PublicKey) -> Result<(), ApiError> {
-        let unknown = || ApiError::new(Code::NotFound, format!("{node} is no admitted node"));
-        self.world.ledger().roster().node(node).map(drop).ok_or_else(unknown)
+        self.world.ledger().roster().node(node).map(drop).ok_or_else(|| not_admitted(node))
     }
 }
 
@@ -246,8 +246,4 @@ fn publish<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
     if *watched.borrow() != value {
         watched.send_replace(value);
     }
-}
-
-fn refused(reason: Refused) -> ApiError {
-    ApiError::new(Code::Refused, reason.to_string())
 }

@@ -42,7 +42,7 @@ use work::Input;
 const STEP: Duration = Duration::from_millis(100);
 /// The longest step. Virtual time falls behind on a machine that is too slow, or that slept.
 const MAX_STEP_MS: u64 = 1_000;
-/// The most requests that wait for the world's thread.
+/// The maximum number of requests that wait for the world's thread.
 const WAITING_REQUESTS: usize = 1_024;
 
 /// Work for the world's thread.

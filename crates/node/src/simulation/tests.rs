@@ -5,7 +5,7 @@ use api::{ClusterChange, Faults, JobState, Topic, request::call};
 use futures::{StreamExt, TryStreamExt};
 use protocol::{JobEvent, Receipt, TaskIndex};
 
-/// An API whose time stands still between the calls of [`advance`].
+/// An API whose time moves only in calls of [`advance`].
 fn start(nodes: usize, liars: usize) -> SimulatedApi {
     let mut home = SimulatedHome::new(EndlessWorld::new(nodes, liars, 1).unwrap());
     let (calls, waiting) = mpsc::sync_channel::<Call>(WAITING_REQUESTS);

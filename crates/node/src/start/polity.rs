@@ -49,7 +49,7 @@ pub(super) fn remind_of_keys(startup: &StartupContext, ledger: &Ledger) {
         tracing::warn!("owner.key on this machine was replaced; see what to do: polity doctor");
     } else if has_others && ledger.allows_key_changes() && ledger.recovery_keys(&owner).is_empty() {
         tracing::warn!(
-            "nothing can replace owner.key if it is lost or stolen; make a line for your drawer: \
+            "nothing can replace owner.key if it is lost or stolen; create a recovery line: \
              polity key recovery"
         );
     }
@@ -158,7 +158,7 @@ pub(super) fn admit_executors(
         let mut head = chain.head();
         head.wait_for(|_| chain.admits(&me)).await?;
         executors::admit(&keys, owner.as_ref(), &chain, clock.as_ref(), &streams, &submit).await?;
-        // No process may wait for the node to be ready.
+        // Perhaps nobody waits for the node to be ready.
         let _no_receiver = admitted.send(());
         std::future::pending().await
     });

@@ -176,7 +176,7 @@ fn a_job_survives_a_kill_of_its_home_and_its_results_are_reused() {
     });
     let detail = home.api_client().job(next.id());
     assert_eq!((detail.after, detail.drawn), (vec![sweep.id()], None));
-    let held = format!("held until job {} has ended well", sweep.id());
+    let held = format!("held until job {} has succeeded", sweep.id());
     assert_eq!(detail.tasks[0].state, TaskState::Waiting { why: held });
     home.restart_after_kill();
 

@@ -14,7 +14,7 @@ use api::{
 use concurrency::lock;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::ok};
 use identity::{Digest, Signed};
-use node_core::errors::{refused, unavailable};
+use node_core::errors::{refused, unavailable, unknown_job};
 use protocol::{
     JobId, Time,
     accounts::Amount,
@@ -118,7 +118,7 @@ impl GuestView {
     /// The job of somebody else gets the same answer as one that does not exist.
     async fn check_job(&self, job: JobId) -> Result<(), ApiError> {
         let is_own = self.read(|work| work.guests().has_ordered(&self.guest.holder, &job)).await?;
-        if is_own { Ok(()) } else { Err(jobs::unknown(&job)) }
+        if is_own { Ok(()) } else { Err(unknown_job(&job)) }
     }
 
     /// Checks that a request names only what belongs to the guest.
@@ -133,7 +133,7 @@ impl GuestView {
             | AnyRequest::CancelJob(list::CancelJob { job })
             | AnyRequest::PauseJob(list::PauseJob { job })
             | AnyRequest::ResumeJob(list::ResumeJob { job }) => self.check_job(*job).await,
-            AnyRequest::GetCommand(request) => Err(jobs::unknown(&request.job)),
+            AnyRequest::GetCommand(request) => Err(unknown_job(&request.job)),
             AnyRequest::CheckGrants(request) => {
                 let is_own = |chain: &GrantChain| {
                     chain.grants().iter().any(|it| it.payload.holder == self.guest.holder)

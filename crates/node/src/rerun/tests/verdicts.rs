@@ -62,7 +62,7 @@ async fn a_verdict_is_submitted_again_until_the_ledger_has_it() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_no_validator_does_not_rule() {
+async fn a_node_that_is_not_a_validator_does_not_rule() {
     let (world, _) = disputed().await;
     assert!(!world.rerun(105).step().await.unwrap());
     assert_eq!(world.sent(), []);
