@@ -1,6 +1,8 @@
 //! An owner loses its only machine, and a new one takes its place.
 
 use crate::test_network;
+use identity::{SecretKey, Signed};
+use protocol::{Invitation, Time};
 
 use std::{
     fs,
@@ -128,7 +130,7 @@ fn an_invited_owner_returns_with_an_invitation_that_stays_valid_for_others() {
 }
 
 #[test]
-fn a_node_that_lost_only_its_ledger_does_not_ask_for_an_invitation() {
+fn a_member_needs_no_new_invitation_after_losing_its_ledger_or_after_the_expiry() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let homes = found(dir, 1, 1, fast_blocks());
@@ -146,6 +148,12 @@ fn a_node_that_lost_only_its_ledger_does_not_ask_for_an_invitation() {
     });
     assert!(!back.log().contains("ask a member for a line"), "{}", back.log());
     back.ready(1);
+
+    // A container restarts with the same command line, long after the invitation has expired.
+    let mut line: api::JoinLine = line.trim().parse().unwrap();
+    let expired = Invitation { expires: Time(1), ..line.invitation.payload.clone() };
+    line.invitation = Signed::new(expired, line.genesis.network(), &SecretKey::from_seed([1; 32]));
+    Node::up(&back.stop(), &["--join", "-"], Some(&format!("{line}\n"))).ready(1);
 
     // A node that is not admitted says so once it has the ledger.
     let genesis = dir.join("genesis.polity");

@@ -97,7 +97,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let join = args.join.as_deref().map(read_join).transpose()?;
     check_network(&args, join.as_ref(), &data)?;
-    if args.owner_key.is_none() {
+    // A node that has run here may be a member already, as in a restarted container. It asks the
+    // ledger.
+    if args.owner_key.is_none() && !data.has_node() {
         check_age(join.as_ref())?;
     }
     let kind = join.as_ref().map(|join| &join.invitation.payload.kind);
