@@ -23,8 +23,7 @@ for port in udp/4870/quic-v1 tcp/4870; do
     set -- "$@" --listen "/ip$version/$POD_IP/$port" --announce "/dns$version/$POD_DNS_NAME/$port"
 done
 
-# `polity up` refuses an expired invitation even if the node is a member. A node writes its
-# api.token only after it has joined.
+# A node writes its api.token only after it has joined.
 if [ ! -e "$POLITY_DATA/api.token" ]; then
     invitation=/run/invitations/$POD_NAME
     if [ ! -s "$invitation" ]; then
