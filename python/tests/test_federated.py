@@ -16,6 +16,7 @@ from pathlib import Path
 import numpy
 import pandas
 import pytest
+from page_examples import run_examples
 from sklearn.datasets import load_breast_cancer
 from sklearn.linear_model import LogisticRegression
 
@@ -44,6 +45,22 @@ def train(model, path):
     mean = sum(float(row[1]) for row in rows) / len(rows)
     model["radius"] = [float("nan") if model["mode"] == 3 else mean]
     return model, len(rows), mean
+"""
+NUMPY_SCRIPT = """
+import numpy as np
+import pandas as pd
+
+def initial():
+    return {"weights": np.zeros(2), "bias": 0.0}
+
+def train(model, path):
+    table = pd.read_csv(path, usecols=["mean radius", "mean texture", "target"]).dropna()
+    x = (table[["mean radius", "mean texture"]].to_numpy() - [14, 19]) / 4
+    for _ in range(5):
+        error = 1 / (1 + np.exp(-x @ model["weights"] - model["bias"])) - table.target.to_numpy()
+        model["weights"] -= x.T @ error / len(x)
+        model["bias"] -= error.mean()
+    return model, len(x), (error**2).mean()
 """
 
 
@@ -79,6 +96,9 @@ class Site:
 @pytest.fixture(scope="module")
 def cancer():
     table = load_breast_cancer(as_frame=True).frame
+    # The columns that the manual uses.
+    stage = [["I", "II", "III"][row % 3] for row in table.index]
+    table = table.assign(age=30 + table.index * 7 % 60, stage=stage, died=table.target)
     return table.assign(arm=[["a", "b", "c"][row % 3] for row in table.index])
 
 
@@ -246,10 +266,20 @@ def test_a_trial_needs_no_node_and_shows_the_traceback(script, monkeypatch):
     assert not Path("no-node").exists()
 
 
-@pytest.mark.scientific
-def test_the_script_of_the_manual_learns_with_numpy_and_pandas(sites, cancer, script):
+def test_the_examples_of_the_manual_run(sites, script, capsys):
     page = (Path(__file__).parents[2] / "docs/federated.md").read_text()
-    Path(script).write_text(re.search(r"```python\n(# train.py.*?)```", page, re.DOTALL)[1])
+    Path(script).write_text(re.search(r"```python train.py\n(.*?)```", page, re.DOTALL)[1])
+    approve(sites, script)
+    approve(sites, "logistic", "--columns=age,stage,died")
+    assert run_examples("datasets.md") == 1
+    assert re.search(r"mean +age", capsys.readouterr().out)
+    assert run_examples("federated.md") == 2
+    assert "stage=III" in capsys.readouterr().out
+
+
+@pytest.mark.scientific
+def test_a_script_learns_with_numpy_and_pandas(sites, cancer, script):
+    Path(script).write_text(NUMPY_SCRIPT)
     approve(sites, script)
     model = polity.federated.fit("patients", "train.py", rounds=20).model
     x = (cancer[["mean radius", "mean texture"]] - [14, 19]) / 4

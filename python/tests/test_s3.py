@@ -20,6 +20,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.config import Config
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
+from page_examples import run_examples
 
 import polity
 
@@ -321,3 +322,14 @@ def test_a_job_reads_objects_and_its_results_verify(s3, bucket, guests, weather,
         if not entry["Key"].endswith("/"):
             file.write_bytes(read(s3, Bucket="polity-jobs", Key=entry["Key"]))
     polity.verify(tmp_path / job.id)
+
+
+def test_the_examples_of_the_manual_run(settings, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+    monkeypatch.setenv("AWS_ENDPOINT_URL", settings["url"])
+    monkeypatch.setenv("AWS_DEFAULT_REGION", settings["region"])
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", settings["access_key_id"])
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", settings["secret_access_key"])
+    assert (run_examples("s3.md"), run_examples("buckets.md")) == (1, 1)
+    assert capsys.readouterr().out.split() == ["JFK,44.96", "1"]

@@ -68,11 +68,6 @@ fn the_page_on_services_works() {
 }
 
 #[test]
-fn the_page_on_snapshots_works() {
-    Newcomer::new().follow("docs/snapshots.md");
-}
-
-#[test]
 fn the_api_of_the_decube_paper_works_from_top_to_bottom() {
     Newcomer::new().follow("docs/decube.md");
 }

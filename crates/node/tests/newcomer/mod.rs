@@ -3,6 +3,7 @@
 //! `cargo xtask guests` installs the compilers that the pages use; `cargo xtask test` does so
 //! before the tests.
 
+mod data_guides;
 mod guides;
 mod interpreters;
 mod kv;
