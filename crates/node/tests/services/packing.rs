@@ -24,6 +24,12 @@ fn the_same_tree_gives_one_cid_whatever_its_umask_times_and_owner() {
     assert_eq!(pack(1, "two/app/service.toml"), first);
     shell(&dir, "echo more >> two/app/run");
     assert_ne!(pack(1, "two/app"), first);
+
+    // A slot's interface is part of the service, even if its file is outside the box.
+    shell(&dir, "echo \"interface = '../api'\" >> two/app/service.toml; echo one > two/api");
+    let described = pack(1, "two/app");
+    shell(&dir, "echo two > two/api");
+    assert_ne!(pack(1, "two/app"), described);
 }
 
 #[test]
