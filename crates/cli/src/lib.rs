@@ -22,6 +22,7 @@ mod launch;
 mod ledger_watch;
 mod node_user;
 mod out;
+mod parties;
 mod pasted;
 mod quorum;
 mod reachability;

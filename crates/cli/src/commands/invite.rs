@@ -5,7 +5,7 @@ use super::Context;
 use crate::{
     connect,
     id_lookup::{ItemNames, find_id},
-    out,
+    out, parties,
 };
 use api::{
     InvitationInfo, InvitationState, NodeApi,
@@ -23,7 +23,8 @@ Keep the line secret: anybody who has it can join once, until it expires.
 
 An owner that you invite does not count as independent of you until another
 owner runs 'polity vouch'. Until then, your nodes and its nodes never check the
-same task.
+same task. In a network with one founder, nobody can vouch: to check each other,
+found a network together instead (see 'polity found --help').
 
 Examples:
   polity invite > line.txt
@@ -79,6 +80,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Result<(), Failure> {
+    let genesis = context.data()?.genesis()?;
     let kind = if args.mine { InvitationKind::Machine } else { InvitationKind::Owner };
     let line = node.invite(kind, text::as_ms(args.lifetime)).await?;
     let (id, expires) = (line.invitation.payload.key, line.invitation.payload.expires);
@@ -93,6 +95,9 @@ async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Resu
          To revoke it: polity invite revoke {}",
         text::short_id(id)
     ));
+    if !args.mine && genesis.as_ref().is_some_and(parties::has_one_founder) {
+        context.out.print_message(parties::one_founder_note());
+    }
     Ok(())
 }
 

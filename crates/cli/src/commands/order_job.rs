@@ -13,6 +13,7 @@ use crate::{
     device_names::DeviceNames,
     job::{collect, cost::Estimate, origin::Origin, program_names, select},
     out::Out,
+    parties,
 };
 use api::{NodeApi, request::list::NameProgram};
 use client::{
@@ -190,15 +191,26 @@ async fn run_request(
         check_box(execution, &session.node).await?;
     }
     let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
-    let parties = client::nodes::parties_online(node, &home.status, asked).await?;
+    let online = client::nodes::parties_online(node, &home.status, asked).await?;
     let is_private = plan.table.private().is_some();
     let found = match is_private {
         true => Ok(private_job::verification(session, execution, out).await?),
-        false => order::verification(asked, parties, home.status.distinct),
+        false => order::verification(asked, online, home.status.distinct),
     };
+    let has_one_founder = parties::has_one_founder(&home.genesis);
     let (verification, how, refusal) = match (found, execution.verify) {
+        (Ok((verification, _)), None) if has_one_founder && !is_private => {
+            let how = "single, compared with nothing (the network has one founder)";
+            (verification, how.to_string(), None)
+        }
         (Ok((verification, how)), _) => (verification, how, None),
-        (Err(refusal), Some(asked)) => (asked, format!("{asked}, as you asked"), Some(refusal)),
+        (Err(refusal), Some(asked)) => {
+            let refusal = match has_one_founder {
+                true => parties::needs_second_founder(&format!("--verify {asked}")),
+                false => parties::explain_shortage(refusal, &client::nodes::admitted(node).await?),
+            };
+            (asked, format!("{asked}, as you asked"), Some(refusal))
+        }
         (Err(refusal), None) => return Err(refusal),
     };
     let how =
@@ -252,7 +264,9 @@ async fn run_request(
 
 /// Prints what would be ordered.
 fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit, Failure> {
-    let RunRequest { plan, options, missing, .. } = request;
+    let RunRequest { plan, options, missing, refusal, .. } = request;
+    // A run whose results are all known needs no new job.
+    let refusal = refusal.as_ref().filter(|_| known.count() < plan.table.len());
     let task = |task: Cow<'_, TaskSpec>| {
         let args = plan.table.args_of(&task);
         serde_json::json!({ "name": task.name, "args": args, "params": task.params })
@@ -272,12 +286,19 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         "known": known.count(),
         "blocks_to_send": missing,
         "cost": estimate,
+        "refusal": refusal.map(|refusal| &refusal.message),
     });
     out.data(&whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
     let most = text::format_size((missing * CHUNK_BYTES) as u64);
     out.print_message(format!("{} to send, {most} at most", text::plural(missing, "block")));
     if let Some(estimate) = estimate {
         out.print_message(estimate.text());
+    }
+    if let Some(refusal) = refusal {
+        out.print_message(format!("Warning: the job would be refused: {}", refusal.message));
+        if let Some(next) = &refusal.next {
+            out.print_message(next);
+        }
     }
     out.print_message("No job was submitted: this was a dry run.");
     Ok(Exit::Success)

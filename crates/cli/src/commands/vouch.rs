@@ -4,15 +4,19 @@ use super::{Context, scheduling_options};
 use crate::{
     connect,
     id_lookup::{ItemNames, find_id},
+    parties,
 };
 use api::NodeApi;
-use client::{exit::Exit, failure::Failure};
+use client::{exit::Exit, failure::Failure, text};
 use identity::PublicKey;
 
 const AFTER: &str = "\
 A new owner does not count as independent of the owner who invited it, so their
 nodes never check the same task. This command changes that. Use it only if you
 know that the two are different people; you cannot take it back.
+
+You must be independent of the inviter yourself. So a network with one founder
+has nobody who can vouch: see 'polity found --help'.
 
 Examples:
   polity node list                      the owners, and who they count as
@@ -28,14 +32,21 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let node = connect::node(&context.data()?)?;
+    let data = context.data()?;
+    let node = connect::node(&data)?;
     let owner = find_owner(&node, &args.owner).await?;
+    if data.genesis()?.as_ref().is_some_and(parties::has_one_founder) {
+        return Err(parties::needs_second_founder("vouching"));
+    }
+    let nodes = client::nodes::admitted(&node).await?;
+    let who = match nodes.iter().find(|info| info.owner == owner) {
+        Some(info) => format!("{} (…{})", text::escape(&info.owner_name), owner.short()),
+        None => format!("…{}", owner.short()),
+    };
     let tx = node.endorse(owner).await?;
     let whole = serde_json::json!({ "owner": owner, "tx": tx });
     context.out.data(&whole, || tx.to_string())?;
-    context
-        .out
-        .print_message(format!("…{} counts as an independent owner from now on.", owner.short()));
+    context.out.print_message(format!("{who} counts as an independent owner from now on."));
     Ok(Exit::Success)
 }
 

@@ -94,8 +94,10 @@ impl OrderChecker<'_> {
         if parties < needed {
             let message =
                 format!("{needed} different owners must agree, and the network has {parties}");
-            return Err(ApiError::new(Code::Refused, message)
-                .next("ask for fewer with --verify, or invite another owner"));
+            return Err(ApiError::new(Code::Refused, message).next(
+                "ask for fewer with --verify. An invited owner counts only after an owner who \
+                     is independent of its inviter vouches for it, which takes two founders",
+            ));
         }
         Ok(AdmittedOrder { order })
     }

@@ -6,7 +6,7 @@ mod reachability;
 pub(super) use lines::read as founders;
 
 use super::Context;
-use crate::out;
+use crate::{out, parties};
 use client::{exit::Exit, failure::Failure, machine, text, whole_file};
 use identity::Signed;
 use protocol::{Founder, Genesis, Params, RULES, limits};
@@ -15,6 +15,9 @@ use std::path::PathBuf;
 const AFTER: &str = "\
 Every founder prints a founding line with 'polity key show --listen 4870', and
 sends it to the person who runs this command. The line contains no secret.
+
+Owners who want to check each other's results must found the network together.
+With one founder, all owners that join later count as that founder, for good.
 
 You can paste the lines into a file as you received them: quoted, numbered, or
 broken by a mail program. The command refuses other text in the file, except
@@ -114,6 +117,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         }
         1 => out.print_message("It tolerates one faulty validator."),
         f => out.print_message(format!("It tolerates {f} faulty validators.")),
+    }
+    if parties::has_one_founder(&genesis) {
+        out.print_message(parties::one_founder_note());
     }
     for note in notes {
         out.print_message(text::wrap_sentences(&note).trim_end());
