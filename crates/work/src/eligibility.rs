@@ -2,11 +2,17 @@
 
 use crate::{JobRecord, Work};
 use identity::PublicKey;
-use protocol::{Class, Ineligible, Job, NodeRequirements, Profile, Roster};
+use protocol::{Class, Ineligible, Job, NodeRequirements, Profile, Roster, Time};
 
 impl Work {
     pub fn is_cordoned(&self, node: &PublicKey) -> bool {
         self.workers.cordon(node).is_some()
+    }
+
+    /// Whether a node is cordoned, or a task of this job that starts `now` could run into one of
+    /// its maintenance windows.
+    pub fn is_out_of_service(&self, node: &PublicKey, job: &Job, now: Time) -> bool {
+        self.is_cordoned(node) || self.workers.in_window(node, now, || job.limits.wall_ms)
     }
 
     /// Whether the log contains [`crate::Input::StrictClasses`].

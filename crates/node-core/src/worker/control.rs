@@ -2,10 +2,13 @@
 
 use super::replicas::Replicas;
 use concurrency::lock;
+use protocol::Job;
 use std::sync::{
     Arc, Mutex, OnceLock,
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
+
+type JobFilter = Box<dyn Fn(&Job) -> bool + Send + Sync>;
 
 #[derive(Default)]
 pub struct WorkerControl {
@@ -14,6 +17,7 @@ pub struct WorkerControl {
     replicas: OnceLock<Arc<Mutex<Replicas>>>,
     assignments: AtomicU64,
     is_closed: AtomicBool,
+    out_of_service: OnceLock<JobFilter>,
 }
 
 impl WorkerControl {
@@ -35,6 +39,16 @@ impl WorkerControl {
     /// From now on the worker accepts no task and reveals no outcome.
     pub fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// The worker declines new tasks from other owners' homes while `check` is true for their job.
+    /// Only the first call counts.
+    pub fn decline_others_while(&self, check: impl Fn(&Job) -> bool + Send + Sync + 'static) {
+        self.out_of_service.get_or_init(|| Box::new(check));
+    }
+
+    pub(super) fn is_out_of_service(&self, job: &Job) -> bool {
+        self.out_of_service.get().is_some_and(|check| check(job))
     }
 
     pub(super) fn attach(&self, replicas: &Arc<Mutex<Replicas>>) {

@@ -299,6 +299,12 @@ impl Worker {
         else {
             return;
         };
+        // The owner's own home knows of a cordon, and other homes do not. To them the node is busy,
+        // so that they ask other nodes, and this one again later.
+        let is_own = self.parts.chain.has_same_owner(&from, &self.parts.key.public());
+        if !is_own && self.parts.control.is_out_of_service(&order.payload) {
+            return self.decline_all(from, job, new_replicas, NoResult::Busy);
+        }
         if let Err(rejected) = self.loading.push(submitter, new_replicas) {
             self.decline_all(from, job, rejected, NoResult::Busy);
         }

@@ -403,3 +403,40 @@ async fn a_replica_ends_although_the_first_messages_of_each_kind_are_lost() {
     assert_eq!(lock(&counts).values().filter(|count| **count > 2).count(), 8);
     working.abort();
 }
+
+#[tokio::test]
+async fn a_cordoned_node_declines_new_tasks_of_other_owners_and_finishes_the_others() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    let world = world().await;
+    let is_cordoned = Arc::new(AtomicBool::new(true));
+    let seen = is_cordoned.clone();
+    world.parts.control.decline_others_while(move |_| seen.load(Ordering::Relaxed));
+    let program: Bytes = wat::parse_str(PRINTS_RANDOM_BYTES).unwrap().into();
+    let task = TaskSpec { name: "a".into(), inputs: Vec::new(), stdin: None, params: Vec::new() };
+    let (table, cid) = (TaskTable::of(Vec::new(), vec![task]), Cid::of(Codec::Raw, &program));
+    let blobs = vec![(cid, program), (table.cid(), canonical::encode(&table).into())];
+    world.store.put(blobs).await.unwrap();
+    let order = world.order(cid, &table);
+    let (home, mut at_home) = Messenger::new(world.mesh.node(order.payload.home));
+    let (messenger, at_worker) = Messenger::new(world.parts.streams.clone());
+    let mut receiving = JoinSet::new();
+    for messenger in [&home, &messenger] {
+        receiving.spawn(messenger.clone().receive(Arc::new(|_| true)));
+    }
+    let working = tokio::spawn(run(Parts { messenger, ..world.parts }, at_worker.for_worker));
+    let mut assign = async || {
+        let (order, replicas) = (order.clone(), vec![(TASK, Attempt(0))]);
+        let message = ToWorker::Assign { order, drawn: Height(0), replicas, addition: None };
+        assert!(home.deliver(key(101).public(), NodeMessage::Worker(Box::new(message))).await);
+        let answer = at_home.for_home.recv().await.unwrap();
+        answer.done.send(()).unwrap();
+        answer.message
+    };
+    let ToHome::NoResult { replicas, .. } = assign().await else { panic!("the task ran") };
+    assert_eq!(replicas, [(TASK, Attempt(0), NoResult::Busy)]);
+    is_cordoned.store(false, Ordering::Relaxed);
+    assert!(matches!(assign().await, ToHome::Committed(_)));
+    is_cordoned.store(true, Ordering::Relaxed);
+    assert!(matches!(assign().await, ToHome::Committed(_)), "the replica is not new");
+    working.abort();
+}

@@ -87,6 +87,15 @@ pub(super) fn create_home(
         fault_injection: misbehave::hosting(startup.config.misbehave),
         preparing_jobs: executor.preparing_jobs().clone(),
     };
+    let (log, clock, me) = (cluster.clone(), startup.clock.clone(), startup.key.public());
+    parts.worker_control.decline_others_while(move |job| {
+        let declines = log.read_local(|work| work.is_out_of_service(&me, job, clock.now())).0;
+        if declines {
+            // Otherwise a worker of a cluster might never hear that its cordon has ended.
+            drop(log.follow());
+        }
+        declines
+    });
     Ok(Home::new(home::Parts {
         key: startup.key.clone(),
         clock: startup.clock.clone(),

@@ -27,6 +27,8 @@ pub(in crate::commands) struct NodeChoice {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Running tasks continue. The node gets no new ones until 'polity node uncordon'.
+A machine of yours also declines the tasks of other owners. Another owner's node
+only gets no tasks of yours.
 
 Examples:
   polity node cordon 7hTqK2Lm --reason new-disk")]
@@ -51,9 +53,10 @@ pub(in crate::commands) struct UncordonArgs {
 /// `polity node drain`
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The node gets no new tasks, and the command waits until its tasks have ended.
-Then you can stop the node. The command warns you if your jobs or the ledger
-would stop too, as with two machines. Afterwards, run: polity node uncordon
+The node gets no new tasks, and the command waits until your tasks there have
+ended. Then you can stop the node; other owners run their unfinished tasks
+again. The command warns you if your jobs or the ledger would stop too, as with
+two machines. Afterwards, run: polity node uncordon
 
 Examples:
   polity node drain && systemctl stop polity
