@@ -6,7 +6,8 @@ use client::{
 };
 use std::path::Path;
 
-/// Verbs that talk to the node of a data directory. The other verbs start a node or need none.
+/// Verbs that use the node of a data directory, or its network. The other verbs start a node or
+/// need none.
 const ABOUT_NODE: &[&str] = &[
     "account",
     "anonymize",
@@ -45,9 +46,12 @@ const ABOUT_NODE: &[&str] = &[
     "trust",
     "unpin",
     "validator",
+    "verify",
     "vouch",
     "web",
 ];
+/// A bare `polity invite` in advice is for a member whom the user asks.
+const ABOUT_INVITATIONS: &[&str] = &["invite list", "invite revoke"];
 const COMMAND: &str = "polity ";
 /// These words come before a command for somebody else, who has another directory.
 const FOR_OTHERS: &[&str] = &[
@@ -84,7 +88,9 @@ pub(crate) fn with_data_dir(data: Option<&Path>, advice: &str) -> String {
         let is_word =
             !before[..start].ends_with(|c: char| c.is_alphanumeric() || "-/_".contains(c));
         let is_for_others = FOR_OTHERS.iter().any(|words| before[..start].ends_with(words));
-        if is_word && !is_for_others && ABOUT_NODE.contains(&verb) {
+        let is_about_node = ABOUT_NODE.contains(&verb)
+            || ABOUT_INVITATIONS.iter().any(|words| command.starts_with(words));
+        if is_word && !is_for_others && is_about_node {
             output.push_str(&match DataDir::at(data).network_name() {
                 Some(name) => format!("--network {} ", text::shell_quote(name)),
                 None => format!("--data {} ", text::shell_quote(&data.to_string_lossy())),
@@ -151,6 +157,6 @@ mod tests {
             line("job get abcd -o", &[&path_arg(Path::new("-my polity run"))]),
             "polity --data 'my node' job get abcd -o './-my polity run'"
         );
-        assert_eq!(line("verify", &["out"]), "polity verify out");
+        assert_eq!(line("verify", &["out"]), "polity --data 'my node' verify out");
     }
 }

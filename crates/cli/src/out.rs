@@ -1,7 +1,7 @@
 //! Prints data on stdout and everything else on stderr, as text or JSON, in tables that fit 80
 //! columns.
 
-use crate::secret_line;
+use crate::{advice, secret_line};
 use client::{
     failure::Failure,
     job::follow::Observer,
@@ -11,6 +11,7 @@ use serde::Serialize;
 use std::{
     ffi::OsString,
     io::{IsTerminal, Write},
+    path::Path,
 };
 
 /// Spaces between two columns.
@@ -31,6 +32,8 @@ pub(crate) struct Out {
     terminal_data: bool,
     /// Whether stderr is a terminal on which lines can be redrawn, for progress bars.
     pub(crate) terminal: bool,
+    /// The directory of `--data` or `--network`, which suggested commands name again.
+    named_dir: Option<&'static Path>,
 }
 
 /// The meaning of a word, which decides its colour.
@@ -69,7 +72,22 @@ impl Out {
         // `dumb` is the name, in terminfo(5), of a terminal that cannot move its cursor.
         let terminal = terminal && env("TERM").is_none_or(|name| name != "dumb");
         let colour = terminal && !no_colour;
-        Self { json, colour, colour_data: false, terminal_data: false, terminal }
+        Self { json, colour, colour_data: false, terminal_data: false, terminal, named_dir: None }
+    }
+
+    /// Leaks a copy of the path, once for each command line, so that this type stays `Copy`.
+    pub(crate) fn with_named_dir(self, dir: Option<&Path>) -> Self {
+        Self { named_dir: dir.map(|dir| &*Box::leak(Box::<Path>::from(dir))), ..self }
+    }
+
+    /// Adds `--data` to the commands in `text`, if the user gave it.
+    pub(crate) fn advice(&self, text: &str) -> String {
+        advice::with_data_dir(self.named_dir, text)
+    }
+
+    /// Prints a message that suggests commands.
+    pub(crate) fn print_advice(&self, text: impl AsRef<str>) {
+        self.print_message(self.advice(text.as_ref()));
     }
 
     /// Prints a message on stderr. On a terminal, long lines are wrapped.
@@ -317,6 +335,16 @@ mod tests {
         assert_eq!(table(&["ID", "N"], &rows), "ID   N\na    1\nbbb  22\n");
         assert_eq!(fields(&[("a", "1".into()), ("bb", "2".into())]), "a   1\nbb  2\n");
         assert_eq!(fields(&[("a", "1\n2".into())]), "a  1\n   2\n");
+    }
+
+    #[test]
+    fn advice_names_the_directory_that_the_user_named() {
+        let (out, text) = (Out::new(false), "polity job resume a; polity invite revoke b");
+        assert_eq!(out.advice(text), text);
+        assert_eq!(
+            out.with_named_dir(Some(Path::new("lab"))).advice(text),
+            "polity --data lab job resume a; polity --data lab invite revoke b"
+        );
     }
 
     #[test]

@@ -88,7 +88,7 @@ async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Resu
     context.out.secret_data(&whole, &line.to_string())?;
     let whom = if args.mine { "one more machine of yours" } else { "one new owner" };
     let until = text::format_time(expires);
-    context.out.print_message(format!(
+    context.out.print_advice(format!(
         "This line lets {whom} join until {until}.\n\
          Keep it secret. On the other machine, pass it on stdin to:\n  \
          polity up --join -\n\

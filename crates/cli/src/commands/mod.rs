@@ -62,7 +62,7 @@ mod verify;
 mod vouch;
 mod web;
 
-use crate::{advice, launch::Launch, ledger_watch, out::Out};
+use crate::{launch::Launch, ledger_watch, out::Out};
 use clap::{Parser, Subcommand, error::ErrorKind};
 use client::{
     data::DataDir,
@@ -324,7 +324,7 @@ impl Context<'_> {
 
     /// Adds `--data` to the commands in `next`, if the user gave it.
     fn advice(&self, next: &str) -> String {
-        advice::with_data_dir(self.data.as_deref(), next)
+        self.out.advice(next)
     }
 
     /// The named data directory, or the user's own, whether it exists or not.
@@ -456,7 +456,10 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     };
     let out = Out::new(cli.json);
     let context = match cli.named_directory() {
-        Ok(data) => Context { data, is_for_guests: cli.command.is_for_guests(), out, launch },
+        Ok(data) => {
+            let out = out.with_named_dir(data.as_deref());
+            Context { data, is_for_guests: cli.command.is_for_guests(), out, launch }
+        }
         Err(failure) => {
             out.fail(&failure);
             return failure.exit;

@@ -297,7 +297,7 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
     if let Some(refusal) = refusal {
         out.print_message(format!("Warning: the job would be refused: {}", refusal.message));
         if let Some(next) = &refusal.next {
-            out.print_message(next);
+            out.print_advice(next);
         }
     }
     out.print_message("No job was submitted: this was a dry run.");

@@ -24,7 +24,9 @@ pub(crate) async fn run_and_print(
 ) -> Result<MaintenanceReport, Failure> {
     let dry_run = matches!(task, MaintenanceTask::Collect { dry_run: true, .. });
     let report = run_with_progress(node, task, out).await?;
-    out.data(&report, || if dry_run { dry_run_text(&report) } else { report_text(&report) })?;
+    out.data(&report, || {
+        if dry_run { dry_run_text(&report) } else { out.advice(&report_text(&report)) }
+    })?;
     Ok(report)
 }
 

@@ -89,7 +89,7 @@ fn report_result(
     if let Some(kept) = &kept {
         context.out.print_message(format!("The old data is in {}.", text::path(kept)));
     }
-    context.out.print_message(
+    context.out.print_advice(
         "Start this machine with 'polity up', and add others with: polity cluster add",
     );
     Ok(Exit::Success)

@@ -29,7 +29,7 @@ pub(super) async fn list(context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let found = call(&node, ListDatasetOffers {}).await?;
     if found.offers.is_empty() {
-        context.out.print_message(
+        context.out.print_advice(
             "No site offers you a dataset. Offer your own with: polity dataset add NAME FILE",
         );
     }
@@ -111,7 +111,7 @@ pub(super) fn print_own(info: &DatasetInfo, context: &Context<'_>) -> Result<Exi
     fields.extend(info.problem.clone().map(|problem| ("problem", problem)));
     let log: String = info.log.iter().map(log_entry).collect();
     context.out.data(info, || out::fields(&fields) + &log)?;
-    info.notes.iter().for_each(|note| context.out.print_message(note));
+    info.notes.iter().for_each(|note| context.out.print_advice(note));
     Ok(Exit::Success)
 }
 

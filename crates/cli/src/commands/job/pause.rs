@@ -69,7 +69,7 @@ async fn set_paused(text: &str, on: bool, context: &Context<'_>) -> Result<Exit,
         context.out.print_message(format!(
             "Job {short} is paused, with {left} waiting. Continue it with:"
         ));
-        context.out.print_message(format!("  polity job resume {short}"));
+        context.out.print_advice(format!("  polity job resume {short}"));
     } else {
         let state = if before.paused { "has resumed" } else { "was not paused" };
         context.out.print_message(format!("Job {short} {state}."));

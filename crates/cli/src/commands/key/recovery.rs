@@ -73,7 +73,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             format!("\nYou have {} too, which can overrule it.", text::plural(older, "older line"))
         }
     };
-    context.out.print_message(format!(
+    context.out.print_advice(format!(
         "This recovery line is valid now. Keep it secret, and away from this machine.{older}\n\
          If owner.key is lost or stolen, pass it on stdin to:\n  polity key rotate --recovery -"
     ));

@@ -56,7 +56,10 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let report = serde_json::json!({ "id": id, "file": path, "accused": accused });
     let shown = text::path(&path);
     context.out.data(&report, || shown.to_string())?;
-    context.out.print_message(format!("Check it any time, anywhere:\n  polity verify {shown}"));
+    context.out.print_advice(format!(
+        "Check it any time, anywhere:\n  polity verify{}",
+        text::shell_args(&[crate::advice::path_arg(&path)])
+    ));
     Ok(Exit::Success)
 }
 

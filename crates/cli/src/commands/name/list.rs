@@ -87,7 +87,7 @@ async fn print(
             "There are more than these {limit}. Raise --limit to see them."
         ));
     } else if rows.is_empty() {
-        context.out.print_message("No name matches. Set one with: polity name set NAME PATH");
+        context.out.print_advice("No name matches. Set one with: polity name set NAME PATH");
     }
     Ok(Exit::Success)
 }

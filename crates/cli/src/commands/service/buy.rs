@@ -54,7 +54,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
     fields.extend(cost_fields(&info.cost));
     fields.extend([("until", text::format_time(info.until)), ("total", info.amount.to_string())]);
     context.out.data(&info, || crate::out::fields(&fields))?;
-    context.out.print_message(match info.grant.map(text::short_id) {
+    context.out.print_advice(match info.grant.map(text::short_id) {
         Some(id) => format!("Use it with: polity service call {} --licence {id}", args.name),
         None => format!("Nothing was bought. To buy it, use: --budget {}", info.amount),
     });

@@ -136,7 +136,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
             whole_file::replace(&path, &bytes, 0o644)
                 .map_err(|error| Failure::file(&path, &error))?;
             take(&response.body)?;
-            out.print_message(format!(
+            out.print_advice(format!(
                 "Verified {verify}. Anybody can check that with: polity verify {}",
                 text::shell_quote(&path.to_string_lossy())
             ));

@@ -180,7 +180,7 @@ async fn wait_until_settled(
     let speaks_http = service.slot(None).is_some_and(|slot| slot.protocol == CALL_SLOT);
     let command = if speaks_http { "call" } else { "open" };
     out.data(&service, String::new)?;
-    out.print_message(match service.wanted {
+    out.print_advice(match service.wanted {
         _ if detach => format!("Your node takes care of it; {explain}"),
         0 => format!("{name} is stopped."),
         count => format!(

@@ -31,7 +31,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn list(node: &Node, out: Out) -> Result<Exit, Failure> {
     let all = call(&**node, ListServices {}).await?;
     if all.is_empty() {
-        out.print_message("There is no service. Start one with: polity service run PATH");
+        out.print_advice("There is no service. Start one with: polity service run PATH");
     }
     let row = |service: &ServiceInfo| {
         let running = service
@@ -262,6 +262,8 @@ pub(super) async fn explain(args: Args, node: &Node, out: Out) -> Result<Exit, F
             service.name
         ));
     }
-    out.data(&service, || lines.iter().map(|line| format!("{}\n", text::escape(line))).collect())?;
+    out.data(&service, || {
+        lines.iter().map(|line| format!("{}\n", text::escape(&out.advice(line)))).collect()
+    })?;
     Ok(Exit::Success)
 }

@@ -21,7 +21,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if entries.is_empty() {
         context
             .out
-            .print_message("There is no snapshot. Take one with: polity snapshot create NAME PATH");
+            .print_advice("There is no snapshot. Take one with: polity snapshot create NAME PATH");
     }
     let keys = record::keys_of(&node, &entries, context.out).await;
     let (mut rows, mut whole) = (Vec::new(), Vec::new());

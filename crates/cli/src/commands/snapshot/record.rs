@@ -39,7 +39,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 /// Records a snapshot, and says how to prove that.
 pub(super) async fn add(node: &Node, entry: &EntryInfo, out: Out) -> Result<String, Failure> {
     let key = record::add(node, entry).await?;
-    out.print_message(format!(
+    out.print_advice(format!(
         "It is recorded on the ledger. Prove that with: polity proof key {} -o FILE",
         text::shell_quote(&key)
     ));

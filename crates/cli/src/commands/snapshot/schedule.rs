@@ -100,7 +100,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     schedule.save(&data)?;
     out.data(&schedule_json(&schedule), String::new)?;
     let next = local_time::format(schedule.next_run(machine::now()));
-    out.print_message(format!(
+    out.print_advice(format!(
         "The next snapshot is due at {next}. See how it went with: polity snapshot schedule"
     ));
     if data.origin() == DirOrigin::Embedded {
@@ -112,7 +112,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 fn list(context: &Context<'_>) -> Result<Exit, Failure> {
     let all = schedule::all(&context.data()?)?;
     if all.is_empty() {
-        context.out.print_message(
+        context.out.print_advice(
             "There is no schedule. Create one with: polity snapshot schedule NAME PATH --at 02:00",
         );
     }

@@ -83,7 +83,7 @@ pub(super) async fn show(
         }
         _ => return Err(unprotected),
     };
-    context.out.data(&found, || text(&found))?;
+    context.out.data(&found, || context.advice(&text(&found)))?;
     let is_whole = found.damaged_bytes == 0 && found.missing_blocks == 0;
     Ok(if is_whole { Exit::Success } else { Exit::Unverified })
 }

@@ -68,7 +68,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     context.out.data(&policies, || policies.iter().map(|policy| text(policy) + "\n").collect())?;
     if policies.is_empty() {
-        context.out.print_message("There is no policy. See: polity storage policy --help");
+        context.out.print_advice("There is no policy. See: polity storage policy --help");
     }
     Ok(Exit::Success)
 }

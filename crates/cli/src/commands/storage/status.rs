@@ -12,7 +12,7 @@ use client::{
 pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let stock = node.store_stats().await?;
-    context.out.data(&stock, || status_text(&stock))?;
+    context.out.data(&stock, || context.advice(&status_text(&stock)))?;
     Ok(Exit::Success)
 }
 

@@ -67,7 +67,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         written.iter().map(|path| format!("{}\n", text::path(path))).collect()
     })?;
     let count = text::plural(written.len(), "receipt");
-    context.out.print_message(match verified.as_ref().or(written.last()) {
+    context.out.print_advice(match verified.as_ref().or(written.last()) {
         Some(last) => {
             format!(
                 "Wrote {count}. Check one with: polity verify{}",

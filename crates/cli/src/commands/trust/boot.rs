@@ -121,7 +121,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             if all.is_empty() {
                 context
                     .out
-                    .print_message("You have enrolled no node; see: polity trust boot --help");
+                    .print_advice("You have enrolled no node; see: polity trust boot --help");
             }
         }
         Command::Remove { node } => {

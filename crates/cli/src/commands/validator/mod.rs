@@ -77,7 +77,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     let info = call(&node, GetValidators {}).await?;
     match command {
         Command::List => {
-            context.out.data(&info, || describe(&info))?;
+            context.out.data(&info, || context.advice(&describe(&info)))?;
             Ok(Exit::Success)
         }
         Command::Propose(args) => {

@@ -87,7 +87,7 @@ failure.next("a node goes through recoveries in order; see its next one: polity 
         }
         call(node, AgreeToRecovery { id }).await?
     } else if args.add.is_empty() && args.remove.is_empty() && !open.is_empty() {
-        context.out.data(&open, || describe_open(&open, &nodes))?;
+        context.out.data(&open, || context.advice(&describe_open(&open, &nodes)))?;
         return Ok(Exit::Success);
     } else {
         let validators = new_validators(&args, present, &nodes, &DeviceNames::fetch(node).await?)?;

@@ -42,7 +42,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let names = OwnerNames::fetch(&node).await?;
     let status = node.status().await?;
     let page = JobPage { detail: &detail, names: &names, status: &status };
-    context.out.data(&detail, || page.show(args.tasks))?;
+    context.out.data(&detail, || context.advice(&page.show(args.tasks)))?;
     Ok(Exit::Success)
 }
 
