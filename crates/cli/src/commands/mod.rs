@@ -419,6 +419,19 @@ fn word_after_program(args: &[OsString], error: &clap::Error) -> Option<String> 
     })
 }
 
+/// The advice if the first word is a command of `polity job`, or `join`.
+fn command_elsewhere(args: &[OsString], error: &clap::Error) -> Option<String> {
+    let command = match args.get(1)?.to_str()? {
+        "join" => "up --join -".into(),
+        "jobs" | "list" => "job list".into(),
+        word @ ("cancel" | "logs" | "pause" | "resume" | "explain" | "describe") => {
+            format!("job {word}")
+        }
+        _ => return None,
+    };
+    (error.kind() == ErrorKind::InvalidSubcommand).then(|| format!("Try: polity {command}"))
+}
+
 /// Prints the error of an invalid command line, or the requested help.
 fn print_parse_error(error: &clap::Error, advice: Option<String>, json: bool) -> Exit {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
@@ -450,7 +463,8 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
         Err(error) => {
             let advice = file_like_option(&args, &error)
                 .or_else(|| separate_unit(&error))
-                .or_else(|| word_after_program(&args, &error));
+                .or_else(|| word_after_program(&args, &error))
+                .or_else(|| command_elsewhere(&args, &error));
             return print_parse_error(&with_escaped_args(&args, error), advice, json);
         }
     };

@@ -8,7 +8,7 @@ use crate::{
 };
 use api::{JoinLine, LineError};
 use client::{
-    data::{self, DataDir, Settings},
+    data::{self, DataDir, DirOrigin, Settings},
     exit::Exit,
     failure::Failure,
     machine,
@@ -108,6 +108,12 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             .out
             .print_message("--name is ignored: the owner of this machine already has a name");
     }
+    if data.origin() == DirOrigin::Own
+        && data.genesis()?.is_none()
+        && let Some(note) = DataDir::embedded().ok().as_ref().and_then(left_behind_note)
+    {
+        context.out.print_message(note);
+    }
     data.create()?;
     if let Some(key) = &args.owner_key {
         data.keep_owner_key(key)?;
@@ -145,6 +151,19 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         }
         Err(error) => Err(Failure::internal(format!("{error:#}"))),
     }
+}
+
+/// For the first start of the user's own node, which takes the place of the one in the background.
+/// `None` if there has never been one.
+fn left_behind_note(background: &DataDir) -> Option<String> {
+    // A directory that cannot be read is no reason to keep another node from starting.
+    background.genesis().ok()??;
+    let dir = text::shell_quote(&background.root().to_string_lossy()).to_string();
+    Some(format!(
+        "From now on, commands use this node. Your earlier jobs, models and files stay with the \
+         node in the background. To reach them, start it unless it still runs, and name it:\n  \
+         polity --data {dir} up\n  polity --data {dir} job list"
+    ))
 }
 
 /// Stores options that were never given before, so that later starts do not need them. If an option
@@ -296,4 +315,17 @@ fn check_age(join: Option<&JoinLine>) -> Result<(), Failure> {
     .next(format!(
         "ask for a new one ({again}), or correct the clock of this machine if it is wrong"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_start_says_where_earlier_work_stays() {
+        let world = crate::commands::tests::world::World::new();
+        assert_eq!(left_behind_note(&DataDir::at(world.path("none"))), None);
+        let note = left_behind_note(&world.data).unwrap();
+        assert!(note.ends_with(&format!("--data {} job list", world.text("data"))), "{note}");
+    }
 }

@@ -4,14 +4,45 @@ use super::super::{Context, fleet};
 use crate::{connect, job::program_names::ProgramNames, out};
 use api::{Code, JobState, JobSummary, NodeApi};
 use client::{exit::Exit, failure::Failure, machine, text};
-use protocol::{Priority, Time};
+use protocol::{JobId, Priority, Time};
 use serde_json::json;
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
+const AFTER: &str = "\
+Examples:
+  polity job list --limit 10
+  polity job list --state running,paused
+  polity job list --state failed --json";
+
+/// `polity job list`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(in crate::commands) struct Args {
+    /// List only jobs in these states
+    #[arg(long, value_name = "STATE", value_delimiter = ',')]
+    #[arg(value_parser = ["running", "open", "paused", "finished", "failed", "cancelled"])]
+    state: Vec<String>,
+    /// List only the newest N jobs
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+}
+
+impl Args {
+    /// The jobs to list. Their order in `all` decides between those of the same age.
+    fn select<'a>(&self, all: impl Iterator<Item = &'a JobSummary>) -> BTreeSet<JobId> {
+        let has_state = |job: &&JobSummary| {
+            self.state.is_empty() || self.state.iter().any(|state| state == state_word(job))
+        };
+        let mut jobs: Vec<_> = all.filter(has_state).collect();
+        jobs.sort_by_key(|job| std::cmp::Reverse(job.issued));
+        jobs.iter().take(self.limit.unwrap_or(usize::MAX)).map(|job| job.job).collect()
+    }
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
-    let commands = client::fleet::list(&node, true).await?;
-    let jobs = match node.jobs().await {
+    let mut commands = client::fleet::list(&node, true).await?;
+    let mut jobs = match node.jobs().await {
         // Commands need no leader of the cluster.
         Err(error) if error.code == Code::Unavailable && !commands.is_empty() => {
             context.out.print_message(format!("Only commands to devices are listed: {error}."));
@@ -20,6 +51,10 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
         jobs => jobs?,
     };
     let (programs, now) = (ProgramNames::fetch(&node).await?, machine::now());
+    let as_jobs: Vec<_> = commands.iter().map(|command| command.as_job(now)).collect();
+    let selected = args.select(jobs.iter().chain(&as_jobs));
+    jobs.retain(|job| selected.contains(&job.job));
+    commands.retain(|command| selected.contains(&command.job));
     let mut entries: Vec<_> = jobs.iter().map(|it| programs.add_to(&it.job, json!(it))).collect();
     entries.extend(commands.iter().map(|it| programs.add_to(&it.job, fleet::list_entry(it))));
     if !commands.is_empty() {
@@ -65,15 +100,19 @@ fn row(job: &JobSummary, programs: &ProgramNames, now: Time) -> Vec<String> {
     ]
 }
 
-fn state(job: &JobSummary) -> String {
-    let state = match job.state {
+fn state_word(job: &JobSummary) -> &'static str {
+    match job.state {
         JobState::Running if job.paused => "paused",
         JobState::Running if job.open => "open",
         JobState::Running => "running",
         JobState::Finished if job.cancelled => "cancelled",
         JobState::Finished if job.failed + job.unsettled > 0 => "failed",
         JobState::Finished => "finished",
-    };
+    }
+}
+
+fn state(job: &JobSummary) -> String {
+    let state = state_word(job);
     if job.private {
         format!("{state} (private)")
     } else if job.priority != Priority::default() {
@@ -91,7 +130,7 @@ mod tests {
     #[test]
     fn a_row_has_the_program_the_duration_and_the_state() {
         let job = |unsettled, failed, cancelled| JobSummary {
-            job: protocol::JobId(Cid::of(Codec::DagCbor, b"job")),
+            job: JobId(Cid::of(Codec::DagCbor, b"job")),
             submitter: identity::PublicKey([1; 32]),
             issued: protocol::Time(0),
             state: JobState::Finished,
@@ -113,6 +152,19 @@ mod tests {
         let states = [job(0, 0, false), job(0, 1, false), job(1, 0, false), job(7, 1, true)]
             .map(|job| state(&job));
         assert_eq!(states, ["finished", "failed", "failed", "cancelled"]);
+        let id = |n: u8| JobId(Cid::of(Codec::DagCbor, &[n]));
+        let all = [(1, 1), (2, 1), (3, 0)].map(|(n, failed)| JobSummary {
+            job: id(n),
+            issued: Time(n.into()),
+            ..job(0, failed, false)
+        });
+        let select = |state: &[&str], limit| {
+            Args { state: state.iter().map(ToString::to_string).collect(), limit }
+                .select(all.iter())
+        };
+        assert_eq!(select(&[], None).len(), 3);
+        assert_eq!(select(&["failed", "paused"], None), BTreeSet::from([id(1), id(2)]));
+        assert_eq!(select(&["failed"], Some(1)), BTreeSet::from([id(2)]));
         let private = JobSummary { private: true, ..job(0, 0, false) };
         assert_eq!(state(&private), "finished (private)");
 

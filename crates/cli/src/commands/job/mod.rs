@@ -28,7 +28,7 @@ Examples:
 #[command(after_help = AFTER)]
 pub(super) enum Command {
     /// List jobs, newest first
-    List,
+    List(list::Args),
     /// Show the state of a job, with its times, nodes and tasks
     Describe(describe::Args),
     /// Explain why a job or task waits, runs or failed, and what to do
@@ -61,7 +61,7 @@ pub(super) enum Command {
 
 pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     match command {
-        Command::List => block_on(list::run(context)),
+        Command::List(args) => block_on(list::run(args, context)),
         Command::Describe(args) => block_on(describe::run(args, context)),
         Command::Explain(args) => block_on(explain::run(args, context)),
         Command::Logs(args) => block_on(logs::run(args, context)),

@@ -55,7 +55,7 @@ fn object_text(one: &ProtectedObjectInfo) -> String {
     let state = match &one.tolerance {
         Some(tolerance) => format!("readable; {tolerance}"),
         None => format!(
-            "not readable: {} of it lack too many pieces",
+            "not readable: too many pieces are missing in {}",
             text::plural(one.unreadable as usize, "part")
         ),
     };

@@ -317,3 +317,15 @@ fn the_help_of_run_lists_its_exit_codes() {
         assert!(help.contains(&format!("  {code} ")), "{code}");
     }
 }
+
+#[test]
+fn a_command_that_is_elsewhere_is_suggested() {
+    let advice = |word: &str| {
+        let args = ["polity", word].map(std::ffi::OsString::from);
+        let error = <crate::commands::Cli as clap::Parser>::try_parse_from(&args).unwrap_err();
+        crate::commands::command_elsewhere(&args, &error)
+    };
+    assert_eq!(advice("join").unwrap(), "Try: polity up --join -");
+    assert_eq!(advice("cancel").unwrap(), "Try: polity job cancel");
+    assert_eq!(advice("nonsense"), None);
+}
