@@ -129,8 +129,12 @@ pub enum Refusal {
     /// The owner has lost the right to do this.
     #[error("a sanction keeps {owner} from doing this until {until}")]
     Barred { owner: PublicKey, until: Time },
-    /// The validators have not adopted the rules for jobs of this kind, or the network has none.
-    #[error("this network has no jobs of the kind {0:?}")]
+    /// The validators have not adopted the rules that the job needs for its kind, its price or its
+    /// trust requirement, or the network has no jobs of this kind.
+    #[error(
+        "the rules of this network do not allow this job: they lack its kind ({0:?}), prices, or \
+         trust requirements"
+    )]
     UnknownKind(Kind),
     /// No other node may dispute the outcomes of this job.
     #[error("outcomes of {0} are not compared")]

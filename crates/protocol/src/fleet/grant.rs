@@ -80,7 +80,10 @@ pub struct Grant {
     pub holder: PublicKey,
     #[cfg_attr(
         feature = "schema",
-        schemars(with = "Vec<String>", inner(regex(pattern = "^(read|run|submit|write:[^.].*)$")))
+        schemars(
+            with = "Vec<String>",
+            inner(regex(pattern = "^(read|run|submit|write:[^.].*|call:.+)$"))
+        )
     )]
     pub may: BTreeSet<Permission>,
     /// The grant covers the owner's devices that have all these labels.
