@@ -30,8 +30,12 @@ def run(*args, exit=0, **options):  # noqa: A002
 
 @pytest.fixture(scope="module", autouse=True)
 def models(node):
-    assert "member" in run("model", "add", "minilm@1.0.0", MINILM).stderr
-    run("model", "add", "smol@1.0.0", SMOL, "--quantize", "int8")
+    # Converting takes long, and test_guides.py may have added the same models to this node.
+    known = run("model", "list").stdout
+    if "minilm" not in known:
+        assert "member" in run("model", "add", "minilm@1.0.0", MINILM).stderr
+    if "smol" not in known:
+        run("model", "add", "smol@1.0.0", SMOL, "--quantize", "int8")
 
 
 @pytest.fixture(scope="module")

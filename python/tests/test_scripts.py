@@ -7,7 +7,6 @@ import random
 import re
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import functions_of_caller as caller
@@ -182,24 +181,6 @@ def test_a_script_draws_figures(node, tmp_path, monkeypatch):
     (result,) = polity.run("draw.py", progress=False)
     assert result.check().files["a.png"].read().startswith(b"\x89PNG")
     assert result.files["a.pdf"].read().startswith(b"%PDF")
-
-
-@pytest.mark.scientific
-@pytest.mark.parametrize(("name", "count"), [("python.md", 2), ("functions.md", 2)])
-def test_the_examples_of_the_documentation_run(node, tmp_path, name, count):
-    page = (Path(__file__).parents[2] / "docs" / name).read_text()
-    (tmp_path / "data").mkdir()
-    (tmp_path / "data/a.csv").write_text("x,y\n1,2\n3,4\n")
-    environment = {**os.environ, "PYTHONPATH": str(Path(polity.__file__).parents[1])}
-    blocks = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
-    for number, block in enumerate(blocks):
-        named = re.match(r"# (\w+\.py)\n", block)
-        file = tmp_path / (named[1] if named else f"example{number}.py")
-        file.write_text(block)
-        if not named:
-            command = [sys.executable, file.name]
-            subprocess.run(command, cwd=tmp_path, env=environment, check=True, timeout=300)
-    assert len(blocks) == count
 
 
 def write_notebook(path, *sources, outputs=()):
