@@ -9,5 +9,6 @@ mod interpreters;
 mod kv;
 mod new_user;
 mod page;
+mod program_guides;
 mod scripts;
 mod terminal;
