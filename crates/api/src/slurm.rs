@@ -46,6 +46,8 @@ pub struct AllocatorInfo {
     pub reason: String,
     /// What the user can do about that.
     pub next: Option<String>,
+    /// The longest wall time of a task that fits into an allocation.
+    pub max_wall_ms: u64,
     /// Waiting tasks that one of its workers could take.
     pub waiting_tasks: u64,
     /// Failures since a new worker last got a task.
@@ -92,6 +94,8 @@ pub enum AllocationState {
 }
 
 impl AllocatorState {
+    pub const ALL: [Self; 4] = [Self::Active, Self::Blocked, Self::Paused, Self::Removing];
+
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Active => "active",

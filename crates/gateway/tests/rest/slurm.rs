@@ -32,6 +32,7 @@ fn allocator() -> AllocatorInfo {
         state: AllocatorState::Active,
         reason: "no task waits".into(),
         next: None,
+        max_wall_ms: 3_540_000,
         waiting_tasks: 0,
         failures: 0,
         last_failure: None,

@@ -9,7 +9,10 @@ use crate::{
         select,
     },
 };
-use api::{NodeApi, TaskDetail, TaskState};
+use api::{
+    NodeApi, TaskDetail, TaskState,
+    request::{call, list::ListAllocators},
+};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -53,7 +56,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let detail = select::detail(&node, job).await?;
     let (nodes, status) = (node.nodes().await?, node.status().await?);
-    let facts = JobFacts::new(&detail, &nodes, &status);
+    // An older node has no allocators, and only the owner may list them.
+    let allocators = call(&node, ListAllocators {}).await.unwrap_or_default();
+    let facts = JobFacts::new(&detail, &nodes, &status).with_allocators(&allocators);
     let compiling = compilation::describe(&node, Some(job)).await;
     let with_compilation = |explanation: Explanation| match &compiling {
         Some(progress) => Explanation {

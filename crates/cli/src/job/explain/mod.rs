@@ -12,7 +12,10 @@ mod task;
 mod tests;
 mod trust;
 
-use api::{DisputeState, JobDetail, JobState, NodeInfo, Status, TaskDetail, TaskState};
+use api::{
+    DisputeState, JobDetail, JobState, NodeInfo, Status, TaskDetail, TaskState,
+    slurm::AllocatorInfo,
+};
 use client::{job::names::OwnerNames, text};
 use protocol::{NotAgreed, Time};
 use serde::Serialize;
@@ -62,12 +65,18 @@ pub(crate) struct JobFacts<'a> {
     nodes: &'a [NodeInfo],
     status: &'a Status,
     names: OwnerNames,
+    allocators: &'a [AllocatorInfo],
 }
 
 impl<'a> JobFacts<'a> {
     pub(crate) fn new(detail: &'a JobDetail, nodes: &'a [NodeInfo], status: &'a Status) -> Self {
         let name = |info: &NodeInfo| (info.node, (info.owner, info.owner_name.clone()));
-        Self { detail, nodes, status, names: nodes.iter().map(name).collect() }
+        Self { detail, nodes, status, names: nodes.iter().map(name).collect(), allocators: &[] }
+    }
+
+    /// Adds the Slurm allocators of the local node.
+    pub(crate) fn with_allocators(self, allocators: &'a [AllocatorInfo]) -> Self {
+        Self { allocators, ..self }
     }
 
     /// Explains the state of the whole job.

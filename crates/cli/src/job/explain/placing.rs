@@ -2,7 +2,10 @@
 
 use super::{Explanation, JobFacts, private::NOT_NAMED};
 use crate::out;
-use api::{Factors, Ineligible, NodeEligibility};
+use api::{
+    Factors, Ineligible, NodeEligibility,
+    slurm::{AllocatorInfo, AllocatorState},
+};
 use client::text;
 use identity::PublicKey;
 use protocol::draw::SkipReason;
@@ -33,6 +36,7 @@ impl JobFacts<'_> {
             self.jobs_ahead(),
             self.submitter_limit(),
             self.missed_deadline(),
+            self.slurm(),
             self.eligible_nodes(),
         ];
         all.into_iter().flatten().reduce(|first, then| first.and(Some(then)))
@@ -102,6 +106,18 @@ impl JobFacts<'_> {
                 "Its deadline {deadline} has passed; it continues until it expires."
             ))
         })
+    }
+
+    /// What the Slurm allocators are doing, if the job needs more nodes.
+    fn slurm(&self) -> Option<Explanation> {
+        if self.detail.placing.nodes.is_empty() {
+            return None;
+        }
+        let is_idle = |info: &AllocatorInfo| {
+            info.state == AllocatorState::Active && info.waiting_tasks == 0 && info.next.is_none()
+        };
+        let all = self.allocators.iter().filter(|info| !is_idle(info)).map(explain_allocator);
+        all.reduce(|first, then| first.and(Some(then)))
     }
 
     /// How many nodes are eligible, and why the others are not.
@@ -244,6 +260,17 @@ impl JobFacts<'_> {
         let factors = place.factors.as_ref().map(Factors::named);
         row.extend((0..6).map(|at| factors.map_or("-".into(), |all| all[at].1.to_string())));
         row
+    }
+}
+
+fn explain_allocator(info: &AllocatorInfo) -> Explanation {
+    let (name, reason) = (&info.settings.name, protocol::printable(&info.reason, 600));
+    let explanation = Explanation::new(format!("Slurm allocator {name}: {reason}."));
+    match &info.next {
+        // Slurm cannot help the job, so the advice about the other nodes applies.
+        Some(next) if next.starts_with("polity job explain") => explanation,
+        Some(next) => explanation.next(format!("{next}; for details run: polity slurm list")),
+        None => explanation.next("polity slurm list"),
     }
 }
 

@@ -236,6 +236,42 @@ fn scored(n: u8, score: u32) -> NodeEligibility {
 }
 
 #[test]
+fn a_job_that_waits_for_slurm_is_explained_by_the_allocator() {
+    use api::slurm::{AllocatorInfo, AllocatorSettings, AllocatorState};
+    let detail = queued(vec![ineligible(1, Ineligible::Cordoned { reason: "by hand".into() })]);
+    let explain = |state, reason: &str, next: Option<&str>| {
+        let settings = AllocatorSettings {
+            name: "short".into(),
+            max: 2,
+            idle_ms: 1_000,
+            shared_dir: None,
+            arguments: Vec::new(),
+        };
+        let allocators = [AllocatorInfo {
+            settings,
+            directory: String::new(),
+            state,
+            reason: reason.into(),
+            next: next.map(String::from),
+            max_wall_ms: 60_000,
+            waiting_tasks: 0,
+            failures: 0,
+            last_failure: None,
+            allocations: Vec::new(),
+        }];
+        JobFacts::new(&detail, &nodes(), &status()).with_allocators(&allocators).job()
+    };
+    let paused = explain(AllocatorState::Paused, "it is paused", Some("polity slurm resume"));
+    let next = "polity slurm resume; for details run: polity slurm list";
+    check(&paused, &["Slurm allocator short: it is paused.", "Cordoned"], Some(next));
+    let blocked = explain(AllocatorState::Blocked, "Slurm does not answer", None);
+    check(&blocked, &["Slurm does not answer"], Some("polity slurm list"));
+    let unfit = explain(AllocatorState::Active, "it is sealed", Some("polity job explain abc"));
+    check(&unfit, &["it is sealed"], Some("polity node uncordon"));
+    assert!(!explain(AllocatorState::Active, "no task waits", None).text.contains("Slurm"));
+}
+
+#[test]
 fn a_paused_job_is_explained_with_the_resume_command() {
     let mut detail = queued(Vec::new());
     detail.summary.paused = true;
