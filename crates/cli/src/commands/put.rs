@@ -154,7 +154,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.print_message(maintenance::report_text(&spread));
         maintenance::durability_shortfall(&spread, durability, cid)
             .iter()
-            .for_each(|line| context.out.print_message(line));
+            .for_each(|line| context.out.print_advice(line));
     }
     context.out.data(&report, || cid.to_string())?;
     Ok(Exit::Success)

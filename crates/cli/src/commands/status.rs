@@ -78,7 +78,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     });
     let shown =
         StatusText { data: &data, run, up, status: &status, stall, running, receipts, disk_bytes };
-    context.out.data(&whole, || shown.text())?;
+    context.out.data(&whole, || context.advice(&shown.text()))?;
     if status.version != VERSION {
         context.out.print_message(format!("This command has a different version: {VERSION}."));
     }

@@ -158,7 +158,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
 fn left_behind_note(background: &DataDir) -> Option<String> {
     // A directory that cannot be read is no reason to keep another node from starting.
     background.genesis().ok()??;
-    let dir = text::shell_quote(&background.root().to_string_lossy()).to_string();
+    let dir = text::shell_quote(&background.root().to_string_lossy());
     Some(format!(
         "From now on, commands use this node. Your earlier jobs, models and files stay with the \
          node in the background. To reach them, start it unless it still runs, and name it:\n  \

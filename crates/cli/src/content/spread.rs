@@ -33,6 +33,6 @@ pub(crate) async fn put_and_spread(
     out.print_message(maintenance::report_text(&report));
     maintenance::durability_shortfall(&report, durability, named.cid)
         .iter()
-        .for_each(|line| out.print_message(line));
+        .for_each(|line| out.print_advice(line));
     Ok(())
 }

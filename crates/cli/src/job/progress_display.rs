@@ -89,7 +89,8 @@ impl<'a> ProgressDisplay<'a> {
         match self.remarks.cmp(&REMARKS) {
             std::cmp::Ordering::Less => self.message(&line),
             std::cmp::Ordering::Equal => {
-                self.message("… and more; see all with: polity job describe last")
+                let rest = self.out.advice("… and more; see all with: polity job describe last");
+                self.message(&rest);
             }
             std::cmp::Ordering::Greater => {}
         }

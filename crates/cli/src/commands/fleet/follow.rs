@@ -86,6 +86,7 @@ pub(in crate::commands) async fn follow(
 struct ProgressView<'a> {
     names: &'a DeviceNames,
     bar: Bar,
+    out: Out,
     open_waves: u32,
     states: BTreeMap<PublicKey, DeviceState>,
     awaited: BTreeSet<JobId>,
@@ -96,6 +97,7 @@ impl<'a> ProgressView<'a> {
         Self {
             names,
             bar: Bar::of_tasks(out),
+            out,
             open_waves: 1,
             states: BTreeMap::new(),
             awaited: BTreeSet::new(),
@@ -118,9 +120,9 @@ impl<'a> ProgressView<'a> {
                 && self.awaited.insert(other)
             {
                 let other = text::short_id(other);
-                lines.push(format!(
+                lines.push(self.out.advice(&format!(
                     "devices finish an earlier command first: polity job explain {other}"
-                ));
+                )));
             }
         }
         if status.rollout.open_waves > self.open_waves {

@@ -136,7 +136,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     let shortfall = spread.and_then(|(durability, object)| {
         maintenance::durability_shortfall(&report, durability, object)
     });
-    shortfall.iter().for_each(|line| context.out.print_message(line));
+    shortfall.iter().for_each(|line| context.out.print_advice(line));
     Ok(maintenance::exit(&report))
 }
 

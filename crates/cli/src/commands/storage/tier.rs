@@ -78,7 +78,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Add(args) => return tier_add::run(*args, context).await,
         Command::List => {
             let info = call(&connect::node(&context.data()?)?, GetTiers {}).await?;
-            context.out.data(&info, || list_text(&info))?;
+            context.out.data(&info, || context.advice(&list_text(&info)))?;
             return Ok(Exit::Success);
         }
         Command::Sync(Which { tier }) => TierChange::Sync { tier },
@@ -104,7 +104,7 @@ pub(super) async fn apply(change: TierChange, context: &Context<'_>) -> Result<E
             answer.await?
         }
     };
-    out.data(&report, || report_text(&change, &report))?;
+    out.data(&report, || out.advice(&report_text(&change, &report)))?;
     report.problems.iter().for_each(|problem| out.print_message(escape(problem)));
     Ok(if report.problems.is_empty() { Exit::Success } else { Exit::Unverified })
 }
