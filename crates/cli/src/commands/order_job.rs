@@ -220,7 +220,7 @@ async fn run_request(
     let count = text::plural(plan.table.len(), "task");
     let size = match plan.size_bytes() {
         0 => String::new(),
-        bytes => format!(", {}", text::format_size(bytes)),
+        bytes => format!(", {} of program and inputs", text::format_size(bytes)),
     };
     let first = match execution.needs.queue_text() {
         Some(first) => format!(", {first}"),

@@ -100,7 +100,7 @@ pub(super) fn print_own(info: &DatasetInfo, context: &Context<'_>) -> Result<Exi
             if info.allow.is_empty() {
                 "only you".into()
             } else {
-                format!("you, {}", names(&info.allow))
+                format!("{} (you always may)", names(&info.allow))
             },
         ),
         ("partners", names(&info.partners)),

@@ -22,6 +22,9 @@ Every site spends the question's epsilon from its budget. If one site refuses,
 none spends anything. Your node keeps the answer, and repeats it at no cost when
 you ask the same again.
 
+With --epsilon, each number gets its own noise. So the n of a mean can be larger
+than the count of the same group.
+
 Examples:
   polity dataset stats patients --mean age:0..110 --epsilon 0.5 --dry-run
   polity dataset stats patients --histogram stage=I,II,III --epsilon 0.5 -o out
