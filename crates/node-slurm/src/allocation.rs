@@ -5,7 +5,7 @@ use identity::PublicKey;
 use protocol::Time;
 use serde::{Deserialize, Serialize};
 
-/// How far a worker has ever come.
+/// The furthest stage that a worker has reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Stage {
@@ -22,6 +22,8 @@ pub(crate) enum Stage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SlurmJob {
     pub(crate) id: String,
+    /// Whether it may start in any of several partitions.
+    pub(crate) has_several_partitions: bool,
     pub(crate) state: String,
     pub(crate) reason: String,
 }
@@ -34,7 +36,10 @@ pub(crate) struct Allocation {
     pub(crate) expires: Time,
     /// Whether `sbatch` has reported success. Slurm may have the job even if it has not.
     pub(crate) is_submitted: bool,
-    /// What Slurm last said.
+    /// When this process submitted it.
+    #[serde(skip)]
+    pub(crate) submitted: Option<Time>,
+    /// The last line of `squeue` about it.
     pub(crate) job: Option<SlurmJob>,
     pub(crate) stage: Stage,
     /// The allocator no longer wants it, so its end is not a failure.
@@ -57,6 +62,7 @@ impl Allocation {
             invitation,
             expires,
             is_submitted: false,
+            submitted: None,
             job: None,
             stage: Stage::Expected,
             is_cancelled: false,
@@ -113,10 +119,33 @@ impl SlurmJob {
         self.state == "COMPLETING"
     }
 
-    /// Slurm accepts a job beyond the limits of its partition or account, and lets it wait for ever.
+    /// Whether Slurm took the machine away, through no fault of the worker.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        matches!(self.state.as_str(), "BOOT_FAIL" | "NODE_FAIL" | "PREEMPTED")
+    }
+
+    /// Whether Slurm has put it back into the queue on hold, where it stays until it is released.
+    pub(crate) fn is_held_after_requeue(&self) -> bool {
+        matches!(self.state.as_str(), "REQUEUE_HOLD" | "RESV_DEL_HOLD" | "SPECIAL_EXIT")
+            || (self.state == "PENDING" && self.reason.contains("requeued held"))
+    }
+
+    /// Slurm accepts a job beyond the limits of its partition or account, and lets it wait forever.
+    /// With several partitions, the reason may apply to only one of them.
     pub(crate) fn never_starts(&self) -> bool {
+        const PERMANENT: [&str; 8] = [
+            "DependencyNeverSatisfied",
+            "MaxMemPerLimit",
+            "NotAllowed",
+            "PartitionTimeLimit",
+            "PerJob",
+            "PerNode",
+            "QOSMin",
+            "not permitted",
+        ];
         self.state == "PENDING"
-            && (self.reason == "PartitionTimeLimit" || self.reason.contains("PerJob"))
+            && !self.has_several_partitions
+            && PERMANENT.iter().any(|part| self.reason.contains(part))
     }
 
     pub(crate) fn describe(&self) -> String {

@@ -2,6 +2,7 @@
 
 use crate::{
     allocation::{Allocation, SlurmJob, Stage, job_name},
+    commands::is_transient,
     reason::Reason,
 };
 use api::slurm::{AllocationState, AllocatorInfo, AllocatorSettings, AllocatorState};
@@ -13,8 +14,13 @@ use work::Backlog;
 
 /// Failures in a row that pause an allocator.
 pub(crate) const MAX_FAILURES: u32 = 3;
-/// The pauses after the failures before that.
+/// The delays after the first and the second failure.
 const RETRY_MS: [u64; 2] = [2_000, 8_000];
+/// The delay after a setback, which doubles with each further one up to the maximum.
+const FIRST_BACKOFF_MS: u64 = 5_000;
+pub(crate) const MAX_BACKOFF_MS: u64 = 600_000;
+/// How long a new job may be missing from `squeue`, whose output some sites cache.
+pub(crate) const LISTING_DELAY_MS: u64 = 120_000;
 /// Allocations that may be queued or starting at a time. Tasks may end before more would start.
 const MAX_COMING: u64 = 4;
 /// Tasks that wait for less than this get no allocation.
@@ -41,16 +47,22 @@ pub(crate) struct Allocator {
     pub(crate) transient: Transient,
 }
 
-/// What an allocator finds out again after a restart.
+/// The state that is not stored across restarts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transient {
     pub(crate) reason: Reason,
     /// Why the last cleanup failed.
     pub(crate) cleanup_error: Option<String>,
     waiting_tasks: u64,
-    /// When tasks began to wait, or ceased to.
+    /// When tasks started or stopped waiting.
     changed: Option<Time>,
+    /// The time of the last failure or setback.
     failed: Time,
+    /// Problems of Slurm's own since a new worker last got a task, such as a busy controller or a
+    /// preemption. They delay the next submission, but never pause the allocator.
+    setbacks: u32,
+    /// The last of them, until the next submission succeeds.
+    last_setback: Option<String>,
 }
 
 /// What the cluster knows about a worker.
@@ -89,6 +101,7 @@ impl Allocator {
     pub(crate) fn resume(&mut self) {
         (self.failures, self.last_failure, self.profile) = (0, None, None);
         self.transient.reason = Reason::default();
+        (self.transient.setbacks, self.transient.last_setback) = (0, None);
     }
 
     pub(crate) fn remove(&mut self) {
@@ -96,20 +109,38 @@ impl Allocator {
         self.allocations.iter_mut().for_each(|allocation| allocation.is_cancelled = true);
     }
 
-    pub(crate) fn fail(&mut self, now: Time, message: String) {
+    fn fail(&mut self, now: Time, message: String) {
         self.failures = self.failures.saturating_add(1);
         self.last_failure = Some(message);
-        self.transient.failed = now;
+        (self.transient.failed, self.transient.last_setback) = (now, None);
+    }
+
+    fn back_off(&mut self, now: Time, message: String) {
+        self.transient.setbacks = self.transient.setbacks.saturating_add(1);
+        (self.transient.failed, self.transient.last_setback) = (now, Some(message));
+    }
+
+    /// The delay between the last failure or setback and the next submission.
+    fn retry_ms(&self) -> u64 {
+        if self.transient.last_setback.is_some() {
+            let doublings = self.transient.setbacks.saturating_sub(1).min(16);
+            return MAX_BACKOFF_MS.min(FIRST_BACKOFF_MS << doublings);
+        }
+        let delay = self.failures.checked_sub(1).and_then(|at| RETRY_MS.get(at as usize));
+        delay.copied().unwrap_or(0)
     }
 
     /// Records how `sbatch` ended. After a timeout Slurm may have the job nevertheless.
     pub(crate) fn on_submitted(&mut self, now: Time, node: PublicKey, result: Result<(), String>) {
         if let Some(allocation) = self.allocations.iter_mut().find(|it| it.node == node) {
             allocation.is_submitted = result.is_ok();
+            allocation.submitted = result.is_ok().then_some(now);
             allocation.is_cancelled |= result.is_err();
         }
-        if let Err(message) = result {
-            self.fail(now, message);
+        match result {
+            Ok(()) => self.transient.last_setback = None,
+            Err(message) if is_transient(&message) => self.back_off(now, message),
+            Err(message) => self.fail(now, message),
         }
     }
 
@@ -122,37 +153,52 @@ impl Allocator {
             }
             if facts.stage == Stage::Working && allocation.stage < Stage::Working && !is_paused {
                 (self.failures, self.last_failure) = (0, None);
+                (self.transient.setbacks, self.transient.last_setback) = (0, None);
             }
             allocation.stage = allocation.stage.max(facts.stage);
             allocation.is_connected = facts.is_connected;
         }
     }
 
-    /// Takes in all jobs that Slurm lists, by their names. `log_of` describes the log of a worker.
+    /// Processes all jobs that Slurm lists, by name. `log_of` describes the log of a worker.
     pub(crate) fn on_jobs(
         &mut self,
         now: Time,
         jobs: &BTreeMap<String, SlurmJob>,
         log_of: impl Fn(&PublicKey) -> String,
     ) {
-        let mut failures = Vec::new();
+        let (mut failures, mut setbacks) = (Vec::new(), Vec::new());
         for allocation in self.allocations.iter_mut().filter(|it| !it.has_ended) {
             let listed = jobs.get(&job_name(&allocation.node));
-            let was_submitted = allocation.is_submitted || listed.is_some();
-            allocation.is_submitted = was_submitted;
+            allocation.is_submitted |= listed.is_some();
             allocation.job = listed.cloned().or(allocation.job.take());
-            let has_left = allocation.stage > Stage::Expected && !allocation.is_connected;
-            // On a machine that hangs, a job can stay in the state COMPLETING for hours.
-            allocation.has_ended =
-                listed.is_none_or(|job| job.has_ended() || (job.is_completing() && has_left));
-            if allocation.is_cancelled || !was_submitted {
+            let is_new = allocation.submitted.is_some_and(|at| now.since_ms(at) < LISTING_DELAY_MS);
+            if allocation.job.is_none() && is_new && !allocation.is_cancelled {
                 continue;
             }
-            let said = listed.map_or_else(
-                || "Slurm no longer lists a job".into(),
-                |job| format!("Slurm reports job {} as {}", job.id, job.describe()),
-            );
-            if listed.is_some_and(SlurmJob::never_starts) {
+            let has_left = allocation.stage > Stage::Expected && !allocation.is_connected;
+            let has_worked = allocation.stage == Stage::Working;
+            // On a machine that hangs, a job can stay in the state COMPLETING for hours. That state
+            // hides a preemption, so a job that could count as a failure must reach its last one.
+            let is_over = has_left && (has_worked || allocation.is_cancelled);
+            allocation.has_ended =
+                listed.is_none_or(|job| job.has_ended() || (job.is_completing() && is_over));
+            if allocation.is_cancelled || !allocation.is_submitted {
+                continue;
+            }
+            let said = match (listed, &allocation.job) {
+                (Some(job), _) => format!("Slurm reports job {} as {}", job.id, job.describe()),
+                (None, Some(job)) => format!("Slurm no longer lists job {}", job.id),
+                (None, None) => "squeue has never listed a job that sbatch accepted".into(),
+            };
+            // Some sites override --no-requeue, but a second start finds no invitation.
+            let is_requeued = listed.is_some_and(|job| {
+                job.is_held_after_requeue() || (job.state == "PENDING" && has_left)
+            });
+            if is_requeued || listed.is_some_and(SlurmJob::is_interrupted) {
+                allocation.is_cancelled = is_requeued;
+                setbacks.extend((!has_worked).then_some(said));
+            } else if listed.is_some_and(SlurmJob::never_starts) {
                 allocation.is_cancelled = true;
                 failures.push(format!("{said}, so it would never start"));
             } else if allocation.has_ended {
@@ -163,11 +209,16 @@ impl Allocator {
                     }
                     Stage::Joined | Stage::Online | Stage::Working => continue,
                 };
-                failures
-                    .push(format!("{said}, and its worker {what}. {}", log_of(&allocation.node)));
+                let cause = if listed.is_some_and(|job| job.state == "CANCELLED") {
+                    "You or an administrator cancelled it".into()
+                } else {
+                    log_of(&allocation.node)
+                };
+                failures.push(format!("{said}, and its worker {what}. {cause}"));
             }
         }
         failures.into_iter().for_each(|message| self.fail(now, message));
+        setbacks.into_iter().for_each(|message| self.back_off(now, message));
     }
 
     /// The ids of the jobs to cancel, right after [`Self::on_jobs`].
@@ -177,8 +228,8 @@ impl Allocator {
         jobs.filter(|job| !job.is_completing()).map(|job| job.id.clone())
     }
 
-    /// Gives up the queued allocations that are of no use, and returns whether to submit one more.
-    /// `blocked` is what keeps it from submitting any.
+    /// Cancels the queued allocations that are not needed, and returns whether to submit one more.
+    /// `blocked` is an error that prevents any submission.
     pub(crate) fn decide(&mut self, now: Time, backlog: &Backlog, blocked: Option<String>) -> bool {
         let transient = &mut self.transient;
         if (backlog.tasks > 0) != (transient.waiting_tasks > 0) {
@@ -208,7 +259,6 @@ impl Allocator {
     ) -> Reason {
         let active = self.allocations.iter().filter(|it| !it.has_ended).count();
         let coming = self.allocations.iter().filter(|it| it.is_coming()).count() as u64;
-        let retry_ms = self.failures.checked_sub(1).and_then(|at| RETRY_MS.get(at as usize));
         if let Some(error) = blocked {
             Reason::Blocked(error)
         } else if backlog.tasks == 0 {
@@ -217,7 +267,7 @@ impl Allocator {
             Reason::AtMax
         } else if coming >= backlog.nodes.min(MAX_COMING) {
             Reason::Coming
-        } else if retry_ms.is_some_and(|ms| now < self.transient.failed.after_ms(*ms)) {
+        } else if now < self.transient.failed.after_ms(self.retry_ms()) {
             Reason::Retrying
         } else if waited_ms < WAIT_MS {
             Reason::JustQueued
@@ -233,7 +283,14 @@ impl Allocator {
             _ if self.is_removed => (AllocatorState::Removing, Reason::Removing),
             _ if self.is_paused() => (AllocatorState::Paused, Reason::Paused),
             blocked @ Reason::Blocked(_) => (AllocatorState::Blocked, blocked),
-            reason => (AllocatorState::Active, reason),
+            reason => match self.transient.last_setback.clone() {
+                // This includes the attempts between the delays, so that an alert keeps firing.
+                Some(message) if self.transient.waiting_tasks > 0 && reason != Reason::Coming => {
+                    let delay_ms = self.retry_ms();
+                    (AllocatorState::Blocked, Reason::BackingOff { message, delay_ms })
+                }
+                _ => (AllocatorState::Active, reason),
+            },
         };
         AllocatorInfo {
             settings: self.settings.clone(),
@@ -241,6 +298,7 @@ impl Allocator {
             state,
             reason: reason.text(self),
             next: reason.next(self),
+            max_wall_ms: self.span_ms(),
             waiting_tasks: self.transient.waiting_tasks,
             failures: self.failures,
             last_failure: self.last_failure.clone(),

@@ -1,7 +1,7 @@
 //! Checks the user's options for `sbatch`, and finds the walltime among them.
 
 /// Options that the allocator sets itself, or with which `sbatch` would not submit exactly one job
-/// to this cluster. Each has its short form, or the empty text.
+/// to this cluster, with their short forms.
 const RESERVED: [(&str, &str); 13] = [
     ("array", "a"),
     ("chdir", "D"),
@@ -17,27 +17,58 @@ const RESERVED: [(&str, &str); 13] = [
     ("wait", "W"),
     ("wrap", ""),
 ];
+/// Options that do not take the next word as their value.
+const FLAGS: [&str; 18] = [
+    "contiguous",
+    "exclusive",
+    "get-user-env",
+    "hold",
+    "ignore-pbs",
+    "k",
+    "nice",
+    "no-kill",
+    "no-requeue",
+    "overcommit",
+    "oversubscribe",
+    "parsable",
+    "propagate",
+    "quiet",
+    "reboot",
+    "spread-job",
+    "use-min-nodes",
+    "verbose",
+];
+/// Short options without a value. Another option can follow in the same word.
+const SHORT_FLAGS: [char; 5] = ['H', 'O', 'Q', 's', 'v'];
 const MIN_WALLTIME_MS: u64 = 120_000;
 
 /// # Errors
 /// What is wrong with the arguments.
 pub(crate) fn walltime_ms(arguments: &[String]) -> Result<u64, String> {
     let mut time = None;
-    for (at, argument) in arguments.iter().enumerate() {
-        if argument == "--" || argument == ":" {
+    let mut words = arguments.iter().map(String::as_str).peekable();
+    while let Some(argument) = words.next() {
+        // `sbatch` would run any other word as the script, instead of the worker.
+        let Some((name, attached)) = split_option(argument).filter(|it| !it.0.is_empty()) else {
+            let argument = protocol::printable(argument, 40);
             return Err(format!("'{argument}' is not an option of one allocation"));
-        }
-        let Some((name, attached)) = split_option(argument) else { continue };
-        let value = attached.or(arguments.get(at + 1).map(String::as_str)).unwrap_or_default();
+        };
+        let is_value =
+            |word: &&str| !FLAGS.contains(&name) && !word.starts_with('-') && *word != ":";
+        let value = attached.or_else(|| words.next_if(is_value)).unwrap_or_default();
         let is_long = argument.starts_with("--");
-        // `sbatch` accepts the beginning of a long name.
+        // `sbatch` accepts a prefix of a long name.
         let reserved = RESERVED
             .iter()
             .find(|(long, short)| if is_long { long.starts_with(name) } else { *short == name });
-        match (name, reserved) {
-            (_, Some((long, _))) => return Err(format!("an allocator cannot use --{long}")),
+        match (name, reserved.map(|it| it.0)) {
+            (_, Some("clusters")) => {
+                let instead = "start the node with SLURM_CLUSTERS=NAME";
+                return Err(format!("an allocator cannot use --clusters; {instead}"));
+            }
+            (_, Some(long)) => return Err(format!("an allocator cannot use --{long}")),
             ("t" | "time", _) => time = Some(value),
-            ("N" | "nodes", _) if value != "1" => {
+            ("N" | "nodes", _) if !matches!(value, "1" | "1-1") => {
                 return Err("an allocation has one machine; use --max for more".into());
             }
             _ => {}
@@ -55,8 +86,11 @@ fn split_option(argument: &str) -> Option<(&str, Option<&str>)> {
     if let Some(long) = argument.strip_prefix("--") {
         return Some(long.split_once('=').map_or((long, None), |(name, it)| (name, Some(it))));
     }
-    let (name, value) = argument.strip_prefix('-')?.split_at_checked(1)?;
-    Some((name, (!value.is_empty()).then_some(value)))
+    let letters = argument.strip_prefix('-')?;
+    match letters.trim_start_matches(SHORT_FLAGS).split_at_checked(1) {
+        Some((name, value)) => Some((name, (!value.is_empty()).then_some(value))),
+        None => Some((letters, Some(""))),
+    }
 }
 
 /// Parses a time as Slurm writes it: `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`.
@@ -96,6 +130,7 @@ mod tests {
             ("-t1-0 --time-min 10 --cluster-constraint=x", 1_440),
             ("-t 3 --time 1-2:3", 1_563),
             ("--time 1-2:3:60 --exclusive", 1_564),
+            ("-N 1-1 -Q --of-a-plugin -vt 7 --comment text", 7),
         ] {
             assert_eq!(minutes(line), Ok(expected), "{line}");
         }
@@ -114,6 +149,12 @@ mod tests {
             ("-t 60 --wrap true", "--wrap"),
             ("-t 60 -N 2", "one machine"),
             ("-t 60 : -t 60", "one allocation"),
+            ("-t 60 -QW", "--wait"),
+            ("-t 60 -M other", "SLURM_CLUSTERS=NAME"),
+            ("-t 60 job.sh", "'job.sh' is not an option"),
+            ("--time=60 job.sh", "'job.sh' is not an option"),
+            ("-t 60 --exclusive job.sh", "'job.sh' is not an option"),
+            ("-t 60 -s job.sh", "'job.sh' is not an option"),
         ] {
             let error = minutes(line).unwrap_err();
             assert!(error.contains(reason), "{line}: {error}");

@@ -8,9 +8,10 @@ use tokio::{io::AsyncWriteExt, process::Command};
 /// Slurm's commands retry for about a minute while the controller is busy.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const MESSAGE_CHARS: usize = 600;
-/// The beginnings of variables that the commands do not inherit. These would hide jobs from `squeue`
-/// and `scancel`, change what `sbatch` submits, or describe another allocation to the worker.
-const HIDDEN_VARIABLES: [&str; 8] = [
+/// Prefixes of variables that the commands do not inherit. They would hide jobs from `squeue` and
+/// `scancel`, change what `sbatch` submits, or describe another allocation or node to the worker.
+/// Slurm also stores the environment of a job, so it must not contain a token.
+const HIDDEN_VARIABLES: [&str; 12] = [
     "SQUEUE_",
     "SCANCEL_",
     "SBATCH_ARRAY_INX",
@@ -19,6 +20,37 @@ const HIDDEN_VARIABLES: [&str; 8] = [
     "SLURM_MEM_PER_",
     "SLURM_CPUS_",
     "SLURM_JOB_END_TIME",
+    "POLITY_API",
+    "POLITY_DATA",
+    "POLITY_NETWORK",
+    "POLITY_TOKEN",
+];
+/// Parts of the errors that go away by themselves, in lower case. `sbatch` exits with 1 for every
+/// error, and does not translate its messages.
+const TRANSIENT_ERRORS: [&str; 20] = [
+    // The controller is busy, restarting or failing over.
+    "timed out",
+    "unable to contact slurm controller",
+    "communication connection failure",
+    "connection refused",
+    "connection reset",
+    "zero bytes were transmitted",
+    "message send failure",
+    "message receive failure",
+    "unexpected message received",
+    "protocol authentication error",
+    "standby mode",
+    "temporarily",
+    "try again later",
+    "unable to create job record",
+    // The user has too many jobs in the queue, as in QOSMaxSubmitJobPerUserLimit.
+    "submitjob",
+    // Maintenance.
+    "submissions disabled",
+    "required partition not available",
+    "required node not available",
+    "not available now",
+    "nodes are busy",
 ];
 
 /// One job for `sbatch`.
@@ -58,31 +90,56 @@ impl Submission<'_> {
     }
 }
 
-/// All jobs of this user that Slurm remembers, by their names. Asking for ids would fail as soon as
+/// All jobs of this user that Slurm remembers, by name. Asking for ids would fail as soon as
 /// Slurm has forgotten one.
 pub(crate) async fn list() -> Result<BTreeMap<String, SlurmJob>, String> {
-    let options = ["--me", "--all", "--noheader", "--states=all", "--format=%i|%T|%r|%j"];
+    let options = ["--me", "--all", "--noheader", "--states=all", "--format=%i|%P|%T|%r|%j"];
     Ok(parse_jobs(&run("squeue", options.map(String::from).into(), "").await?))
 }
 
-pub(crate) async fn cancel(ids: Vec<String>) -> Result<(), String> {
+/// With `--quiet`, a job that has just ended is not an error.
+pub(crate) async fn cancel(mut ids: Vec<String>) -> Result<(), String> {
+    ids.insert(0, "--quiet".into());
     run("scancel", ids, "").await.map(drop)
+}
+
+/// Whether a failed command may succeed later without any change by the user.
+pub(crate) fn is_transient(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    TRANSIENT_ERRORS.iter().any(|part| message.contains(part))
+}
+
+/// Checks the value of `SLURM_CLUSTERS`. Job ids are unique only within a cluster, so with several
+/// clusters `scancel` could cancel another job of the user.
+pub(crate) fn check_clusters(clusters: &str) -> Result<(), String> {
+    if clusters.contains(',') || clusters.eq_ignore_ascii_case("all") {
+        return Err("SLURM_CLUSTERS names several clusters; restart the node with one".into());
+    }
+    Ok(())
 }
 
 /// The user's other jobs can have any names, so lines of another form are not an error.
 pub(crate) fn parse_jobs(text: &str) -> BTreeMap<String, SlurmJob> {
     let parse = |line: &str| {
-        let (id, rest) = line.split_once('|')?;
+        let (id, rest) = line.trim().split_once('|')?;
+        let (partitions, rest) = rest.split_once('|')?;
         let (state, rest) = rest.split_once('|')?;
         let (reason, name) = rest.rsplit_once('|')?;
         id.parse::<u64>().ok()?;
         let (state, reason) = (printable(state, 40), printable(reason, MESSAGE_CHARS));
-        Some((name.to_string(), SlurmJob { id: id.into(), state, reason }))
+        let has_several_partitions = partitions.contains(',');
+        Some((name.to_string(), SlurmJob { id: id.into(), has_several_partitions, state, reason }))
     };
-    text.lines().filter_map(parse).collect()
+    // A federation can list a job twice: as revoked here, and where it runs. The last line counts.
+    let (revoked, others): (Vec<_>, Vec<_>) =
+        text.lines().filter_map(parse).partition(|(_, job)| job.state == "REVOKED");
+    let mut jobs = BTreeMap::new();
+    jobs.extend(revoked.into_iter().chain(others));
+    jobs
 }
 
 async fn run(program: &str, arguments: Vec<String>, input: &str) -> Result<String, String> {
+    check_clusters(&std::env::var("SLURM_CLUSTERS").unwrap_or_default())?;
     let mut command = Command::new(program);
     command.args(arguments).kill_on_drop(true);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -107,12 +164,14 @@ async fn run(program: &str, arguments: Vec<String>, input: &str) -> Result<Strin
     };
     let output = tokio::time::timeout(TIMEOUT, running)
         .await
-        .map_err(|_| format!("{program} did not end within {} s", TIMEOUT.as_secs()))?
+        .map_err(|_| format!("{program} timed out after {} s", TIMEOUT.as_secs()))?
         .map_err(|error| format!("cannot run {program}: {error}"))?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let message = last_lines(&String::from_utf8_lossy(&output.stderr));
+    // A site's wrapper may print its error on stdout.
+    let printed = if output.stderr.trim_ascii().is_empty() { output.stdout } else { output.stderr };
+    let message = last_lines(&String::from_utf8_lossy(&printed));
     Err(if message.is_empty() {
         format!("{program} ended with {}", output.status)
     } else {

@@ -1,4 +1,4 @@
-//! Tells the allocators what the cluster and Slurm say, and carries out what they decide.
+//! Passes the state of the cluster and of Slurm to the allocators, and carries out their decisions.
 
 use crate::{
     Allocators,
@@ -23,7 +23,7 @@ use work::{Backlog, Input, PlannedNode, Work};
 const ROUND: Duration = Duration::from_secs(1);
 /// The pause between two calls of `squeue` doubles up to this while nothing changes.
 const MAX_POLL_PAUSE: Duration = Duration::from_secs(30);
-/// What allocations leave of the party's quotas, for its machines and for revoking its grants.
+/// The part of the party's quotas that is reserved for its machines and for revoking its grants.
 const RESERVES: [(Quota, u64); 2] = [(Quota::Nodes, 100), (Quota::Revocations, 10_000)];
 
 /// When to ask Slurm again.
@@ -69,8 +69,8 @@ impl Allocators {
         Ok(())
     }
 
-    /// Lets the waiting jobs use the workers that have joined. Afterwards the local state is current,
-    /// and a task that still waits has no free worker.
+    /// Lets the waiting jobs use the workers that have joined. Afterwards the local state is
+    /// current, and a task that still waits has no free worker.
     async fn observe_workers(&self) -> Result<(), ApiError> {
         let home = &self.context.home;
         let nodes: Vec<_> = self.active().iter().map(|allocation| allocation.node).collect();
@@ -170,7 +170,7 @@ impl Allocators {
         Some(format!("your quota of {quota} is nearly used up; it refills over time"))
     }
 
-    /// Stores the allocation before Slurm hears of it, so that a restart finds it.
+    /// Stores the allocation before it is submitted, so that a restart finds it.
     async fn submit(&self, api: &dyn NodeApi, allocator: &Allocator) -> Result<(), ApiError> {
         let (home, name) = (&self.context.home, &allocator.settings.name);
         let program = self.program()?;

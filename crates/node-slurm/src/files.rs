@@ -1,6 +1,6 @@
 //! The files that a node shares with its allocations, and the batch script that reads them.
 //!
-//! Slurm stores the script, the arguments and the environment of a job, and may show them to others.
+//! Slurm stores the script, arguments and environment of a job, and may show them to others.
 //! So the worker's secrets are in a private directory, which the job deletes when it starts.
 
 use crate::{allocation::job_name, commands::last_lines, worker::WorkerConfig};
@@ -21,8 +21,8 @@ const OTHERS_WRITE: u32 = 0o002;
 /// Users cannot rename each other's files in a directory with this bit.
 const STICKY: u32 = 0o1000;
 
-/// Creates the directory of an allocator. Whoever can write there can run programs in its jobs.
-pub(crate) fn make_directory(directory: &str) -> io::Result<()> {
+/// Creates the directory of an allocator. Write access lets a user run programs in its jobs.
+pub(crate) fn create_directory(directory: &str) -> io::Result<()> {
     RealDisk.make_dir(Path::new(directory))?;
     let metadata = fs::symlink_metadata(directory)?;
     if !metadata.is_dir() || metadata.mode() & (GROUP_WRITE | OTHERS_WRITE) != 0 {
@@ -43,7 +43,7 @@ pub(crate) fn make_directory(directory: &str) -> io::Result<()> {
 }
 
 /// `owners` are those of a directory and its parent. In a shared directory, another user can create
-/// the parent first, because its name follows from the node's key.
+/// the parent first, because its name is derived from the node's key.
 fn is_replaceable(user: u32, owners: [u32; 2], shared_mode: u32) -> bool {
     owners.iter().any(|owner| ![0, user].contains(owner))
         || shared_mode & (OTHERS_WRITE | STICKY) == OTHERS_WRITE
@@ -68,15 +68,15 @@ impl<'a> WorkerFiles<'a> {
         self.secrets().with_extension("log")
     }
 
-    /// Writes the first content of the worker's data directory.
+    /// Writes the initial content of the worker's data directory.
     pub(crate) fn write(
         &self,
         seed: [u8; 32],
         line: &JoinLine,
         config: &WorkerConfig,
     ) -> anyhow::Result<()> {
-        // Scratch file systems delete what is old.
-        make_directory(self.directory)?;
+        // Scratch file systems delete old files.
+        create_directory(self.directory)?;
         let secrets = self.secrets();
         DataDir::at(&secrets).node_key_or_new(seed)?;
         RealDisk.replace(&secrets, "config.toml", config.to_toml().as_bytes())?;
@@ -84,6 +84,7 @@ impl<'a> WorkerFiles<'a> {
     }
 
     /// Slurm sends SIGTERM to the shell and the worker. The shell waits, and then deletes the data.
+    /// The other signals are the usual ones for `--signal`.
     pub(crate) fn script(&self, program: &Path) -> String {
         let secrets = shell_quote(&self.secrets().to_string_lossy());
         let program = shell_quote(&program.to_string_lossy());
@@ -93,7 +94,7 @@ set -e
 umask 077
 data=$(mktemp -d "${{TMPDIR:-/tmp}}/polity.XXXXXXXX")
 trap 'rm -rf "$data"' EXIT
-trap : TERM
+trap : TERM USR1 USR2
 cp {secrets}/* "$data"
 rm -r {secrets}
 {program} up --data "$data" --join "@$data/invitation"

@@ -1,8 +1,8 @@
 //! Asks Slurm for allocations while tasks wait, and runs a worker of the cluster in each.
 //!
-//! `allocator` decides, and touches nothing. `driver` tells it what the cluster and Slurm say, and
-//! carries out its decisions through `commands`. `cleanup` takes ended workers out of the roster.
-//! `worker` is the part that runs within an allocation.
+//! `allocator` decides, without any I/O. `driver` gives it the state of the cluster and of Slurm,
+//! and carries out its decisions with `commands`. `cleanup` takes ended workers out of the
+//! roster. `worker` is the part that runs within an allocation.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -25,7 +25,7 @@ use allocator::Allocator;
 use anyhow::Context;
 use api::{
     ApiError, NodeApi, Reply,
-    slurm::{AllocationState, AllocatorState},
+    slurm::{AllocationState, AllocatorInfo, AllocatorState},
 };
 use concurrency::{block_in_place, lock};
 use disk::{Disk, RealDisk, if_present};
@@ -128,26 +128,24 @@ impl Capability for Allocators {
     }
 
     fn metrics(&self) -> String {
-        let all: Vec<_> = self.snapshot().iter().map(Allocator::info).collect();
-        if all.is_empty() {
-            return String::new();
-        }
-        let mut text = MetricsText::default();
-        text.header("polity_slurm_allocations", "Slurm allocations by their state.", "gauge");
-        for info in &all {
-            for state in AllocationState::ALL {
-                let count = info.allocations.iter().filter(|it| it.state == state).count();
-                let labels =
-                    [("allocator", info.settings.name.as_str()), ("state", state.as_str())];
-                text.line("polity_slurm_allocations", &labels, count);
-            }
-        }
-        text.header("polity_slurm_failing", "1 if an allocator is paused or blocked.", "gauge");
-        for info in &all {
-            let is_failing = matches!(info.state, AllocatorState::Paused | AllocatorState::Blocked);
-            let labels = [("allocator", info.settings.name.as_str())];
-            text.line("polity_slurm_failing", &labels, u8::from(is_failing));
-        }
-        text.into_string()
+        metrics(&self.snapshot().iter().map(Allocator::info).collect::<Vec<_>>())
     }
+}
+
+fn metrics(all: &[AllocatorInfo]) -> String {
+    let mut text = MetricsText::default();
+    let counts = AllocatorState::ALL
+        .map(|state| (state.as_str(), all.iter().filter(|it| it.state == state).count()));
+    text.gauges("polity_slurm_allocators", "Slurm allocators by their state.", "state", counts);
+    if !all.is_empty() {
+        text.header("polity_slurm_allocations", "Slurm allocations by their state.", "gauge");
+    }
+    for info in all {
+        for state in AllocationState::ALL {
+            let count = info.allocations.iter().filter(|it| it.state == state).count();
+            let labels = [("allocator", info.settings.name.as_str()), ("state", state.as_str())];
+            text.line("polity_slurm_allocations", &labels, count);
+        }
+    }
+    text.into_string()
 }

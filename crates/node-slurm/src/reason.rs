@@ -16,6 +16,10 @@ pub(crate) enum Reason {
     AtMax,
     Coming,
     Retrying,
+    BackingOff {
+        message: String,
+        delay_ms: u64,
+    },
     JustQueued,
     Submitting,
     Paused,
@@ -31,20 +35,23 @@ impl Reason {
             Self::Unfit(job, obstacle) => {
                 format!("job {} waits, but {}", text::short_id(job), describe(obstacle, allocator))
             }
-            Self::AtMax => format!("it has all allocations of --max {}", allocator.settings.max),
-            Self::Coming => "it waits for the allocations that are queued or starting".into(),
+            Self::AtMax => format!("it has reached --max {}", allocator.settings.max),
+            Self::Coming => "it is waiting for allocations that are queued or starting".into(),
             Self::Retrying => "the last allocation failed; it tries again in a few seconds".into(),
-            Self::JustQueued => "tasks have only just begun to wait".into(),
+            Self::BackingOff { message, delay_ms } => {
+                format!("{message}; it tries again after {}", duration(*delay_ms))
+            }
+            Self::JustQueued => "tasks have only just started waiting".into(),
             Self::Submitting => "tasks wait, so it submits an allocation".into(),
             Self::Paused => format!("it is paused after {} failures in a row", allocator.failures),
-            Self::Removing => "it waits for its allocations to end".into(),
+            Self::Removing => "it is waiting for its allocations to end".into(),
         }
     }
 
     pub(crate) fn next(&self, allocator: &Allocator) -> Option<String> {
         Some(match self {
             Self::Paused => {
-                format!("fix the cause, then: polity slurm resume {}", allocator.settings.name)
+                format!("fix the cause, then run: polity slurm resume {}", allocator.settings.name)
             }
             Self::Unfit(_, Obstacle::WallTime { .. }) => format!(
                 "run the job with at most --wall {}, or add an allocator with a longer --time",
@@ -77,7 +84,7 @@ fn describe(obstacle: &Obstacle, allocator: &Allocator) -> String {
             duration(*wall_ms),
             duration(allocator.span_ms())
         ),
-        Obstacle::Capped => "a quota or its budget lets no further task start".into(),
+        Obstacle::Capped => "a quota or its budget keeps more tasks from starting".into(),
         Obstacle::FreeNode => "a worker is free".into(),
         Obstacle::Requirement(Ineligible::Cpus) => {
             format!("an allocation has only {}", text::plural(profile.cores.into(), "processor"))

@@ -5,7 +5,7 @@ use crate::{
     allocation::job_name,
     allocator::Allocator,
     arguments,
-    commands::Submission,
+    commands::{Submission, is_transient},
     files::{self, WorkerFiles},
 };
 use api::{
@@ -68,10 +68,14 @@ impl Allocators {
             script: &script,
         };
         trial.test().await.map_err(|message| {
-            refused(format!("a trial submission failed: {message}"))
-                .next("check the options after -- with: sbatch --test-only")
+            let text = format!("a trial submission failed: {message}");
+            if is_transient(&message) {
+                ApiError::new(Code::Unavailable, text).next("try again when Slurm accepts jobs")
+            } else {
+                refused(text).next("check the options after -- with: sbatch --test-only")
+            }
         })?;
-        block_in_place(|| files::make_directory(&directory)).map_err(|error| {
+        block_in_place(|| files::create_directory(&directory)).map_err(|error| {
             refused(format!("cannot use {directory}: {error}"))
                 .next("choose another directory with --shared-dir")
         })?;
@@ -105,7 +109,7 @@ impl Allocators {
         tokio::time::timeout(REMOVAL_TIMEOUT, self.wait_until(is_gone)).await.map_err(|_| {
             let message = format!("the allocations of '{name}' have not all ended yet");
             ApiError::new(Code::Unavailable, message)
-                .next("the node goes on removing them; see why with: polity slurm list")
+                .next("the node keeps trying; see why with: polity slurm list")
         })
     }
 }
@@ -131,9 +135,9 @@ fn check_room(all: &[Allocator], name: &str) -> Result<(), ApiError> {
     if all.iter().any(|allocator| allocator.settings.name == name) {
         return Err(ApiError::new(
             Code::Duplicate,
-            format!("the allocator '{name}' exists already"),
+            format!("the allocator '{name}' already exists"),
         )
-        .next(format!("choose another --name, or first: polity slurm remove {name}")));
+        .next(format!("choose another --name, or first run: polity slurm remove {name}")));
     }
     if all.len() >= MAX_ALLOCATORS {
         return Err(refused(format!("a node has at most {MAX_ALLOCATORS} allocators"))

@@ -2,13 +2,15 @@
 
 use crate::{
     allocation::{Allocation, Stage, job_name},
-    allocator::{Allocator, MAX_FAILURES, WAIT_MS, WorkerFacts},
-    commands::parse_jobs,
+    allocator::{Allocator, LISTING_DELAY_MS, MAX_BACKOFF_MS, MAX_FAILURES, WAIT_MS, WorkerFacts},
+    commands::{check_clusters, is_transient, parse_jobs},
+    metrics,
+    worker::WorkerConfig,
 };
 use api::slurm::{AllocationState, AllocatorSettings, AllocatorState};
 use identity::{PublicKey, SecretKey};
 use objects::{Cid, Codec};
-use protocol::{JobId, Profile, Time};
+use protocol::{JobId, Profile, TEMPORARY_LABEL, Time};
 use work::{Backlog, Obstacle};
 
 const IDLE_MS: u64 = 300_000;
@@ -60,8 +62,9 @@ impl World {
 
     /// Each job has the number of its submission as its id.
     fn squeue(&mut self, jobs: &[(u8, &str)]) {
-        let mut text = "7_[1-9]|PENDING|None|the user's own\n".to_string();
-        text.extend(jobs.iter().map(|(n, state)| format!("{n}|{state}|{}\n", job_name(&node(*n)))));
+        let mut text = "CLUSTER: test\n7_[1-9]|short|PENDING|None|the user's own\n".to_string();
+        let line = |(n, state): &(u8, &str)| format!("{n}|short|{state}|{}\n", job_name(&node(*n)));
+        text.extend(jobs.iter().map(line));
         self.allocator.on_jobs(self.now, &parse_jobs(&text), |_| "Its log.".into());
     }
 
@@ -106,6 +109,7 @@ fn it_asks_for_what_the_tasks_need_a_few_at_a_time_up_to_the_maximum() {
     world.says("--max 6");
 
     // Workers that have worked are replaced however they end, and even if Slurm has forgotten them.
+    world.now = world.now.after_ms(LISTING_DELAY_MS);
     let rest = [(4, "RUNNING|None"), (5, "PENDING|Resources"), (6, "PENDING|Priority")];
     world.squeue(&[&[(1, "TIMEOUT|TimeLimit"), (2, "NODE_FAIL|NodeDown")][..], &rest[..]].concat());
     assert_eq!(world.ended(), [true, true, true, false, false, false]);
@@ -142,6 +146,9 @@ fn refused_submissions_pause_it_until_it_is_resumed() {
     assert_eq!(world.allocator.info().state, AllocatorState::Paused);
     world.says(refusal);
     world.says("polity slurm resume short");
+    let paused = "\npolity_slurm_allocators{state=\"paused\"}";
+    assert!(metrics(&[world.allocator.info()]).contains(&format!("{paused} 1\n")));
+    assert!(metrics(&[]).contains(&format!("{paused} 0\n")));
     world.allocator.resume();
     assert_eq!(world.run(1, Ok(())), 1);
 }
@@ -212,4 +219,125 @@ fn queued_allocations_are_cancelled_when_idle_or_expiring_and_all_on_removal() {
     world.worker(1, Stage::Working, false);
     world.squeue(&[(1, "COMPLETING|None")]);
     assert_eq!((world.ended(), world.allocator.failures), (vec![true; 4], 0));
+}
+
+#[test]
+fn a_busy_controller_is_retried_with_growing_delays_and_never_pauses_it() {
+    let mut world = World::new(1);
+    let busy =
+        "sbatch: error: Batch job submission failed: Socket timed out on send/recv operation";
+    let mut delays = Vec::new();
+    let backlog = Backlog { tasks: 1, nodes: 1, obstacle: None };
+    for _ in 0..10 {
+        let before = world.now;
+        while !world.allocator.decide(world.now, &backlog, None) {
+            world.now = world.now.after_ms(1_000);
+            assert!(world.now.since_ms(before) <= MAX_BACKOFF_MS);
+        }
+        delays.push(world.now.since_ms(before) / 1_000);
+        let node = world.store();
+        world.allocator.on_submitted(world.now, node, Err(busy.into()));
+        world.squeue(&[]);
+        assert_eq!(world.allocator.info().state, AllocatorState::Blocked);
+    }
+    assert_eq!(delays, [2, 5, 10, 20, 40, 80, 160, 320, 600, 600]);
+    world.says("send/recv operation; it tries again after 10m");
+    world.now = world.now.after_ms(MAX_BACKOFF_MS);
+    assert_eq!((world.run(1, Ok(())), world.allocator.failures), (1, 0));
+    assert_eq!(world.allocator.info().state, AllocatorState::Active);
+}
+
+#[test]
+fn only_errors_that_go_away_by_themselves_are_transient() {
+    let policy =
+        "Job violates accounting/QOS policy (job submit limit, user's size and/or time limits)";
+    for message in [
+        "Unable to contact slurm controller (connect failure)",
+        "Slurm backup controller in standby mode",
+        "Resource temporarily unavailable",
+        "Required partition not available (inactive or drain)",
+        "sbatch timed out after 120 s",
+    ] {
+        assert!(is_transient(message), "{message}");
+    }
+    assert!(is_transient(&format!("sbatch: error: QOSMaxSubmitJobPerUserLimit; {policy}")));
+    assert!(!is_transient(&format!("sbatch: error: QOSMaxWallDurationPerJobLimit; {policy}")));
+    assert!(!is_transient("Requested node configuration is not available"));
+    assert!(!is_transient("Name an account and try again"));
+    assert!(!is_transient("Invalid partition name specified"));
+}
+
+#[test]
+fn preempted_and_requeued_allocations_are_replaced_and_are_not_failures() {
+    let mut world = World::new(6);
+    for (n, stage, end, is_requeued) in [
+        (1, Stage::Expected, "PREEMPTED|None", false),
+        (2, Stage::Expected, "NODE_FAIL|NodeDown", false),
+        (3, Stage::Expected, "BOOT_FAIL|None", false),
+        (4, Stage::Online, "PREEMPTED|None", false),
+        (5, Stage::Expected, "PENDING|launch failed requeued held", true),
+        (6, Stage::Online, "PENDING|BeginTime", true),
+    ] {
+        world.now = world.now.after_ms(MAX_BACKOFF_MS);
+        assert_eq!(world.run(1, Ok(())), 1, "{end}");
+        world.worker(n, stage, false);
+        world.squeue(&[(n, "COMPLETING|None")]);
+        world.squeue(&[(n, end)]);
+        assert_eq!(world.cancelled() == [n.to_string()], is_requeued, "{end}");
+        assert!(!world.allocator.decide(
+            world.now,
+            &Backlog { tasks: 1, nodes: 1, obstacle: None },
+            None
+        ));
+        world.says(&format!("Slurm reports job {n} as "));
+        assert_eq!(world.allocator.failures, 0, "{end}");
+    }
+}
+
+#[test]
+fn a_job_that_squeue_omits_or_the_user_cancels_fails_with_that_cause() {
+    let mut world = World::new(6);
+    world.run(1, Ok(()));
+    world.squeue(&[]);
+    assert_eq!(world.ended(), [false], "the site may cache the output of squeue");
+    world.now = world.now.after_ms(LISTING_DELAY_MS);
+    world.squeue(&[]);
+    world.says("squeue has never listed");
+    world.run(1, Ok(()));
+    world.squeue(&[(2, "CANCELLED|None")]);
+    world.says("never joined. You or an administrator cancelled it");
+}
+
+#[test]
+fn limits_partitions_and_clusters_are_read_as_slurm_means_them() {
+    let never_starts = |partitions: &str, reason: &str| {
+        parse_jobs(&format!(" 1|{partitions}|PENDING|{reason}|a\r\n"))["a"].never_starts()
+    };
+    for reason in ["QOSMinGRES", "QOSMaxCpuPerNode", "AssocMaxMemPerJob", "PartitionTimeLimit"] {
+        assert!(never_starts("short", reason) && !never_starts("short,long", reason), "{reason}");
+    }
+    for reason in ["QOSMaxJobsPerUserLimit", "QOSMaxNodePerUserLimit", "AssocGrpCpuLimit"] {
+        assert!(!never_starts("short", reason), "{reason}");
+    }
+    let federated = parse_jobs("9|short|RUNNING|None|a\n9|short|REVOKED|None|a\n");
+    assert_eq!(federated["a"].state, "RUNNING");
+    assert_eq!(
+        ["", "one", "a,b", "all"].map(|it| check_clusters(it).is_ok()),
+        [true, true, false, false]
+    );
+}
+
+#[test]
+fn a_worker_finds_its_end_and_names_a_missing_variable() {
+    let config = WorkerConfig { idle_ms: IDLE_MS, walltime_ms: 600_000, contacts: Vec::new() };
+    let until = |variables: &[(&str, u64)], left_ms: Option<u64>| {
+        let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1);
+        let resources = config.resources_from(Time(1_000_000), variable, |_| left_ms);
+        resources.map(|it| it.labels[TEMPORARY_LABEL].clone()).map_err(|error| error.to_string())
+    };
+    let (job, cpus) = (("SLURM_JOB_ID", 7), ("SLURM_CPUS_ON_NODE", 4));
+    assert!(until(&[job], None).unwrap_err().contains("SLURM_CPUS_ON_NODE"));
+    assert_eq!(until(&[job, cpus, ("SLURM_JOB_END_TIME", 1_200)], None).unwrap(), "1170000");
+    assert_eq!(until(&[job, cpus, ("SLURM_JOB_END_TIME", 0)], Some(300_000)).unwrap(), "1270000");
+    assert_eq!(until(&[job, cpus], None).unwrap(), "1570000");
 }

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, process::Command, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 const JOIN_TIMEOUT: Duration = Duration::from_secs(600);
-/// The least time that a worker waits for its first task.
+/// The minimum time that a worker waits for its first task.
 const FIRST_TASK_WAIT: Duration = Duration::from_secs(15);
 /// How long the home has to fetch the last outputs. Slurm kills a job 30 s after its signal.
 const LINGER: Duration = Duration::from_secs(5);
@@ -31,11 +31,11 @@ pub struct WorkerConfig {
     pub(crate) contacts: Vec<PublicKey>,
 }
 
-/// What Slurm has given a worker.
+/// The resources that Slurm has given a worker.
 #[derive(Debug)]
 pub struct Resources {
     pub cpus: usize,
-    /// Its name, and its end.
+    /// The worker's name and end time.
     pub labels: BTreeMap<String, String>,
 }
 
@@ -57,15 +57,29 @@ impl WorkerConfig {
     /// # Errors
     /// If this process is not in an allocation.
     pub fn resources(&self, now: Time) -> anyhow::Result<Resources> {
-        let number = |name: &str| -> Option<u64> { std::env::var(name).ok()?.parse().ok() };
-        let (job, cpus) = number("SLURM_JOB_ID")
-            .zip(number("SLURM_CPUS_ON_NODE"))
-            .context("config.toml has [slurm_worker], but this is not a Slurm allocation")?;
-        // Slurm sets the variable from version 23.02 on. With --time-min it may have cut the walltime.
-        let end = match number("SLURM_JOB_END_TIME") {
-            Some(seconds) => Time(seconds.saturating_mul(1_000)),
-            None => now.after_ms(time_left_ms(job).unwrap_or(self.walltime_ms)),
+        self.resources_from(now, |name| std::env::var(name).ok()?.parse().ok(), time_left_ms)
+    }
+
+    pub(crate) fn resources_from(
+        &self,
+        now: Time,
+        variable: impl Fn(&str) -> Option<u64>,
+        time_left_ms: impl Fn(u64) -> Option<u64>,
+    ) -> anyhow::Result<Resources> {
+        let required = |name: &str| {
+            variable(name).with_context(|| {
+                format!(
+                    "config.toml has [slurm_worker], but this is not a Slurm allocation: \
+                     {name} is not set to a number"
+                )
+            })
         };
+        let (job, cpus) = (required("SLURM_JOB_ID")?, required("SLURM_CPUS_ON_NODE")?);
+        // Slurm 23.02 and later set the variable. With --time-min the walltime may be shorter.
+        let end = variable("SLURM_JOB_END_TIME")
+            .map(|seconds| Time(seconds.saturating_mul(1_000)))
+            .filter(|end| *end > now)
+            .unwrap_or_else(|| now.after_ms(time_left_ms(job).unwrap_or(self.walltime_ms)));
         let until = end.0.saturating_sub(OVERHEAD_MS / 2);
         let labels = BTreeMap::from([
             ("name".to_string(), format!("slurm-{job}")),
@@ -79,13 +93,14 @@ impl WorkerConfig {
 fn time_left_ms(job: u64) -> Option<u64> {
     let options = ["--noheader".to_string(), "--format=%L".to_string(), format!("--jobs={job}")];
     let output = Command::new("squeue").args(options).output().ok()?;
-    parse_time(String::from_utf8_lossy(&output.stdout).trim())
+    // A wrapper's banner, or the name of the cluster, may come first.
+    parse_time(String::from_utf8_lossy(&output.stdout).trim().lines().next_back()?.trim())
 }
 
-/// Awaits a step of joining. Other nodes wait for ever, but a worker would use up its allocation.
+/// Awaits a step of joining. Other nodes wait forever, but a worker would use up its allocation.
 ///
 /// # Errors
-/// That of the step, or that it took too long.
+/// The step's error, or a timeout.
 pub async fn join_in_time<T>(
     worker: Option<&WorkerConfig>,
     joining: impl Future<Output = anyhow::Result<T>>,

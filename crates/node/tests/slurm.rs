@@ -132,10 +132,15 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     assert!(refused.code != Some(0) && refused.err.contains("nope"), "{}", refused.err);
     let words: Vec<_> = refused.err.split_whitespace().collect();
     assert!(words.join(" ").contains("Invalid partition name specified"), "{}", refused.err);
-    login.polity("slurm add --max 2 --idle 2s -- -p short --time 9 -c 1 --mem 600").ok();
+    let added =
+        login.polity("slurm add --max 2 --idle 2s -- -p short --time 9 -c 1 --mem 600").ok();
+    assert!(added.err.contains("at most --wall 8m"), "{}", added.err);
     let too_long = login.submit("--wall 1h");
     login.allocator_when("advice about the walltime", |it| says(&it["next"], "--wall 8m"));
     assert!(login.slurm_jobs().is_empty());
+    let explained = login.polity(&format!("job explain {too_long} --json")).ok().json();
+    assert!(says(&explained["explanation"], "an allocation has time for 8m"), "{explained}");
+    assert!(says(&explained["next"], " slurm list"), "{explained}");
     login.polity(&format!("job cancel {too_long}")).ok();
 
     // A queued allocation shows Slurm no secret, and outlives its node.
@@ -179,10 +184,15 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
 
     login.set_partition("DRAIN");
     login.submit("--wall 1m");
+    let is_drained = |it: &Value| says(&it["reason"], "Required partition not available");
+    let blocked = login.allocator_when("a refusal during maintenance", is_drained);
+    assert!(blocked["state"] == "blocked" && blocked["failures"] == 0, "{blocked}");
+    login.set_partition("UP MaxTime=5");
     let paused = login.allocator_when("a pause", |it| it["state"] == "paused");
-    assert!(says(&paused["last_failure"], "Required partition not available"), "{paused}");
+    assert!(says(&paused["last_failure"], "PartitionTimeLimit"), "{paused}");
     assert!(login.polity("doctor --json").out.contains(" slurm resume default"));
-    login.set_partition("DOWN");
+    until("an empty squeue", || login.slurm_jobs().is_empty().then_some(()));
+    login.set_partition("DOWN MaxTime=2:00:00");
     login.polity("slurm resume").ok();
     until("another allocation", || (!login.slurm_jobs().is_empty()).then_some(()));
     assert_eq!(login.polity("slurm remove --json").ok().out.trim(), "[]");

@@ -11,6 +11,7 @@ use api::{
     slurm::{AllocationInfo, AllocatorChange, AllocatorInfo, AllocatorSettings},
 };
 use client::{exit::Exit, failure::Failure, text};
+use protocol::Limits;
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -98,10 +99,21 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             (name.clone(), AllocatorChange::Remove { name }, "is removed, with all its allocations")
         }
     };
+    let is_added = matches!(change, AllocatorChange::Add(_));
     call(&node, ChangeAllocators { change }).await?;
     let all = call(&node, ListAllocators {}).await?;
     context.out.data(&all, String::new)?;
     context.out.print_message(format!("The allocator '{name}' {done}."));
+    let default_ms = Limits::default().wall_ms;
+    let is_short = |it: &&AllocatorInfo| it.settings.name == name && it.max_wall_ms < default_ms;
+    if let Some(info) = all.iter().find(is_short).filter(|_| is_added) {
+        let [fits, default] =
+            [info.max_wall_ms, default_ms].map(|ms| text::duration_arg(Duration::from_millis(ms)));
+        context.out.print_message(format!(
+            "warning: its allocations are too short for the default --wall of {default}. Run jobs \
+             with at most --wall {fits}, or use a longer --time."
+        ));
+    }
     Ok(Exit::Success)
 }
 
@@ -129,6 +141,7 @@ async fn list(node: &impl NodeApi, context: &Context<'_>) -> Result<Exit, Failur
 fn describe(info: &AllocatorInfo) -> String {
     let AllocatorSettings { name, max, arguments, .. } = &info.settings;
     let count = info.allocations.len();
+    let waiting = text::plural(info.waiting_tasks as usize, "task");
     let mut fields = vec![
         (
             "allocator",
@@ -136,7 +149,7 @@ fn describe(info: &AllocatorInfo) -> String {
         ),
         ("sbatch", arguments.join(" ")),
         ("logs", info.directory.clone()),
-        ("waiting", text::plural(info.waiting_tasks as usize, "task")),
+        ("waiting", format!("{waiting} that its workers could take")),
         ("why", info.reason.clone()),
     ];
     fields.extend(info.last_failure.clone().map(|failure| ("failure", failure)));
