@@ -102,6 +102,20 @@ groups:
         annotations:
           summary: "Nodes gave different results for a task"
           description: "See the verdict with: polity ledger disputes"
+      - alert: PolitySlurmAllocatorPaused
+        expr: polity_slurm_allocators{state="paused"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A Slurm allocator is paused after repeated failures"
+          description: "See why with: polity slurm list"
+      - alert: PolitySlurmAllocatorBlocked
+        expr: polity_slurm_allocators{state="blocked"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "A Slurm allocator cannot submit allocations"
+          description: "See why with: polity slurm list"
 
   - name: polity-devices
     rules:

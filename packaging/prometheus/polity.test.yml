@@ -197,6 +197,38 @@ tests:
               summary: "Nodes gave different results for a task"
               description: "See the verdict with: polity ledger disputes"
 
+  - name: PolitySlurmAllocatorPaused
+    interval: 1m
+    input_series:
+      - { series: 'polity_slurm_allocators{state="active",instance="healthy"}', values: 1+0x40 }
+      - { series: 'polity_slurm_allocators{state="paused",instance="healthy"}', values: 0+0x40 }
+      - { series: 'polity_slurm_allocators{state="paused",instance="faulty"}', values: 1+0x40 }
+    alert_rule_test:
+      - { alertname: PolitySlurmAllocatorPaused, eval_time: 1m }
+      - alertname: PolitySlurmAllocatorPaused
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { instance: faulty, severity: warning, state: paused }
+            exp_annotations:
+              summary: "A Slurm allocator is paused after repeated failures"
+              description: "See why with: polity slurm list"
+
+  - name: PolitySlurmAllocatorBlocked
+    interval: 1m
+    input_series:
+      - { series: 'polity_slurm_allocators{state="active",instance="healthy"}', values: 1+0x40 }
+      - { series: 'polity_slurm_allocators{state="blocked",instance="healthy"}', values: 1+0x20 0 1+0x18 }
+      - { series: 'polity_slurm_allocators{state="blocked",instance="faulty"}', values: 1+0x40 }
+    alert_rule_test:
+      - { alertname: PolitySlurmAllocatorBlocked, eval_time: 29m }
+      - alertname: PolitySlurmAllocatorBlocked
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { instance: faulty, severity: warning, state: blocked }
+            exp_annotations:
+              summary: "A Slurm allocator cannot submit allocations"
+              description: "See why with: polity slurm list"
+
   - name: PolityDevicesOffline
     interval: 1m
     input_series:
