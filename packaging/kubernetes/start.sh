@@ -11,7 +11,8 @@ fi
 
 {
     echo "labels.name = \"$POD_NAME\""
-    cat /etc/polity/config.toml
+    # A byte order mark is valid only at the start of a file.
+    LC_ALL=C sed '1s/^\xEF\xBB\xBF//' /etc/polity/config.toml
 } > "$POLITY_DATA/config.toml"
 
 case $POD_IP in
