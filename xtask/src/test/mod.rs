@@ -34,10 +34,27 @@ struct Build {
 }
 
 impl Build {
+    /// The wanted test programs of all crates, in the build that also checks lints.
+    fn of_workspace(project: &Project, is_wanted: impl Fn(&str) -> bool) -> Self {
+        let programs = project.members.iter().flat_map(Member::test_programs);
+        let programs = programs.filter(|program| is_wanted(&program.name));
+        Self { options: LINTED.into(), programs: programs.map(Target::option).collect() }
+    }
+
     /// Cargo's options for some of the programs.
     fn line(&self, is_wanted: impl Fn(&str) -> bool) -> String {
         let programs = self.programs.iter().filter(|program| is_wanted(program));
         programs.fold(self.options.clone(), |line, program| line + " " + program)
+    }
+
+    /// The cargo commands that run the programs without nextest. As in `.config/nextest.toml`, a
+    /// failure stops no other test, and at most two tests of whole nodes run at once.
+    fn lines_without_nextest(&self) -> Vec<String> {
+        let whole_nodes = format!("--test {WHOLE_NODES}");
+        let others = (self.line(|program| program != whole_nodes), "--");
+        let nodes = (self.line(|program| program == whole_nodes), "-- --test-threads 2");
+        let commands = [others, nodes].into_iter().filter(|(line, _)| *line != self.options);
+        commands.map(|(line, end)| format!("test {line} --no-fail-fast {end}")).collect()
     }
 }
 
@@ -53,7 +70,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     }
 }
 
-/// Runs everything that the continuous integration runs.
+/// Runs everything that CI runs.
 fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     // Installations wait for the network, and the build uses that time.
     let build = format!("build {LINTED} --all-targets --keep-going");
@@ -68,8 +85,7 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     python::install_if_outdated(project, steps, LINTED)?;
     models::install(project, steps, LINTED)?;
     let tests = |steps: &mut Steps| {
-        let programs = ["--lib", "--bins", "--test *"].map(String::from).into();
-        let build = Build { options: LINTED.into(), programs };
+        let build = Build::of_workspace(project, |_| true);
         test_rust(steps, &build, &environment, &without_peer_tests())?;
         steps.side_by_side(
             |steps| {
@@ -86,9 +102,7 @@ fn run_all(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
 
 /// As [`run_all`], without whole nodes, Python and browsers.
 fn run_quick(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
-    let programs = project.members.iter().flat_map(Member::test_programs);
-    let programs = programs.filter(|program| program.name != WHOLE_NODES);
-    let build = Build { options: LINTED.into(), programs: programs.map(Target::option).collect() };
+    let build = Build::of_workspace(project, |name| name != WHOLE_NODES);
     let line = format!("test {} --no-run", build.line(|_| true));
     let title = "build, lints and links in the documentation";
     let environment = steps.while_cargo_runs(title, &line, |steps| {
@@ -109,8 +123,7 @@ fn run_quick(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
 fn run_peers(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let needed = Selection::of(project, PEER_TESTS)?.tools;
     let environment = tools::set_up(project, steps, needed)?;
-    let build =
-        Build { options: LINTED.into(), programs: [format!("--test {WHOLE_NODES}")].into() };
+    let build = Build::of_workspace(project, |name| name == WHOLE_NODES);
     test_rust(steps, &build, &environment, PEER_TESTS)
 }
 
@@ -125,9 +138,15 @@ fn run_named(project: &Project, steps: &mut Steps, names: &[&str]) -> anyhow::Re
         models::install(project, steps, PLAIN)?;
     }
     // One command for each crate: `--lib` would build the unit tests of every selected crate.
-    let run = |build| test_rust(steps, build, &environment, names).err();
+    run_to_the_end(
+        selection.builds.iter().map(|build| test_rust(steps, build, &environment, names)),
+    )
+}
+
+/// Consumes all results, even after a failure, and reports the failures together.
+fn run_to_the_end(results: impl Iterator<Item = anyhow::Result<()>>) -> anyhow::Result<()> {
     let failures: Vec<_> =
-        selection.builds.iter().filter_map(run).map(|error| format!("{error:#}")).collect();
+        results.filter_map(Result::err).map(|error| format!("{error:#}")).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
@@ -155,17 +174,28 @@ fn test_rust(
         vec![format!("nextest run {} --test-threads {threads} --", build.line(|_| true))]
     } else {
         eprintln!("\ncargo-nextest is not installed; plain `cargo test` runs the tests instead");
-        // A test of whole nodes is many threads, so integration tests run one at a time.
-        let kinds = [(false, "--"), (true, "-- --test-threads 1")].into_iter();
-        let line = |(is_integration, end)| {
-            let options = build.line(|program| program.starts_with("--test ") == is_integration);
-            (options != build.options).then(|| format!("test {options} {end}"))
-        };
-        kinds.filter_map(line).collect()
+        build.lines_without_nextest()
     };
-    for line in lines {
+    run_to_the_end(lines.into_iter().map(|line| {
         let mut tests = steps.cargo(&line);
-        steps.run("tests", tests.args(filters).envs(environment.clone()))?;
+        steps.run("tests", tests.args(filters).envs(environment.clone()))
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Build;
+
+    #[test]
+    fn without_nextest_only_whole_nodes_are_limited_to_two_threads() {
+        let lines = |programs: &[&str]| {
+            let programs = programs.iter().copied().map(String::from).collect();
+            Build { options: "--workspace".into(), programs }.lines_without_nextest()
+        };
+        let others = "test --workspace --lib --test rules --no-fail-fast --";
+        let nodes = "test --workspace --test processes --no-fail-fast -- --test-threads 2";
+        assert_eq!(lines(&["--lib", "--test processes", "--test rules"]), [others, nodes]);
+        assert_eq!(lines(&["--lib", "--test rules"]), [others]);
+        assert_eq!(lines(&["--test processes"]), [nodes]);
     }
-    Ok(())
 }
