@@ -126,7 +126,7 @@ const BUGS: &[PlantedBug] = &[
         replacement: "if record.is_open() && (has_ruled || !has_ruled) {",
     },
     PlantedBug {
-        effect: "a node that is no validator rules about a dispute",
+        effect: "a node that is not a validator rules about a dispute",
         file: "ledger/src/handle/verdict.rs",
         original: "if ledger.validators.binary_search(&by).is_err() {",
         replacement: "if false {",
@@ -290,11 +290,12 @@ fn copy_dir(from: &Path, to: &Path) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{BUGS, failed_test};
-    use std::{collections::BTreeSet, fs, path::Path};
+    use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
     #[test]
     fn the_original_code_of_every_bug_occurs_once() {
-        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
+        let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+        let crates = here.join("../crates");
         let different: BTreeSet<_> = BUGS.iter().map(|bug| bug.effect).collect();
         assert_eq!(different.len(), BUGS.len());
         for bug in BUGS {

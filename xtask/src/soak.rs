@@ -43,7 +43,8 @@ impl Options {
         let mut args = args.iter();
         while let Some(name) = args.next() {
             let value = args.next().with_context(|| format!("{name} needs a number"))?;
-            let number = value.parse().with_context(|| format!("{name} {value} is no number"))?;
+            let number =
+                value.parse().with_context(|| format!("{name} {value} is not a number"))?;
             match name.as_str() {
                 "--kills" => options.scenario = Scenario::Kills(number),
                 "--cluster" => options.scenario = Scenario::Cluster(number),
@@ -108,7 +109,8 @@ mod tests {
 
     #[test]
     fn the_tests_exist_under_these_names() {
-        let tests = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/node/tests");
+        let here = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it");
+        let tests = std::path::Path::new(&here).join("../crates/node/tests");
         for name in [super::KILLS, super::CHAOS] {
             let (module, function) = name.rsplit_once("::").expect("the test is in a module");
             let file = tests.join(module.replace("::", "/")).with_extension("rs");

@@ -1,5 +1,5 @@
 //! The form of every Rust file: a first line that says what the file is for, a bounded length, no
-//! `unsafe` outside the listed files, and no disabled test.
+//! `unsafe` outside the listed files, no disabled test, and no compiled-in path of the checkout.
 
 use crate::{
     assert_rule,
@@ -118,5 +118,21 @@ fn no_test_is_ignored() {
         let found = lines.filter(|(_, line)| line.trim_start().starts_with(attribute));
         violations.extend(found.map(|(index, _)| format!("{}:{}", file.path, index + 1)));
     }
-    assert_rule("An ignored test checks nothing. Repair it or delete it:", violations);
+    assert_rule("An ignored test checks nothing. Fix it or delete it:", violations);
+}
+
+#[test]
+fn no_file_compiles_in_the_path_of_the_checkout() {
+    let call = concat!("env!(", "\"CARGO_MANIFEST_DIR\")");
+    let mut violations = Vec::new();
+    // The test run only lints the fuzzer, which is quick.
+    for file in files(&DIRECTORIES).iter().filter(|file| !file.path.starts_with("fuzz/")) {
+        let found = file.text.lines().enumerate().filter(|(_, line)| line.contains(call));
+        violations.extend(found.map(|(index, _)| format!("{}:{}", file.path, index + 1)));
+    }
+    assert_rule(
+        "Read CARGO_MANIFEST_DIR with `std::env::var_os`. With `env!`, cargo rebuilds the crate in \
+         every new clone:",
+        violations,
+    );
 }
