@@ -11,7 +11,7 @@ use std::{
 /// The first command starts the node, and dropping this value stops it.
 pub(crate) struct BackgroundNode {
     polity: PathBuf,
-    /// The directory of all data of the user.
+    /// The user's `XDG_DATA_HOME`.
     home: PathBuf,
 }
 

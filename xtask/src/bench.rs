@@ -157,8 +157,8 @@ impl Options {
                 other => {
                     let names = BENCHES.map(|(name, _)| name).join(", ");
                     bail!(
-                        "{other} is no bench; there are {names}; and --quick, --debug, --no-build, \
-                         --summary, --nodes N, --dir DIR"
+                        "{other} is not a bench; benches: {names}; options: --quick, --debug, \
+                         --no-build, --summary, --nodes N, --dir DIR"
                     )
                 }
             }
@@ -181,7 +181,7 @@ impl Options {
     }
 }
 
-/// Runs the benches. If one fails, the others run all the same.
+/// Runs the benches. If one fails, the others still run.
 pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyhow::Result<()> {
     let options = Options::parse(args)?;
     if options.build {

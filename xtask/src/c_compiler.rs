@@ -2,7 +2,7 @@
 
 use crate::{
     project::Project,
-    setup::{apt, is_root},
+    setup::{apt, can_install},
     steps::{Steps, succeeds},
 };
 use anyhow::{Context as _, bail};
@@ -43,7 +43,7 @@ impl CCompiler {
              elsewhere: unpack wasi-sdk and set WASI_SDK_PATH to its directory",
             PACKAGES[0].join(" ")
         );
-        if !is_root() || !succeeds(Command::new("apt-get").arg("--version")) {
+        if !can_install() {
             bail!(instructions);
         }
         install(steps)?;

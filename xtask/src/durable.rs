@@ -182,8 +182,7 @@ impl<'a> Scenario<'a> {
 
     /// Prints the peak memory of a node so far.
     fn print_memory_of(&self, index: usize) -> anyhow::Result<()> {
-        let path = format!("/proc/{}/status", self.network.nodes[index].pid());
-        let status = fs::read_to_string(&path).context(path)?;
+        let status = self.network.nodes[index].proc_file("status")?;
         let mib = peak_kib(&status)? >> 10;
         println!("node {}: at most {mib} MiB of memory", index + 1);
         Ok(())

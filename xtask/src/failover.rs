@@ -39,8 +39,6 @@ const DONE_BEFORE_KILL: usize = 200;
 const LIMIT: Duration = Duration::from_secs(600);
 /// The verifications of the jobs, in turn.
 const VERIFICATIONS: [&str; 2] = ["single", "2of3"];
-/// A program that ends at once, with exit code 0.
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
@@ -63,7 +61,8 @@ impl Options {
                 continue;
             }
             let value = args.next().with_context(|| format!("{name} needs a value"))?;
-            let number = || value.parse().with_context(|| format!("{name} {value} is no number"));
+            let number =
+                || value.parse().with_context(|| format!("{name} {value} is not a number"));
             match name.as_str() {
                 "--kills" => options.kills = number()?,
                 "--machines" => options.machines = number()?,
@@ -96,7 +95,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             BenchEnv::new(project, &dir, false)?
         }
     };
-    let program = trivial::write_wasm(&env.new_dir("program")?, "nothing", NOTHING)?;
+    let program = trivial::write_empty_program(&env.new_dir("program")?)?;
     let mut cluster = OwnerCluster::start(&env, OTHER_OWNERS + 1, machines)?;
     eprintln!("{machines} machines of one owner, and {OTHER_OWNERS} of other owners");
     let mut delays = Vec::new();
@@ -138,7 +137,7 @@ struct Delay {
     longest_before: Duration,
     /// Number of tasks that had started and were not done at the kill.
     tasks: usize,
-    /// Number of live nodes that the home took for lost.
+    /// Number of live nodes that the home considered lost.
     falsely_lost: usize,
 }
 
@@ -151,7 +150,7 @@ impl fmt::Display for Delay {
             f,
             "{reassigned:.2} s until the tasks of the dead machine had started on another one, \
              {all_done:.2} s until all {tasks} tasks that had started were done (before the kill the \
-             longest took {longest_before:.2} s); {falsely_lost} live nodes were taken for lost"
+             longest took {longest_before:.2} s); {falsely_lost} live nodes were considered lost"
         )
     }
 }
@@ -200,7 +199,7 @@ struct TaskHistory {
     /// For each task the nodes that started it.
     started: BTreeMap<u64, Vec<(Instant, String)>>,
     done: BTreeMap<u64, Instant>,
-    /// Nodes that the home took for lost.
+    /// Nodes that the home considered lost.
     lost: Vec<(Instant, String)>,
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn build_rust(project: &Project, steps: &mut Steps) -> anyhow::Result
     Ok(())
 }
 
-/// Builds a Rust guest for each of the targets, whose files get these endings of their names.
+/// Builds a Rust guest for each of the targets, each given with the suffix of its file name.
 fn build_crate(
     project: &Project,
     steps: &mut Steps,

@@ -59,7 +59,7 @@ impl Included {
         steps.run("libraries", fetch.current_dir(&directory))?;
         let home = PathBuf::from(env::var_os("HOME").context("HOME is not set")?);
         let cargo_home = env::var_os("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
-        // Messages of panics name source files. Of the prefixes that match, the last one counts.
+        // Panic messages name source files. The last matching prefix wins.
         let prefixes = [vec![home], entries(&cargo_home.join("registry/src"))?].concat();
         let flags = prefixes.iter().map(|path| format!("--remap-path-prefix={}=", path.display()));
         let flags: Vec<_> = flags.chain([self.rustc_flag.into()]).collect();

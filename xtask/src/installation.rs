@@ -39,7 +39,7 @@ mod tests {
         let mut install = |version: &str, fails: bool| {
             let installed = install_once(&directory, version, || {
                 runs += 1;
-                assert_eq!(fs::read_dir(&directory)?.count(), 0, "it starts anew");
+                assert_eq!(fs::read_dir(&directory)?.count(), 0, "it starts empty");
                 fs::write(directory.join("program"), version)?;
                 if fails { bail!("no network") } else { Ok(()) }
             });

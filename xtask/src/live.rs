@@ -51,8 +51,6 @@ pack_bytes = 67108864
 repair_pause_ms = 30000
 grace_ms = 120000
 ";
-/// A program that ends at once, with exit code 0.
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
@@ -75,7 +73,8 @@ impl Options {
                 continue;
             }
             let value = args.next().with_context(|| format!("{name} needs a value"))?;
-            let number = || value.parse().with_context(|| format!("{name} {value} is no number"));
+            let number =
+                || value.parse().with_context(|| format!("{name} {value} is not a number"));
             match name.as_str() {
                 "--minutes" => options.minutes = number()?,
                 "--nodes" => options.nodes = number()? as usize,
@@ -114,7 +113,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let network = LocalNetwork::start_founded(&env, &homes, genesis)?;
     let end = Instant::now() + Duration::from_secs(options.minutes * 60);
     let (report, result) = run_network(&env, network, (seed, end))?;
-    // The report is written also after a failure, when it is needed most.
+    // The report is written even after a failure, when it is needed most.
     report.write_to(&report_dir)?;
     result?;
     report.print_and_check()
@@ -135,7 +134,7 @@ fn run_network(
     network: LocalNetwork,
     (seed, end): (u64, Instant),
 ) -> anyhow::Result<(Report, anyhow::Result<()>)> {
-    let program = trivial::write_wasm(&env.new_dir("program")?, "nothing", NOTHING)?;
+    let program = trivial::write_empty_program(&env.new_dir("program")?)?;
     let homes: Vec<PathBuf> = network.nodes.iter().map(|node| node.data.clone()).collect();
     let logs = network.nodes.iter().map(|node| node.log_path().to_path_buf()).collect();
     let nodes = Mutex::new(network.nodes);
@@ -203,7 +202,7 @@ impl Report {
             fs::write(&path, text).with_context(|| path.display().to_string())
         };
         write("soak.svg", chart::draw(&self.snapshots))?;
-        write("looks.csv", usage::csv(&self.snapshots))?;
+        write("usage.csv", usage::csv(&self.snapshots))?;
         write("failures.txt", self.load.failures().join("\n\n"))?;
         for log in &self.logs {
             let name = log.file_name().context("a log file has no name")?;

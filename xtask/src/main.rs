@@ -46,7 +46,7 @@ use steps::Steps;
 const HELP: &str = "\
 Every project command.
 
-    cargo xtask test            runs all checks and tests, as the continuous integration does
+    cargo xtask test            runs all checks and tests, as CI does
     cargo xtask test NAME…      builds and runs only the Rust tests whose names contain one of these
     cargo xtask test --quick    leaves out whole nodes, Python and browsers
     cargo xtask test --peers    runs the long comparisons with outside programs, such as Helia
@@ -54,16 +54,16 @@ Every project command.
     cargo xtask fix             corrects formatting, and lints that clippy can correct
     cargo xtask features        updates the list of features that the tests of all crates share
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
-    cargo xtask stages          builds the ready-made stages of flows to the file that polity includes
-    cargo xtask verifier        builds the program inside verify.html to the file that polity includes
+    cargo xtask stages          builds the ready-made stages of flows, which polity includes
+    cargo xtask verifier        builds the program inside verify.html, which polity includes
     cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
-    cargo xtask python          makes the interpreters for scripts, and checks the CID of Python's
+    cargo xtask python          builds the interpreters for scripts, and checks Python's CID
     cargo xtask python --test   runs only the tests that need numpy and pandas
     cargo xtask python --released
-                                checks that the released interpreter can still be made
+                                checks that the released interpreter can still be built
     cargo xtask python --suites [LIBRARY]… [--minutes N] [--cases N] [--jobs N]
-                                runs the own tests of pandas, numpy, scipy and sklearn in it
+                                runs the test suites of pandas, numpy, scipy and sklearn in it
     cargo xtask models [--pin]  builds and installs the model programs; checks or writes their CIDs
     cargo xtask engines [COMMIT]
                                 compares outputs and fuel under this wasmtime and that of a commit
@@ -79,7 +79,7 @@ Every project command.
     cargo xtask durable [--mib N] [--no-build] [--dir DIR]
                                 spreads 1 GiB over six nodes (4+2), kills two, reads and repairs it
     cargo xtask failover [--kills N] [--machines N] [--polity FILE] [--no-build] [--dir DIR]
-                                kills the leader of a cluster again and again; prints the delay of tasks
+                                kills the leader of a cluster repeatedly; prints the delay of tasks
     cargo xtask live [--minutes N] [--nodes N] [--seed S] [--no-build] [--dir DIR]
                                 runs ten nodes for an hour under mixed load and faults; draws a chart
     cargo xtask bench [NAME]… [--summary] [--quick] [--debug] [--nodes N] [--no-build] [--dir DIR]
@@ -125,7 +125,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
             | "python"
     ) && !rest.is_empty()
     {
-        bail!("{command} takes no arguments; `cargo xtask` prints the commands");
+        bail!("{command} takes no arguments; for help, run: cargo xtask");
     }
     if matches!(command, "help" | "--help" | "-h") {
         return help();
@@ -155,7 +155,7 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "fuzz" => fuzz::run(&project, &mut steps, rest)?,
         "soak" => soak::run(&project, &mut steps, rest)?,
         "demo" => match demo::run(&project, &mut steps, rest)? {},
-        unknown => bail!("no command {unknown}; `cargo xtask` prints the commands"),
+        unknown => bail!("unknown command {unknown}; for the list, run: cargo xtask"),
     }
     steps.summary();
     Ok(ExitCode::SUCCESS)

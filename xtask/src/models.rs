@@ -30,7 +30,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         let (built, tool) = (build(project, steps)?, build_tool(project, steps, PLAIN)?);
         for name in PROGRAMS {
             let (pin, cid) = (pin_file(project, name), cid_of(steps, &tool, &built, name)?);
-            // A new time of the file would make cargo build `polity` again.
+            // A new modification time would make cargo rebuild `polity`.
             if !fs::read_to_string(&pin).is_ok_and(|pinned| pinned.trim() == cid) {
                 fs::write(&pin, cid + "\n").with_context(|| pin.display().to_string())?;
             }
@@ -52,7 +52,7 @@ pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<Path
     Ok(built)
 }
 
-/// Builds, checks, installs and compiles what is outdated. `options` tell cargo which debug build
+/// Builds, checks, installs and compiles outdated programs. `options` tell cargo which debug build
 /// compiles.
 pub(crate) fn install(project: &Project, steps: &mut Steps, options: &str) -> anyhow::Result<()> {
     let (built, tool) = (build(project, steps)?, build_tool(project, steps, options)?);
@@ -68,7 +68,7 @@ pub(crate) fn install(project: &Project, steps: &mut Steps, options: &str) -> an
         );
         let program = wasm(&project.interpreters(), name);
         copy(&wasm(&built, name), &program)?;
-        // Any file in the directory of `polity` leads to what is installed with it.
+        // The tool finds the installed files from any path beside `polity`.
         let beside_polity = project.target.join("debug/xtask");
         if !succeeds(steps.command(&tool).arg("is-packaged").arg(beside_polity).arg(cid)) {
             let mut package = steps.command(&tool);

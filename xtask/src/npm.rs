@@ -2,7 +2,7 @@
 
 use crate::{
     installation::install_once,
-    setup::{apt, is_root},
+    setup::{can_install, install_packages},
     steps::{Steps, succeeds},
 };
 use anyhow::{Context as _, bail, ensure};
@@ -39,7 +39,7 @@ pub(crate) fn find_or_install(
             fs::write(built.join(file), content).with_context(|| built.display().to_string())?;
         }
         // `npm ci` refuses a lock file that lacks the packages for other platforms, and only a
-        // machine that can download these packages can list them. `npm install` takes the same
+        // machine that can download these packages can list them. `npm install` uses the same
         // versions and checks the same hashes.
         let mut install = steps.command("npm");
         install.args(["install", "--no-save", "--no-audit", "--no-fund", "--no-update-notifier"]);
@@ -57,13 +57,10 @@ fn find_or_install_node(steps: &mut Steps) -> anyhow::Result<()> {
          again:\n  Debian, Ubuntu: apt-get install {PACKAGES}"
     );
     if major().is_none() || !npm() {
-        if !is_root() || !succeeds(Command::new("apt-get").arg("--version")) {
+        if !can_install() {
             bail!(instructions);
         }
-        let mut update = apt(steps, "update");
-        steps.run("Debian's list of packages", &mut update)?;
-        let mut install = apt(steps, &format!("install --no-install-recommends {PACKAGES}"));
-        steps.run("Node.js and npm", &mut install)?;
+        install_packages(steps, "Node.js and npm", PACKAGES)?;
     }
     let found = major().context(instructions.clone())?;
     ensure!(found >= NODE_MAJOR && npm(), "found Node.js {found}, but {instructions}");

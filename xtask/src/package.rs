@@ -49,7 +49,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
 /// Writes the completions and manual pages of the binary to the directory where the package expects
 /// them. Removes those of an older binary.
 fn write_assets(binary: &Path, into: &Path) -> anyhow::Result<()> {
-    ensure!(binary.is_file(), "{} is not there; leave --no-build out", binary.display());
+    ensure!(binary.is_file(), "{} is missing; leave out --no-build", binary.display());
     if into.exists() {
         fs::remove_dir_all(into).with_context(|| into.display().to_string())?;
     }

@@ -29,7 +29,7 @@ pub(crate) struct Target {
     kind: Vec<String>,
     /// Its first source file.
     pub(crate) src_path: PathBuf,
-    /// Whether `cargo test` makes a test program of it.
+    /// Whether `cargo test` builds a test program from it.
     test: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The command `python`: makes the users' interpreter, with numpy and pandas, compiles it ahead, and
-//! tests it.
+//! The command `python`: builds the users' interpreter, with numpy and pandas, compiles it ahead,
+//! and tests it.
 
 use crate::{
     debug_build::{self, PLAIN},
@@ -17,7 +17,7 @@ use std::{
 };
 
 const USAGE: &str = "usage: cargo xtask python [--test | --released | --suites [OPTION]…]";
-/// The CIDs of the interpreter and of the released one. Every machine makes the same bytes.
+/// The CIDs of the interpreter and of the released one. The build is reproducible.
 const CID: &str = include_str!("../../python/interpreter/python.cid").trim_ascii();
 const RELEASED_CID: &str = include_str!("../../python/interpreter/f90a517/python.cid").trim_ascii();
 /// The publisher's own runner for the unchanged interpreter needs this.
@@ -47,7 +47,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     }
 }
 
-/// Makes the interpreter for the debug build of `polity`, unless the target directory has one that
+/// Builds the interpreter for the debug build of `polity`, unless the target directory has one that
 /// this engine runs. `options` tell cargo which build that is.
 pub(crate) fn install_if_outdated(
     project: &Project,
@@ -67,9 +67,9 @@ pub(crate) fn install_if_outdated(
     install(project, steps, &project.target.join("debug/examples/interpreter"))
 }
 
-/// The command that runs a script without a node, up to its limits.
+/// The command that runs a script without a node. The caller appends the limits.
 fn script_runner(project: &Project) -> [PathBuf; 3] {
-    // Any file in the directory of `polity` leads to what is installed with it.
+    // The runner finds the installed files from any path beside `polity`.
     let beside_polity = project.target.join("debug/xtask");
     [project.target.join("debug/examples/script"), beside_polity, CID.into()]
 }
@@ -128,7 +128,7 @@ fn compare_suites(project: &Project, steps: &mut Steps, options: &[String]) -> a
     steps.run("the libraries' own tests", &mut compare)
 }
 
-/// Replaces a file completely or not at all, because nodes may be reading it.
+/// Replaces a file atomically, because nodes may be reading it.
 pub(crate) fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     let draft = to.with_extension("new");
     fs::copy(from, &draft).with_context(|| draft.display().to_string())?;

@@ -4,7 +4,7 @@ use crate::{
     installation::install_once,
     models,
     project::Project,
-    setup::{apt, is_root},
+    setup::{can_install, install_packages},
     steps::{Steps, succeeds},
 };
 use anyhow::{Context as _, bail, ensure};
@@ -18,9 +18,9 @@ use std::{
 const PYTHON: (u32, u32) = (3, 10);
 /// Debian's packages with Python, and with what `python3 -m venv` needs.
 const PACKAGES: &str = "python3 python3-venv";
-/// Files beside the package that belong into its wheel.
+/// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
-/// Scripts and their directories that follow the rules of the package, from its directory.
+/// Scripts and their directories that get the package's checks, relative to `python/`.
 const SCRIPTS: [&str; 14] = [
     "../bench/models",
     "../crates/client/src/training",
@@ -53,7 +53,7 @@ const TIME: &str = "946684800";
 /// Not in `requirements.txt`, because it demands older versions of numpy and pandas than it needs.
 const PYCANON: &str = "pycanon==1.3.6";
 
-/// Checks and tests the package with the program that the tests before built.
+/// Checks and tests the package with the program that the Rust tests built.
 pub(crate) fn test(
     project: &Project,
     steps: &mut Steps,
@@ -140,7 +140,7 @@ pub(crate) fn wheel(
     Ok(path)
 }
 
-/// Makes a wheel of the unpacked one in `directory/name`, beside it.
+/// Packs `directory/name` into a wheel in `directory`.
 pub(crate) fn pack(
     project: &Project,
     steps: &mut Steps,
@@ -171,7 +171,7 @@ fn copy_sources(root: &Path, into: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The wheel's name for machines on which a binary runs: it contains the oldest glibc.
+/// The wheel's platform tag, which names the oldest glibc that the binary runs on.
 fn platform(binary: &Path) -> anyhow::Result<String> {
     let objdump = |flag| {
         let output = Command::new("objdump").arg(flag).arg(binary).output();
@@ -201,8 +201,7 @@ pub(crate) fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<Pa
     environment(steps, &project.target.join("python-tools"), &versions)
 }
 
-/// Makes a virtual environment with the packages that `versions` lists, and returns the directory of
-/// its programs.
+/// Creates a virtual environment with the packages that `versions` lists, and returns its `bin`.
 pub(crate) fn environment(
     steps: &mut Steps,
     directory: &Path,
@@ -225,11 +224,8 @@ pub(crate) fn environment(
 /// Makes sure that Python can create environments, and returns its version.
 pub(crate) fn find_or_install_python(steps: &mut Steps) -> anyhow::Result<String> {
     let complete = || succeeds(Command::new("python3").args(["-c", "import ensurepip, venv"]));
-    if !complete() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
-        steps.run("Debian's list of packages", &mut apt(steps, "update"))?;
-        let line = format!("install --no-install-recommends {PACKAGES}");
-        let mut install = apt(steps, &line);
-        steps.run("Python", &mut install)?;
+    if !complete() && can_install() {
+        install_packages(steps, "Python", PACKAGES)?;
     }
     let (major, minor) = PYTHON;
     let version = Command::new("python3").arg("--version").output().ok();

@@ -34,7 +34,7 @@ fn targets_of(text: &str) -> Option<Vec<&str>> {
     Some(list.split(',').map(|name| name.trim().trim_matches('"')).collect())
 }
 
-/// An apt-get command with the words of `line` as arguments. Only root can run it ([`is_root`]).
+/// An apt-get command with the words of `line` as arguments. See [`can_install`].
 pub(crate) fn apt(steps: &Steps, line: &str) -> Command {
     let mut command = steps.command("apt-get");
     command
@@ -44,9 +44,19 @@ pub(crate) fn apt(steps: &Steps, line: &str) -> Command {
     command
 }
 
-/// Whether this user is root, and so may install packages.
-pub(crate) fn is_root() -> bool {
-    Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout.trim_ascii() == b"0")
+/// Whether this user is root, and the system has apt-get.
+pub(crate) fn can_install() -> bool {
+    let user = Command::new("id").arg("-u").output();
+    user.is_ok_and(|output| output.stdout.trim_ascii() == b"0")
+        && succeeds(Command::new("apt-get").arg("--version"))
+}
+
+/// Updates the package lists, and installs Debian packages. Spaces separate their names.
+pub(crate) fn install_packages(steps: &mut Steps, title: &str, names: &str) -> anyhow::Result<()> {
+    let mut update = apt(steps, "update");
+    steps.run("Debian's list of packages", &mut update)?;
+    let mut install = apt(steps, &format!("install --no-install-recommends {names}"));
+    steps.run(title, &mut install)
 }
 
 /// The directory of the Rust toolchain.

@@ -1,5 +1,4 @@
-//! Interpreters that need not be made: CPython without scientific packages, with which tests run scripts,
-//! and QuickJS-ng.
+//! Prebuilt interpreters for tests: CPython without scientific packages, and QuickJS-ng.
 
 use crate::{included::entries, project::Project, steps::Steps, wheels};
 use anyhow::Context as _;
@@ -29,7 +28,7 @@ pub(crate) fn set_up(
     Ok([("POLITY_PYTHON", programs.join(PYTHON)), ("POLITY_JAVASCRIPT", programs.join(JAVASCRIPT))])
 }
 
-/// Compiles CPython once for the debug build of `polity`, so that the node of each test need not.
+/// Compiles CPython once for the debug build of `polity`, instead of in each test's node.
 /// `options` tell cargo which build that is.
 pub(crate) fn compile_ahead(
     project: &Project,

@@ -143,7 +143,7 @@ impl Steps {
         String::from_utf8(output.stdout).with_context(|| title.to_owned())
     }
 
-    /// Runs one step to its end and returns its exit status, also if it failed.
+    /// Runs one step to its end and returns its exit status, even if it failed.
     pub(crate) fn status(
         &mut self,
         title: &str,
@@ -162,7 +162,7 @@ impl Steps {
         for (title, time) in &self.done {
             eprintln!("{:>7.1} s  {title}", time.as_secs_f64());
         }
-        eprintln!("all well");
+        eprintln!("all steps succeeded");
     }
 }
 
@@ -174,7 +174,7 @@ fn check_status(title: &str, command: &Command, status: ExitStatus) -> anyhow::R
     if status.success() {
         return Ok(());
     }
-    // Other steps may go on printing for minutes.
+    // Other steps may keep printing for minutes.
     eprintln!("\n==> FAILED: {title}");
     let directory = command.get_current_dir().unwrap_or(Path::new(".")).display();
     bail!("{title}: {status}; see above\n  the step was, in {directory}: {}", command_line(command))

@@ -6,7 +6,7 @@ use crate::{
     installation::install_once,
     project::Project,
     python_package::find_or_install_python,
-    setup::{apt, is_root},
+    setup::{apt, can_install, install_packages},
     steps::{Steps, succeeds},
 };
 use anyhow::{Context as _, bail};
@@ -53,11 +53,8 @@ pub(crate) fn find_or_install(steps: &mut Steps) -> anyhow::Result<()> {
         ];
         tools.into_iter().find(|(tool, arg)| !succeeds(Command::new(tool).arg(arg)))
     };
-    if missing().is_some() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
-        let mut update = apt(steps, "update");
-        steps.run("Debian's list of packages", &mut update)?;
-        let mut install = apt(steps, &format!("install --no-install-recommends {PACKAGES}"));
-        steps.run("tools for the tests", &mut install)?;
+    if missing().is_some() && can_install() {
+        install_packages(steps, "tools for the tests", PACKAGES)?;
     }
     if let Some((tool, _)) = missing() {
         bail!("`{tool}` is missing. Debian, Ubuntu: apt-get install {PACKAGES}");
@@ -89,7 +86,7 @@ pub(crate) fn find_or_install_servers(steps: &mut Steps) -> anyhow::Result<()> {
         servers.chain(for_boxes).chain((!has_clients).then_some(CLIENTS)).collect::<Vec<_>>()
     };
     let packages = missing();
-    if !packages.is_empty() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
+    if !packages.is_empty() && can_install() {
         install_without_services(steps, &packages)?;
     }
     if let packages @ [_, ..] = &missing()[..] {
@@ -116,7 +113,7 @@ pub(crate) fn install_s3_server(project: &Project, steps: &mut Steps) -> anyhow:
     })
 }
 
-/// The services of the new packages start neither now nor with the machine.
+/// The services of the new packages start neither now nor at boot.
 fn install_without_services(steps: &mut Steps, packages: &[&str]) -> anyhow::Result<()> {
     let mut update = apt(steps, "update");
     steps.run("Debian's list of packages", &mut update)?;
@@ -135,7 +132,7 @@ fn install_without_services(steps: &mut Steps, packages: &[&str]) -> anyhow::Res
     installed?;
     for service in packages.iter().filter(|package| SERVERS.contains(package)) {
         let mut disable = steps.command("/usr/sbin/update-rc.d");
-        steps.run("no start of a server with the machine", disable.args([service, "disable"]))?;
+        steps.run("disabling a server at boot", disable.args([service, "disable"]))?;
     }
     Ok(())
 }

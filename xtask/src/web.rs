@@ -3,7 +3,7 @@
 use crate::{
     debug_build, helia, npm,
     project::Project,
-    setup::{apt, is_root},
+    setup::{can_install, install_packages},
     small_interpreters,
     steps::{Steps, succeeds},
 };
@@ -23,11 +23,8 @@ pub(crate) struct WebTools {
 impl WebTools {
     pub(crate) fn find_or_install(project: &Project, steps: &mut Steps) -> anyhow::Result<Self> {
         let has_browser = || succeeds(Command::new("chromium").arg("--version"));
-        if !has_browser() && is_root() && succeeds(Command::new("apt-get").arg("--version")) {
-            let mut update = apt(steps, "update");
-            steps.run("Debian's list of packages", &mut update)?;
-            let mut install = apt(steps, "install --no-install-recommends chromium");
-            steps.run("Chromium", &mut install)?;
+        if !has_browser() && can_install() {
+            install_packages(steps, "Chromium", "chromium")?;
         }
         ensure!(has_browser(), "`chromium` is missing. Debian: apt-get install chromium");
         let source = project.root.join("web");

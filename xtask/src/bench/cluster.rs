@@ -25,8 +25,6 @@ use std::{
 const LIMIT: Duration = Duration::from_secs(900);
 /// How long the answer to one request may take.
 const MAX_ANSWER: Duration = Duration::from_secs(30);
-/// A program that ends at once, with exit code 0.
-const NOTHING: &str = r#"(module (memory (export "memory") 1) (func (export "_start")))"#;
 
 /// Measures a cluster of three machines.
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
@@ -115,7 +113,7 @@ impl<'a> OwnerCluster<'a> {
     /// Measures jobs of many tasks that do nothing.
     fn measure_sweeps(&self, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
         let tasks = self.env.full_or_quick(10_000, 1_000);
-        let program = trivial::write_wasm(&self.env.new_dir("program")?, "nothing", NOTHING)?;
+        let program = trivial::write_empty_program(&self.env.new_dir("program")?)?;
         let (leader, _) = self.leader()?;
         let mut figures = Vec::new();
         for wait in ["agreed", "final"] {

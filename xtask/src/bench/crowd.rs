@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 const HOLDERS: usize = 6;
 /// Machines that join at the same time.
 const JOIN_BATCH: usize = 48;
-/// A node may wait seconds for a core. With the default timeouts, its peers would take it for lost,
+/// A node may wait seconds for a core. With the default timeouts, its peers would consider it lost,
 /// and their new handshakes would add to the load.
 const CONFIG: &str = "\
 [network]

@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long it may take to make the ledger of a year, or to read it.
+/// How long it may take to generate the ledger of a year, or to read it.
 const LIMIT: Duration = Duration::from_secs(1_800);
 /// One block a minute.
 const IDLE_BLOCKS: u64 = 525_600;

@@ -254,13 +254,6 @@ impl Figure {
         Self { is_printed: true, ..self }
     }
 
-    /// Whether every goal is met.
-    #[cfg(test)]
-    fn is_met(&self) -> bool {
-        let is_met = |m: &Measurement| m.goal.is_none_or(|goal| goal.missed_by(m.value).is_none());
-        self.measurements.iter().all(is_met)
-    }
-
     fn verdict(&self) -> Vec<String> {
         let mut missed = Vec::new();
         let mut goals = 0;
@@ -317,7 +310,6 @@ mod tests {
             .goal("p95", Goal::AtMost(65.0))
             .compared_with(&baseline)
             .note("idle");
-        assert!(!figure.is_met());
         let [title, goal, measured, verdict, comparisons] = figure.cells();
         assert_eq!(title, "warm (idle)");
         assert_eq!(goal, "p50 ≤ 30.0 ms, p95 ≤ 65.0 ms");

@@ -88,16 +88,11 @@ fn usage_of_all(network: &LocalNetwork) -> anyhow::Result<Vec<NodeUsage>> {
 fn usage_of(node: &Node) -> anyhow::Result<NodeUsage> {
     Ok(NodeUsage {
         at: Instant::now(),
-        resident_bytes: resident_bytes(&node.proc_file("status")?)?,
+        resident_bytes: memory_bytes(&node.proc_file("status")?, "VmRSS")?,
         cpu_s: node.cpu_seconds()?,
         chain_bytes: size_of(&node.data.join("chain"))?,
         engine_bytes: size_of(&node.data.join("consensus"))?,
     })
-}
-
-/// Resident memory: `VmRSS` of proc_pid_status(5).
-fn resident_bytes(status: &str) -> anyhow::Result<f64> {
-    memory_bytes(status, "VmRSS")
 }
 
 /// A size in proc_pid_status(5).
@@ -149,14 +144,14 @@ pub(super) fn size_of(dir: &Path) -> anyhow::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{cpu_seconds, resident_bytes, size_of};
+    use super::{cpu_seconds, memory_bytes, size_of};
     use std::fs;
 
     #[test]
     fn memory_and_processor_time_are_parsed_from_proc() {
         let status = "Name:\tx\nVmRSS:\t    2048 kB\n";
-        assert_eq!(resident_bytes(status).expect("the text has VmRSS"), 2_097_152.0);
-        assert!(resident_bytes("Name:\tx\n").is_err());
+        assert_eq!(memory_bytes(status, "VmRSS").expect("the text has VmRSS"), 2_097_152.0);
+        assert!(memory_bytes("Name:\tx\n", "VmRSS").is_err());
         let stat = "7 (a) b) S 1 1 1 0 -1 4194304 100 0 0 0 150 50 9 9 20 0 12 0 100";
         assert_eq!(cpu_seconds(stat).expect("the text has all fields"), 2.0);
     }

@@ -92,8 +92,6 @@ fn run_jobs(
 }
 
 fn memory(network: &LocalNetwork, field: &str) -> anyhow::Result<Vec<f64>> {
-    let of = |node: &Node| {
-        memory_bytes(&fs::read_to_string(format!("/proc/{}/status", node.pid()))?, field)
-    };
+    let of = |node: &Node| memory_bytes(&node.proc_file("status")?, field);
     network.nodes.iter().map(of).collect()
 }

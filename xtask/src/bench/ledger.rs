@@ -106,7 +106,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     Ok(figures)
 }
 
-/// Measures a load while one of so many validators is replaced.
+/// Measures a load while one of the validators is replaced.
 pub(super) fn with_change(
     env: &BenchEnv,
     title: &'static str,

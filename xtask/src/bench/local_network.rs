@@ -152,7 +152,7 @@ impl LocalNetwork {
         lines.iter().map(|line| Self::start_joining(env, line, &files)).collect()
     }
 
-    /// Starts a polity of one owner, like that of the node in the background, with so many processes.
+    /// Starts a polity of one owner, like that of the background node, with `count` processes.
     /// Each has these settings, and the first is the only validator.
     pub(crate) fn start_alone(env: &BenchEnv, count: usize, config: &str) -> anyhow::Result<Self> {
         let data_home = env.new_dir("alone")?;
@@ -174,7 +174,7 @@ impl LocalNetwork {
         Ok(network)
     }
 
-    /// Starts a node with the line that a command prints, and waits until it sees so many parties.
+    /// Starts a node with the line that a command prints, and waits until it sees `parties`.
     /// The node gets the settings and the owner's key of the data directory `like`.
     fn join(
         env: &BenchEnv,

@@ -9,15 +9,9 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::{project::Project, steps::Steps};
+use crate::{background_node::BackgroundNode, project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
-use serde_json::Value;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 const LIMIT: Duration = Duration::from_secs(900);
 const CALLS: u64 = 1_000;
@@ -75,34 +69,28 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
 
 struct Pool<'a> {
     env: &'a BenchEnv,
-    /// The directory of all data of the user who calls.
+    node: BackgroundNode,
+    /// The caller's `XDG_DATA_HOME`.
     home: PathBuf,
     /// The directory of the Python package.
     package: PathBuf,
 }
 
 impl<'a> Pool<'a> {
-    /// Starts a node in the background, which has three machines in one process.
+    /// Starts a background node, which has three executors in one process.
     fn start(env: &'a BenchEnv) -> anyhow::Result<Self> {
-        let package = Project::find()?.root.join("python");
-        let pool = Self { env, home: env.new_dir("home")?, package };
-        let mut list = pool.command(&env.polity);
-        process::run(&env.scratch, list.args(["job", "list"]), LIMIT)?;
-        Ok(pool)
-    }
-
-    fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new(program);
-        command.env("XDG_DATA_HOME", &self.home).env_remove("POLITY_DATA");
-        command
+        let (home, package) = (env.new_dir("home")?, Project::find()?.root.join("python"));
+        let node = BackgroundNode::new(&env.polity, &home);
+        process::run(&env.scratch, &mut node.polity(&["job", "list"]), LIMIT)?;
+        Ok(Self { env, node, home, package })
     }
 
     /// The processor time includes the few tasks that open the pool and warm it up.
     fn ungrouped(&self, verify: &str, replicas: u64) -> anyhow::Result<Figure> {
         const NAME: &str = "processor time of a replica";
-        let before = self.cpu_seconds()?;
+        let before = cpu_seconds(&self.node.stat()?)?;
         let taken = self.measure(verify, "ungrouped", CALLS, 1)?;
-        let cpu_ms = (self.cpu_seconds()? - before) * 1e3 / (CALLS * replicas) as f64;
+        let cpu_ms = (cpu_seconds(&self.node.stat()?)? - before) * 1e3 / (CALLS * replicas) as f64;
         let title = format!("`map` of {CALLS} small Python calls, {verify}, `chunksize=1`");
         let figure = per_second(&title, &taken)?.with(NAME, cpu_ms, Unit::Ms);
         Ok(figure.goal(NAME, Goal::AtMost(REPLICA_MS)))
@@ -117,31 +105,14 @@ impl<'a> Pool<'a> {
     ) -> anyhow::Result<Vec<Duration>> {
         let script = self.env.new_dir("pool")?.join("pool.py");
         fs::write(&script, include_str!("pool.py"))?;
-        let mut command = self.command("python3".as_ref());
+        let mut command = Command::new("python3");
+        command.env("XDG_DATA_HOME", &self.home).env_remove("POLITY_DATA");
         command.env("PYTHONPATH", &self.package).env("PYTHONDONTWRITEBYTECODE", "1");
         command.env("POLITY", &self.env.polity);
         command.arg(script).args([executor, mode]).args([count, times].map(|n| n.to_string()));
         let output = process::run(&self.env.scratch, &mut command, LIMIT)?.stdout;
         let seconds: Vec<f64> = serde_json::from_str(&output).with_context(|| output.clone())?;
         seconds.into_iter().map(|time| Ok(Duration::try_from_secs_f64(time)?)).collect()
-    }
-
-    /// Processor time of the node so far.
-    fn cpu_seconds(&self) -> anyhow::Result<f64> {
-        let path = self.home.join("polity-embedded/api.json");
-        let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-        let pid = &serde_json::from_str::<Value>(&text)?["run"]["process"]["pid"];
-        let path = format!("/proc/{pid}/stat");
-        cpu_seconds(&fs::read_to_string(&path).context(path)?)
-    }
-}
-
-impl Drop for Pool<'_> {
-    fn drop(&mut self) {
-        let stopped = self.command(&self.env.polity).args(["down", "--force"]).output();
-        if let Err(error) = stopped {
-            eprintln!("polity down: {error}");
-        }
     }
 }
 

@@ -10,7 +10,7 @@ impl Sample {
     /// Takes at least one measurement, in any order.
     pub(crate) fn new(mut values: Vec<f64>) -> anyhow::Result<Self> {
         ensure!(!values.is_empty(), "there are no measurements");
-        ensure!(values.iter().all(|value| value.is_finite()), "a measurement is no number");
+        ensure!(values.iter().all(|value| value.is_finite()), "a measurement is not a number");
         values.sort_by(f64::total_cmp);
         Ok(Self(values))
     }

@@ -3,6 +3,7 @@
 use super::{
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
+    idle::memory_bytes,
     local_network::LocalNetwork,
     process,
     sample::Sample,
@@ -111,7 +112,7 @@ impl Bench<'_> {
         ])
     }
 
-    /// The numbers of what a box could leave behind.
+    /// Counts the processes, mounts, control groups and files that a box could leave behind.
     fn traces(&self) -> anyhow::Result<Vec<usize>> {
         let pid = self.network.home().pid();
         let data = self.network.home().data.display().to_string();
@@ -137,7 +138,7 @@ impl Bench<'_> {
 
     fn wasm_services(&self) -> anyhow::Result<Vec<Figure>> {
         let dir = self.env.new_dir("wasm")?;
-        // A custom section makes each program another one.
+        // A custom section makes each program distinct.
         let write = |n: u8| {
             let path = dir.join(format!("empty-{n}.wasm"));
             fs::write(&path, [EMPTY_MODULE, &[0, 3, 1, b'n', n]].concat()).map(|()| path)
@@ -145,13 +146,7 @@ impl Bench<'_> {
         let address = self.publish("empty", &write(0)?, &[])?;
         let count = self.env.full_or_quick(2_000, 200);
         let calls = (0..count).map(|_| call(&address)).collect::<anyhow::Result<Vec<_>>>()?;
-        let resident = || {
-            let status = fs::read_to_string(format!("/proc/{}/status", self.network.home().pid()))?;
-            let kib = status.lines().find_map(|line| {
-                line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse::<f64>().ok()
-            });
-            anyhow::Ok(1_024.0 * kib.context("the node has no resident memory")?)
-        };
+        let resident = || memory_bytes(&self.network.home().proc_file("status")?, "VmRSS");
         let before = resident()?;
         for n in 1..=100 {
             self.polity(&["service", "run", &write(n)?.to_string_lossy()])?;

@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(1_800);
 /// 100 GB in five minutes. On a slower disk, the goal is 0.8 of its speed.
 const FIRST_GOAL_BYTES_PER_S: f64 = 333e6;
 
-/// Runs the steps, and keeps the most memory that one of them took.
+/// Runs the steps, and records their peak memory.
 struct Runner<'a> {
     env: &'a BenchEnv,
     peak_bytes: f64,
@@ -110,8 +110,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let their_restore =
         theirs.time(&restic(0, &["restore", "latest", "--target"], Some(&their_back)), true)?;
-    let node =
-        peak_kib(&fs::read_to_string(format!("/proc/{}/status", network.home().pid()))?)? << 10;
+    let node = peak_kib(&network.home().proc_file("status")?)? << 10;
 
     Ok(vec![
         first_figure

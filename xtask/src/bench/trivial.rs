@@ -34,6 +34,11 @@ pub(crate) fn write_program(dir: &Path) -> anyhow::Result<PathBuf> {
     write_wasm(dir, "trivial", include_str!("trivial.wat"))
 }
 
+/// Writes a program that exits at once with code 0.
+pub(crate) fn write_empty_program(dir: &Path) -> anyhow::Result<PathBuf> {
+    write_wasm(dir, "nothing", r#"(module (memory (export "memory") 1) (func (export "_start")))"#)
+}
+
 /// Translates a program in the text format of WebAssembly, and writes it to `NAME.wasm`.
 pub(crate) fn write_wasm(dir: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
     let path = dir.join(format!("{name}.wasm"));

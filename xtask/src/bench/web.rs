@@ -4,7 +4,6 @@
 use super::{
     bench_env::{BenchEnv, SweepResult},
     figure::{Figure, Goal, Unit},
-    idle::cpu_seconds,
     local_network::LocalNetwork,
     process, receipt,
     sample::Sample,
@@ -51,8 +50,7 @@ fn measure_view(env: &BenchEnv, steps: &Steps, tools: &WebTools) -> anyhow::Resu
     })?;
     // The seconds that a sweep takes, and the processor seconds of its home.
     let sweep = || {
-        let used =
-            || cpu_seconds(&fs::read_to_string(format!("/proc/{}/stat", network.home().pid()))?);
+        let used = || network.home().cpu_seconds();
         let before = used()?;
         let began = Instant::now();
         sweep::run_load(env, &network, tasks)?;

@@ -27,7 +27,7 @@ struct Panel {
 
 /// Returns the chart as SVG.
 pub(super) fn draw(snapshots: &[Snapshot]) -> String {
-    let nodes = snapshots.iter().map(|look| look.nodes.len()).max().unwrap_or_default();
+    let nodes = snapshots.iter().map(|snapshot| snapshot.nodes.len()).max().unwrap_or_default();
     let lines_of = |value: fn(&ProcessUsage) -> f64| -> Vec<_> {
         let line = |node: usize| {
             let usage = |snapshot: &Snapshot| snapshot.nodes.get(node).copied().flatten();
@@ -53,7 +53,7 @@ pub(super) fn draw(snapshots: &[Snapshot]) -> String {
         Panel { title: "tasks a second, all nodes", lines: vec![rates(snapshots)] },
     ];
     let height = panels.len() as f64 * (PANEL + GAP) + GAP;
-    let seconds = snapshots.last().map_or(1.0, |look| look.at.as_secs_f64()).max(1.0);
+    let seconds = snapshots.last().map_or(1.0, |snapshot| snapshot.at.as_secs_f64()).max(1.0);
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
          font-family=\"sans-serif\" font-size=\"12\">\n\
@@ -71,7 +71,7 @@ fn mib_of(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-/// Tasks in a second, between each two snapshots.
+/// Tasks per second between consecutive snapshots.
 fn rates(snapshots: &[Snapshot]) -> Vec<(f64, Option<f64>)> {
     let rate = |pair: &[Snapshot]| {
         let seconds = (pair[1].at - pair[0].at).as_secs_f64().max(0.001);

@@ -43,8 +43,6 @@ pub(super) enum Workload {
 pub(super) struct LoadStatistics {
     /// Number of tasks with a result.
     pub(super) tasks: AtomicU64,
-    /// Size of all files that were fetched and are correct.
-    pub(super) bytes: AtomicU64,
     /// Tells the clients to stop.
     pub(super) ended: AtomicBool,
     /// By workload, and whether it succeeded.
@@ -159,7 +157,6 @@ impl Client<'_> {
         for (path, bytes) in files {
             let found = fs::read(out.join(path)).with_context(|| path.clone())?;
             ensure!(found == *bytes, "{path} of {root} came back with other content");
-            self.statistics.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         }
         Ok(())
     }

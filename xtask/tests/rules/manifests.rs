@@ -52,7 +52,7 @@ fn every_crate_has_the_same_description_everywhere() {
         let name = &member.name;
         let sentence = plain(&member.description);
         if !sentence.ends_with('.') {
-            violations.push(format!("{name}: the description in Cargo.toml is no sentence"));
+            violations.push(format!("{name}: the description in Cargo.toml is not a sentence"));
         }
         let opening = plain(&first_paragraph(&member));
         if !opening.starts_with(&sentence) {

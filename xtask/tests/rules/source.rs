@@ -61,7 +61,7 @@ fn skip_item<'a>(lines: &mut impl Iterator<Item = (usize, &'a str)>) {
 
 pub(crate) fn without_comment(line: &str) -> &str {
     match line.find("//") {
-        // `https://` in a string is no comment.
+        // `https://` in a string is not a comment.
         Some(at) if !line[..at].ends_with(':') => &line[..at],
         _ => line,
     }

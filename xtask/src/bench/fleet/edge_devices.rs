@@ -6,6 +6,7 @@ use crate::{
         baselines::interpreter_with,
         bench_env::BenchEnv,
         figure::{Figure, Goal, Unit},
+        idle::memory_bytes,
         local_network::{LocalNetwork, Node},
         process::{self, BackgroundProcess, tail, until},
         sample::Sample,
@@ -36,7 +37,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     fs::write(homes[0].join("config.toml"), format!("[fleet.mqtt]\nurl = 'mqtt://{broker}'\n"))?;
     let network = LocalNetwork::start_founded(env, &homes, genesis)?;
     let node = network.home();
-    let memory_before = memory_bytes(node, "VmRSS:")?;
+    let memory_before = memory_bytes(&node.proc_file("status")?, "VmRSS")?;
 
     let status = node.query(env, &["node", "describe"])?;
     let text = |field: &str| status[field].as_str().with_context(|| format!("no field {field}"));
@@ -71,7 +72,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
             .note(format!("{VALIDATORS} validators; the devices run no script")),
         Figure::new("resident memory of that node")
             .with("before", memory_before, Unit::Memory)
-            .with("peak", memory_bytes(node, "VmHWM:")?, Unit::Memory),
+            .with("peak", memory_bytes(&node.proc_file("status")?, "VmHWM")?, Unit::Memory),
     ])
 }
 
@@ -100,11 +101,4 @@ fn run_command(env: &BenchEnv, node: &Node, dir: &Path, round: u64) -> anyhow::R
     let answers = devices.iter().filter(has_answered).count();
     ensure!(answers == DEVICES, "{answers} of {DEVICES} devices have answered");
     Ok(output.took)
-}
-
-/// A field of proc_pid_status(5).
-fn memory_bytes(node: &Node, field: &str) -> anyhow::Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.pid()))?;
-    let value = status.lines().find_map(|line| line.strip_prefix(field)).context("no memory")?;
-    Ok(value.trim().trim_end_matches("kB").trim().parse::<f64>()? * 1024.0)
 }

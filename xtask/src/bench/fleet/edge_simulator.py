@@ -134,6 +134,6 @@ async def _main() -> None:
     await asyncio.gather(*(device.serve() for device in devices))
 
 
-_, MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
-resource.setrlimit(resource.RLIMIT_NOFILE, (MOST_FILES, MOST_FILES))
+_, MAX_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (MAX_FILES, MAX_FILES))
 asyncio.run(_main())

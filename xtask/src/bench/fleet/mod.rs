@@ -25,7 +25,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     Ok(figures)
 }
 
-/// What one command costs for each of so many simulated nodes.
+/// The cost of one command per node, in a simulated network of this size.
 fn simulate(env: &BenchEnv, nodes: u32) -> anyhow::Result<Figure> {
     let mut command = Command::new(env.example(EXAMPLE.1)?);
     let output = process::run(&env.scratch, command.arg(nodes.to_string()), LIMIT)?;

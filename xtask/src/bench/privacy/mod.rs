@@ -25,7 +25,7 @@ const SITES: usize = 5;
 const PARAMETERS: u64 = 100_000;
 const FLOWER: &str = "flwr==1.42.0";
 const LIMIT: Duration = Duration::from_mins(20);
-/// Like the clients of `flower_app.py`, it only adds to the model.
+/// Like the clients of `flower_app.py`, this script only adds to the model.
 const SCRIPT: &str = "\
 import numpy
 def initial(): return numpy.zeros(PARAMETERS)

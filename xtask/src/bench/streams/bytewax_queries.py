@@ -16,7 +16,7 @@ from bytewax.dataflow import Dataflow
 from bytewax.testing import run_main
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-# Bytewax moves watermarks with the system's clock. With one that stands, no event becomes late.
+# Bytewax moves watermarks with the system's clock. With a frozen one, no event becomes late.
 CLOCK: Any = win.EventClock(
     lambda event: datetime.fromtimestamp(event["date_time"] / 1000, timezone.utc),
     # The join gets its two sides batch by batch, and so out of order.

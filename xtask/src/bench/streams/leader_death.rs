@@ -1,4 +1,4 @@
-//! The time for which a flow stands still when the leader of its cluster dies.
+//! How long a flow stalls when the leader of its cluster dies.
 
 use super::{LIMIT, stage, write_flow};
 use crate::bench::{
