@@ -49,7 +49,7 @@ def _key_text(key: bytes) -> str:
 def _key(text: str) -> bytes:
     number: int = sum(BASE58.find(char) * 58**place for place, char in enumerate(text[:0:-1]))
     key = (number % 2**256).to_bytes(32, "big")
-    return key if _key_text(key) == text else sys.exit(f"{text!r} is no key; one starts with z6Mk")
+    return key if _key_text(key) == text else sys.exit(f"{text!r} is not a key like z6Mk…")
 
 
 def _cid(block: bytes) -> cbor2.CBORTag:
@@ -72,9 +72,9 @@ def _save(path: Path, content: bytes) -> None:
     os.close(directory)
 
 
-def _tail(path: Path, most: int) -> bytes:
+def _tail(path: Path, max_bytes: int) -> bytes:
     with path.open("rb") as file:
-        return os.pread(file.fileno(), most, max(0, path.stat().st_size - most))
+        return os.pread(file.fileno(), max_bytes, max(0, path.stat().st_size - max_bytes))
 
 
 def _fetch(script: Map, work: Path) -> None:
@@ -204,7 +204,7 @@ class _Device:
         self.topics = f"{args.broker.path.strip('/') or 'polity'}/{_key_text(args.node)}"
         self.outbox = f"{self.topics}/from/{_key_text(self.me)}"
         self.latest: Map = {}
-        self.has_news, self.failures = Event(), Counter[Path]()
+        self.has_command, self.failures = Event(), Counter[Path]()
 
     def _signing_bytes(self, domain: bytes, payload: bytes) -> bytes:
         return b"polity" + bytes([len(domain)]) + domain + b"\x01" + self.network + payload
@@ -298,7 +298,7 @@ class _Device:
             client.publish(self.outbox, self._presence(True))
         elif instruction["device"] == self.me and instruction["command"]:
             self.latest = instruction["command"]
-            self.has_news.set()
+            self.has_command.set()
 
     def serve(self) -> None:
         """Answers the instructions of the node for ever."""
@@ -324,8 +324,8 @@ class _Device:
             url.hostname, url.port or (8883 if url.scheme == "mqtts" else 1883), 30
         )
         client.loop_start()
-        while self.has_news.wait():
-            self.has_news.clear()
+        while self.has_command.wait():
+            self.has_command.clear()
             if reply := self._answer(self.latest):
                 client.publish(self.outbox, cbor2.dumps(reply, canonical=True))
 

@@ -1,4 +1,4 @@
-"""Says what may help a script that failed.
+"""Advice for a script that failed.
 
 `polity run` gives the same advice, in origin.rs and missing_module.rs of crates/cli/src/job.
 """
@@ -29,9 +29,9 @@ class Origin:
     drops_file_name: bool = False
 
     def advice(self, printed: str) -> str | None:
-        """What may help a task that ended with an error after it printed this."""
+        """Advice for a failed task, based on its stderr."""
         last = printed.rpartition("Traceback (most recent call last):")[2]
-        # A name with a dot is that of a part which its package lacks, as Python's message says.
+        # A dotted name means a missing submodule, which Python's own message explains.
         missing = re.findall(r"(?m)^ModuleNotFoundError: No module named '(\w{1,100})'", last)
         if missing:
             return self._module_advice(missing[-1])

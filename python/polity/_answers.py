@@ -1,4 +1,4 @@
-"""Reads what a task of calls gave: results and errors, and what it printed, wrote and noted."""
+"""Reads the results, errors, output, files and notes of a task that ran calls."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from ._notes import escape, shortened
 from ._parts import NONE, checked, fields, items
 from ._result import Result, has_failed_alone, may_need_more_time
 
-# How many names of files a warning has.
+# The maximum number of files that a warning names.
 _NAMED_FILES = 5
 # The maximum number of an executor's warnings whose text comes from tasks.
 _MAX_TASK_WARNINGS = 16
-# The endings of files that Python runs when it starts or imports a module.
+# The extensions of files that Python runs when it starts or imports a module.
 _CODE = (".py", ".pyc", ".pyw", ".pyd", ".so", ".pth")
 # How many notes, paths and seeds an executor remembers. It can stay open for days.
 _MAX_REMEMBERED = 100_000
@@ -181,14 +181,14 @@ class AnswerReader:
         return made
 
     def _print(self, result: Result) -> None:
-        """Functions print here, as in a pool of local processes."""
+        """Prints the calls' output here, as a pool of local processes would."""
         # Every task repeats the notes of the interpreter.
         lines = [
             line
             for line in result.stderr.splitlines(keepends=True)
             if not line.startswith("polity: ") or self._is_new("line", line)
         ]
-        # A closed stream loses no result.
+        # A closed stream must not cost a result.
         with contextlib.suppress(OSError, ValueError):
             sys.stdout.write(result.stdout)
             sys.stderr.write("".join(lines))

@@ -10,7 +10,7 @@ from ._answers import Cost
 from ._call_task import GROUP_BYTES, Call, CallTask
 from ._functions import Message
 
-# The time that a group aims at. A task's clock advances by a second for 10⁹ units of fuel.
+# The target duration of a group. A task's clock advances by a second for 10⁹ units of fuel.
 _GROUP_SECONDS = 0.5
 # After slow imports or a slow initializer, a group aims at this multiple of their time.
 _SETUP_FACTOR = 4
@@ -49,7 +49,7 @@ class Backlog:
         return not self.waiting and not self._sent_tasks
 
     def has_room(self, cores: int, now: float) -> bool:
-        """Whether another task should be sent. Calls that wait here profit from later results."""
+        """Whether another task should be sent. Calls that wait here benefit from later results."""
         if self._is_measured:
             ahead = cores * _TASKS_PER_CORE + self._long_tasks
         else:

@@ -10,7 +10,7 @@ from typing import Any
 from ._errors import PolityError
 from ._node import Node
 
-# The pauses before the first question to the node, and before later ones.
+# The delays before the first poll of the node, and before later ones.
 _FIRST_SECONDS = 3.0
 _LATER_SECONDS = 15.0
 # The maximum number of nodes that a line names.

@@ -117,7 +117,7 @@ class Dispatcher:
             self._given_up.set_exception(PolityError("the executor was terminated"))
 
     def add(self, tasks: list[CallTask], on_result: Callable[[CallTask, Result], None]) -> None:
-        """Adds tasks that have the same own modules. `on_result` hears when replicas agree."""
+        """Adds tasks with the same user modules. Calls `on_result` when replicas agree."""
         self.prepare()
         # An order can be full, and the node can have dropped files that no order needed.
         for attempts_left in (2, 1, 0):
@@ -174,7 +174,7 @@ class Dispatcher:
         return self.orders[-1]
 
     def _described(self, task: CallTask) -> dict[str, Any]:
-        """A task as an order takes it."""
+        """A task in the form that an order expects."""
         function = task.function.content
         if function not in self._functions:
             if len(self._functions) >= _MAX_FUNCTIONS:

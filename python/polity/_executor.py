@@ -80,7 +80,7 @@ class Executor(futures.Executor):
 
         max_workers: how many of the oldest tasks count as running, and cannot be cancelled. The
             nodes decide how many really run at once.
-        mp_context: without effect.
+        mp_context: ignored.
         max_tasks_per_child: any number turns off automatic groups, so calls share no state.
         initializer: runs with `initargs` at the start of each task.
         inputs: files that every call finds in its working directory.
@@ -165,7 +165,7 @@ class Executor(futures.Executor):
         chunksize: int | None = None,
         buffersize: int | None = None,
     ) -> Iterator[T]:
-        """Calls a function with each group of arguments, and gives the results in their order.
+        """Calls a function with each group of arguments, and yields the results in order.
 
         Short calls share tasks, and `chunksize` sets how many do. With `buffersize`, only that
         many calls or chunks are sent ahead of the results that were taken. An error, a timeout or
@@ -185,7 +185,7 @@ class Executor(futures.Executor):
         return _results(deque(first), more, step, end)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Takes no further calls. Waits for the results of the others, if `wait` is true.
+        """Stops accepting calls. Waits for the pending ones, if `wait` is true.
 
         `cancel_futures` cancels the calls that are not running.
         """
@@ -194,7 +194,7 @@ class Executor(futures.Executor):
             atexit.unregister(self.shutdown)
 
     def terminate_workers(self) -> None:
-        """Ends all calls, also those that are running, and takes no further ones."""
+        """Ends all calls, including running ones, and stops accepting new ones."""
         self.shutdown(wait=False, cancel_futures=True)
         error = BrokenProcessPool("the executor was terminated while the call was running")
         self._scheduler.fail_all(error)
@@ -213,7 +213,7 @@ class Executor(futures.Executor):
         return None
 
     def leave(self) -> list[StandingOrder]:
-        """Waits for no call, and takes no further ones. Returns the orders whose calls go on."""
+        """Stops accepting calls without waiting. Returns the orders whose calls keep running."""
         atexit.unregister(self.shutdown)
         self._scheduler.leave()
         left = [order for order in self._dispatcher.orders if not order.is_finished]
@@ -224,7 +224,7 @@ class Executor(futures.Executor):
     def _submitter(
         self, fn: Callable[..., T], chunksize: int | None
     ) -> Callable[[Iterable[_Arguments]], list[Future[T]]]:
-        """Writes a function with its present variables. The result submits calls of it."""
+        """Writes a function with its current variables, and returns a submitter for it."""
         name = _name(fn)
         function = _functions.write(fn, name, self._environment, is_shared=True)
         what, chunksize = f"an argument of {name}", chunksize or self._default_chunksize
@@ -277,7 +277,7 @@ def _check_pool_options(initializer: Any, max_tasks_per_child: Any) -> None:
 
 def _variables(env: Mapping[str, object] | None) -> dict[str, str | None]:
     if env is not None and not isinstance(env, Mapping):
-        raise UsageError(f"env={env!r} has no names", "write env={'x': 1}")
+        raise UsageError(f"env={env!r} is not a mapping", "write env={'x': 1}")
     for name in env or ():
         if name in (_call.VARIABLE, _call.NUMBER):
             raise UsageError(f"an executor uses the variable {name} itself", "choose another name")
@@ -288,5 +288,5 @@ def _variables(env: Mapping[str, object] | None) -> dict[str, str | None]:
 
 def _name(function: Any) -> str:
     if not callable(function):
-        raise UsageError(f"{function!r} is no function")
+        raise UsageError(f"{function!r} is not a function")
     return str(getattr(function, "__qualname__", None) or type(function).__qualname__)

@@ -14,7 +14,7 @@ from ._errors import UsageError
 from ._node import Node
 
 FilePath = str | os.PathLike[str]
-# Uploads at the same time. The node writes each to its disk before it answers.
+# The number of concurrent uploads. The node writes each to its disk before it answers.
 _UPLOADS = 8
 # Names that results need for themselves.
 _RESERVED = ("receipt.polity", ".polity")
@@ -85,7 +85,7 @@ def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
 
 
 def check_free(directory: Path) -> None:
-    """Checks that results can be written into a directory: it is new, empty or has some already."""
+    """Checks that results can be written into a directory: it is new, empty or holds results."""
     if directory.exists() and not directory.is_dir():
         raise UsageError(f"{directory} is a file", "name a directory for the results")
     if directory.exists() and not (directory / ".polity").exists() and any(directory.iterdir()):

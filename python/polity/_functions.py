@@ -126,7 +126,7 @@ class _Message:
         self._own = _own_modules.OwnModules(environment.modules, environment.inputs)
         self._definitions: list[Any] = []
         self._numbers: dict[int, int] = {}
-        # An object that is gone could leave its id to another one.
+        # Keeps the objects alive, so that their ids are not reused.
         self._objects: list[Any] = []
         # The functions, classes and whole modules whose use of own modules is still to be followed.
         self._to_follow: list[Any] = []
@@ -496,7 +496,7 @@ class _Message:
         if self._is_shared and package in ("random", "numpy") and kind.__name__ in _GENERATORS:
             self._warnings.append(
                 f"{owner} is a generator of random numbers, so every task draws the same numbers "
-                "from its copy. Make the generator inside the function, or pass each call its own"
+                "from its copy. Create the generator inside the function, or pass each call its own"
             )
         parts: Any
         if family in _MULTIVARIATE:

@@ -23,7 +23,7 @@ from ._result import Result, reason_text
 if TYPE_CHECKING:
     import pandas as pd
 
-# How `polity verify` ends if everything is right, and if only the network is not known here.
+# The exit codes of `polity verify` for success, and for a network that is not pinned here.
 _VERIFIED, _UNPINNED = 0, 1
 
 
@@ -189,7 +189,7 @@ class Job:
             try:
                 table = pd.read_csv(io.BytesIO(files[chosen[0]].read()), **options)
             except ValueError as error:
-                message = f"{chosen[0]} of {result.name} is no table: {error}"
+                message = f"{chosen[0]} of {result.name} is not a table: {error}"
                 raise TaskError(message, "options of pandas.read_csv can help: sep=';'") from error
             if "task" in table:
                 table = table.rename(columns={"task": "task_"})

@@ -1,4 +1,4 @@
-"""What a node answers about keys."""
+"""The types of a node's answers about keys."""
 
 from __future__ import annotations
 

@@ -15,12 +15,12 @@ from ._kv_node import KeysNode
 
 # The longest that a node waits within one request.
 _POLL_SECONDS = 20
-# The pause after a renewal that failed, and between two looks at the clock.
+# The pause after a renewal that failed, and between checks of the clock.
 _PAUSE_SECONDS = 0.2
 
 
 class Lock:
-    """A lock, held within one `with` block. `Keys.lock` makes it.
+    """A lock, held within one `with` block. `Keys.lock` creates it.
 
     Leaving the block raises `LockLostError` if the lease ended before.
     """

@@ -1,4 +1,4 @@
-"""Jupyter notebooks as scripts. The program `polity` makes the script, as it does for a rerun."""
+"""Jupyter notebooks as scripts. The program `polity` generates them, as it does for a rerun."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def execution_fields(
 ) -> dict[str, Any]:
     """The fields of an order that say how it runs, without those that have their default."""
     if verify is not None and not isinstance(verify, str):
-        raise UsageError(f"verify={verify!r} is no text", "for example: verify='2of3'")
+        raise UsageError(f"verify={verify!r} is not a string", "for example: verify='2of3'")
     if min_trust is not None and (type(min_trust) is not int or not 0 <= min_trust <= 3):
         raise UsageError(f"min_trust={min_trust!r} is not a grade", "use 0, 1, 2 or 3")
     trust = present({"min_trust": min_trust, "measured_boot": measured_boot or None})
@@ -84,7 +84,7 @@ def with_owners(
     nodes = node.request("GET", "/v1/nodes?dial=false")
     keys = {*(needs or {}).get("owners", ())}
     for owner in [owners] if isinstance(owners, str) else owners:
-        # Owners choose their names, so what looks like a key is never taken for a name.
+        # Owners choose their names, so what looks like a key is never treated as a name.
         field = "owner" if owner.startswith("z6Mk") else "owner_name"
         found = {one["owner"] for one in nodes if one[field] == owner}
         if len(found) != 1:

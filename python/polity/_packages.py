@@ -69,7 +69,7 @@ def _text(requirements: Iterable[str]) -> str:
     wrong = [line for line in lines if not isinstance(line, str) or not line.strip()]
     if wrong:
         raise UsageError(
-            f"{wrong[0]!r} is no requirement", "write them as pip does: 'tomlkit>=0.13'"
+            f"{wrong[0]!r} is not a requirement", "write them as pip does: 'tomlkit>=0.13'"
         )
     return "".join(f"{line}\n" for line in lines)
 
@@ -80,13 +80,13 @@ def _interpreter() -> Path:
     named = os.environ.get("POLITY_PYTHON")
     if named:
         if not Path(named).is_file():
-            raise UsageError(f"POLITY_PYTHON names {named}, which is no file", advice)
+            raise UsageError(f"POLITY_PYTHON names {named}, which is not a file", advice)
         return Path(named).resolve()
     command = program()
     executable = Path(shutil.which(command) or command).resolve()
     beside = executable.parent.parent / "share/polity"
     of_user = _xdg_home("XDG_DATA_HOME", ".local/share") / "polity-interpreters"
-    reason = "the interpreter python is not installed here, so nobody knows what it lacks"
+    reason = "the interpreter python is not installed here, so its packages are unknown"
     for path in filter(Path.is_file, (beside / "python.wasm", of_user / "python.wasm")):
         if not _is_trusted(path, executable):
             reason = f"the interpreter {path} is not used: other users could have changed it"

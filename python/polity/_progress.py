@@ -16,7 +16,7 @@ class Progress:
     def __init__(self, label: str, *, shown: bool) -> None:
         self._label = label
         self._shown = shown
-        # The stream of a notebook is no terminal.
+        # The stream of a notebook is not a terminal.
         self._moves = shown and (sys.stderr.isatty() or "ipykernel" in type(sys.stderr).__module__)
         self._drawn = 0
         self._last = 0.0

@@ -16,24 +16,26 @@ _UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
 def size_bytes(size: Size) -> int:
-    """A number of bytes, or a text such as `512M` or `1.5 GiB`. K is 1024."""
+    """A number of bytes, or a string such as `512M` or `1.5 GiB`. K is 1024."""
     text = re.sub(r"\s*i?B\s*$", "", str(size), flags=re.IGNORECASE)
     number = _number(size, text, 1024)
     if number < 1:
-        raise UsageError(f"{size!r} is no size", "write a number of bytes, or a text such as '2G'")
+        raise UsageError(
+            f"{size!r} is not a size", "write a number of bytes, or a string such as '2G'"
+        )
     return int(number)
 
 
 def count(name: str, value: Count) -> int:
-    """A number, or a text such as `50M`. K is 1000."""
+    """A number, or a string such as `50M`. K is 1000."""
     number = _number(value, str(value), 1000)
     if number < 1:
-        raise UsageError(f"{name}={value!r} is no number", "write it as 5000 or '50M'")
+        raise UsageError(f"{name}={value!r} is not a number", "write it as 5000 or '50M'")
     return int(number)
 
 
 def milliseconds(name: str, value: Seconds) -> int:
-    """A number of seconds, or a text such as `1h30m`, in milliseconds."""
+    """A number of seconds, or a string such as `1h30m`, in milliseconds."""
     if isinstance(value, str):
         pattern = r"(\d+(?:\.\d+)?)\s*(ms|[smhd])\s*"
         parts = re.findall(pattern, value, re.IGNORECASE)
@@ -43,8 +45,8 @@ def milliseconds(name: str, value: Seconds) -> int:
     else:
         ms = 1000 * _number(value, "", 1)
     if round(ms) < 1:
-        advice = "write a number of seconds, or a text such as '90s', '10m' or '1h30m'"
-        raise UsageError(f"{name}={value!r} is no time", advice)
+        advice = "write a number of seconds, or a string such as '90s', '10m' or '1h30m'"
+        raise UsageError(f"{name}={value!r} is not a duration", advice)
     return round(ms)
 
 

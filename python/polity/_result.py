@@ -12,7 +12,7 @@ from ._errors import TaskError, VerificationError
 from ._node import Node
 from ._notes import notes_in
 
-# The CID of no bytes.
+# The CID of an empty file.
 _EMPTY = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"
 # The option that raises each limit.
 _LIMITS = {

@@ -70,21 +70,21 @@ def run(
     are its results.
 
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
-        it imports travel with it. Of a notebook the code cells run.
+        it imports travel with it. A notebook's code cells run.
     each: files, or patterns such as 'data/*.csv' or 's3://BUCKET/raw/*.csv'.
     inputs: files that every task has. Directories keep their tree.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
         parameter x. Default: the name of the file.
     params: values by name, such as {'x': range(10)}. A task has one value of each, in its
         environment.
-    env: further variables of the environment.
+    env: additional environment variables.
     requirements: packages that a script imports: a file as pip reads it, or a list such as
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
         Python. A list from `pip freeze` works, too.
     verify: how many replicas must agree, such as '2of3', or 'single'.
-    memory, output_limit: bytes, or a text such as '2G'.
+    memory, output_limit: bytes, or a string such as '2G'.
     fuel: units of work of one task, such as '5T'.
-    wall, timeout: how long one task, and the whole job, may take: seconds, or a text such as '10m'.
+    wall, timeout: how long one task, and the whole job, may take: seconds, or a string like '10m'.
     min_trust: use only nodes that you trust this much, from 0 to 3; see `polity trust list`.
     measured_boot: use only nodes whose TPM proves boot values that you pinned.
     price: what you pay other owners for a billion units of fuel.
@@ -131,7 +131,7 @@ def run(
         _refuse_same(modules, files)
         shared = {**shared, **modules}
     elif requirements is not None:
-        raise UsageError("requirements are packages for a script in Python", f"{path} is none")
+        raise UsageError("requirements need a Python script", f"{path} is not one")
     else:
         _check_program(path)
     _refuse_same(shared, files)
@@ -239,16 +239,16 @@ def job(id: str | None = None, *, progress: bool = True, network: str | None = N
 
 
 def _check_kinds(args: object, **mappings: object) -> None:
-    """Refuses what Python would take for something else, or only notice later."""
+    """Refuses arguments that Python would misinterpret, or reject only later."""
     if isinstance(args, str):
-        raise UsageError(f"args={args!r} is no list", f"write args=[{args!r}]")
+        raise UsageError(f"args={args!r} is not a list", f"write args=[{args!r}]")
     for name, given in mappings.items():
         if given is not None and not isinstance(given, Mapping):
-            raise UsageError(f"{name}={given!r} has no names", f"write {name}={{'x': 1}}")
+            raise UsageError(f"{name}={given!r} is not a mapping", f"write {name}={{'x': 1}}")
 
 
 def _check_program(path: Path) -> None:
-    """Checks that a file is a program for WebAssembly."""
+    """Checks that a file is a WebAssembly program."""
     if not path.exists():
         raise UsageError(f"{path}: there is no such file", f"the working directory is {Path.cwd()}")
     if path.is_dir():
@@ -257,10 +257,10 @@ def _check_program(path: Path) -> None:
         if file.read(4) == b"\0asm":
             return
     advice = {
-        ".js": f"run a script in JavaScript with the command: polity run {path}",
+        ".js": f"for JavaScript, run: polity run {path}",
     }
     raise UsageError(
-        f"{path} is neither a script in Python nor a program for WebAssembly",
+        f"{path} is neither a Python script nor a WebAssembly program",
         advice.get(
             path.suffix, "the name of a script ends with .py, that of a notebook with .ipynb"
         ),
@@ -279,7 +279,7 @@ def _cases(params: Mapping[str, object]) -> list[dict[str, str]]:
     values = []
     for name, given in params.items():
         if not (name.isascii() and name.isidentifier()):
-            raise UsageError(f"{name!r} is no name of a parameter", "use letters, digits and _")
+            raise UsageError(f"{name!r} is not a valid parameter name", "use letters, digits and _")
         if isinstance(given, Iterable) and not isinstance(given, str | bytes):
             texts = [str(value) for value in given]
         else:

@@ -21,7 +21,7 @@ from ._functions import Message
 from ._progress import Progress
 from ._result import Result
 
-# What one request adds at most. A table of tasks has at most 4 MiB.
+# The maximum that one request adds. A table of tasks has at most 4 MiB.
 _TASKS, _TASKS_BYTES = 1000, 2 << 20
 # What a group needs for a call besides its arguments.
 _CALL_BYTES = 42
@@ -58,7 +58,7 @@ class Scheduler:
         self._unwanted: list[CallTask] = []
         self._cores, self._recount_at = _MIN_CORES, -math.inf
         self._submitted = self._ended = 0
-        self._has_job_to_cancel = self._has_news = self._is_sending = False
+        self._has_job_to_cancel = self._needs_attention = self._is_sending = False
         self._closed = self._is_leaving = self._has_left = False
         self._broken: BrokenProcessPool | None = None
         self._sender = threading.Thread(target=self._send, name="polity-calls", daemon=True)
@@ -81,7 +81,7 @@ class Scheduler:
                 self._queue_in_parts(function, calls, chunksize, None)
 
     def close(self, *, wait: bool, cancel: bool) -> None:
-        """Takes no further calls."""
+        """Stops accepting calls."""
         with self._changed:
             self._closed = True
             futures = list(self._open) if cancel else []
@@ -116,7 +116,7 @@ class Scheduler:
         self._finish(calls, [error] * len(calls))
 
     def _wake(self) -> None:
-        self._has_news = True
+        self._needs_attention = True
         self._changed.notify_all()
 
     def _hold(self, function: Message, calls: list[Call]) -> None:
@@ -271,9 +271,9 @@ class Scheduler:
             with self._changed:
                 self._is_sending = False
                 self._changed.notify_all()
-                if not self._has_news and not self._unsent:
+                if not self._needs_attention and not self._unsent:
                     self._changed.wait(PATIENCE_SECONDS if self._held else None)
-                self._has_news = False
+                self._needs_attention = False
                 is_last = self._closed and not self._open
                 self._form_groups()
                 batch = self._next_batch()
@@ -305,7 +305,7 @@ class Scheduler:
             # The count is a hint: a backlog sends more tasks by itself while results are slow.
             with contextlib.suppress(PolityError):
                 self._cores = max(self._dispatcher.count_cores(), _MIN_CORES)
-            self._has_news = True
+            self._needs_attention = True
 
     def _form_groups(self) -> None:
         now = time.monotonic()

@@ -111,7 +111,7 @@ def _read(file: str, variables: dict[str, Any], name: str) -> str:
 def _cells() -> Iterator[tuple[str, str]]:
     """The names and texts of what a notebook has run, the latest first."""
     for name, entry in reversed(linecache.cache.copy().items()):
-        # Files have a time.
+        # Entries of real files have a modification time.
         if len(entry) == 4 and entry[1] is None:
             yield name, "".join(entry[2])
     for text in _timed_texts():

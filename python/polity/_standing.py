@@ -15,7 +15,7 @@ from ._result import Result, reason_text
 # How often a broken stream of events is opened again without any new event, and the pause before.
 _ATTEMPTS = 30
 _PAUSE_SECONDS = 1
-# The part of its life in which an order takes tasks. They have the rest to end.
+# The part of its life in which an order takes tasks. They have the rest to finish.
 _OPEN_SHARE = 0.5
 
 OnResult = Callable[[Result], None]
@@ -170,6 +170,6 @@ class StandingOrder:
         with self._lock:
             done = self._waiting.pop(task, None)
             self._abandoned.discard(task)
-        # After a new start the stream repeats earlier events.
+        # After a reconnect the stream repeats earlier events.
         if done is not None:
             done(Result(self._node, task, f"task {task}", outcome, why))

@@ -50,7 +50,7 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
     def submit(
         self, func: Any, callback: Callable[[Future[Any]], None] | None = None
     ) -> Future[Any]:
-        """Sends a batch of calls. joblib gets every error from the future, on whatever thread."""
+        """Sends a batch of calls. joblib gets every error from the future, on any thread."""
         batch: Future[Any] = Future()
         try:
             _gather(self._submit_all(func.items), batch)

@@ -131,7 +131,7 @@ class Keys:
                 return
 
     def watch(self, key: str, *, cursor: str | None = None) -> Watch:
-        """The present state of a key, or of all below `run/`, and then every change."""
+        """The current state of a key, or of all below `run/`, and then every change."""
         return Watch(self._node, key, cursor)
 
     def lock(
@@ -142,7 +142,7 @@ class Keys:
         wait: Seconds | None = None,
         holder: str | None = None,
     ) -> Lock:
-        """A lock for a `with` block, which waits for it without end or for the time `wait`."""
+        """A lock for a `with` block, which waits indefinitely, or at most for `wait`."""
         wait_ms = math.inf if wait is None else 0 if wait == 0 else milliseconds("wait", wait)
         return Lock(self._node, key, milliseconds("lease", lease), wait_ms, holder)
 
@@ -170,7 +170,7 @@ class Keys:
 class Watch:
     """An endless iterator over changes. It may skip a replaced value, but never the newest.
 
-    After an error other than `CursorExpiredError`, iterating again goes on where it stopped.
+    After an error other than `CursorExpiredError`, iterating again resumes where it stopped.
     """
 
     def __init__(self, node: KeysNode, key: str, cursor: str | None) -> None:

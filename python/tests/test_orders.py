@@ -94,12 +94,12 @@ def test_a_syntax_error_names_the_line(tmp_path):
         ({"each": "data"}, "data is a directory"),
         ({"inputs": "data/fit.py"}, "the name fit.py"),
         ({"inputs": "a.txt", "each": "a.txt"}, "the name a.txt"),
-        ({"params": {"a-b": 1}}, "no name of a parameter"),
+        ({"params": {"a-b": 1}}, "not a valid parameter name"),
         ({"params": {"a": []}}, "no values"),
         ({"params": {"a": 1}, "env": {"a": 2}}, "two values"),
-        ({"params": [1, 2]}, "has no names"),
-        ({"env": ["A=1"]}, "has no names"),
-        ({"args": "abc"}, "is no list"),
+        ({"params": [1, 2]}, "is not a mapping"),
+        ({"env": ["A=1"]}, "is not a mapping"),
+        ({"args": "abc"}, "is not a list"),
         ({"each": []}, "each names no files"),
         ({"output": "data"}, "has other files in it"),
         ({"output": "a.txt"}, "is a file"),
@@ -155,7 +155,7 @@ def test_sizes_are_read_as_people_write_them(size, expected):
 
 @pytest.mark.parametrize("size", [0, -1, "", "G", "0", "1 X", "-5M", True, None])
 def test_other_sizes_are_refused(size):
-    with pytest.raises(polity.UsageError, match="is no size"):
+    with pytest.raises(polity.UsageError, match="is not a size"):
         _quantities.size_bytes(size)
 
 
@@ -169,7 +169,7 @@ def test_durations_are_read_as_people_write_them(value, expected):
 
 @pytest.mark.parametrize("value", [0, -1, "", "10", "m", "1x", "5s!", True, None, math.inf, [5]])
 def test_other_durations_are_refused(value):
-    with pytest.raises(polity.UsageError, match="is no time"):
+    with pytest.raises(polity.UsageError, match="is not a duration"):
         _quantities.milliseconds("wall", value)
 
 
@@ -177,7 +177,7 @@ def test_counts_are_read_as_people_write_them():
     counts = [_quantities.count("fuel", value) for value in (5, 2e9, "50M", "1.5 g")]
     assert counts == [5, 2_000_000_000, 50_000_000, 1_500_000_000]
     for value in (0, -1, "", "5X", "5GB", None, math.nan):
-        with pytest.raises(polity.UsageError, match="is no number"):
+        with pytest.raises(polity.UsageError, match="is not a number"):
             _quantities.count("fuel", value)
 
 

@@ -72,8 +72,8 @@ def test_the_same_requirements_give_the_same_packages_again(index):
     [
         ("greeting", r"greeting: No such file(.|\n)*requirements=\["),
         (["nothing"], "No matching distribution found for nothing"),
-        ([5], "5 is no requirement"),
-        ([""], "'' is no requirement"),
+        ([5], "5 is not a requirement"),
+        ([""], "'' is not a requirement"),
     ],
     ids=str,
 )
@@ -141,7 +141,7 @@ def test_an_interpreter_that_anybody_can_replace_is_passed_over(installed, tmp_p
 
 
 def test_a_program_has_no_requirements(index, guests):
-    with pytest.raises(polity.UsageError, match="for a script in Python"):
+    with pytest.raises(polity.UsageError, match="need a Python script"):
         polity.run(guests / "ising.wasm", requirements=["greeting"])
 
 

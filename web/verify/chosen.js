@@ -5,9 +5,9 @@
 const RECEIPT = "receipt.polity";
 const MANIFEST = ".polity/run";
 const PROOF_MAGIC = "POLITYP";
-/** The most files that are opened to see whether one is a proof. */
+/** The maximum number of files that are opened to look for a proof. */
 const PROBED_FILES = 16;
-const OF_DESKTOPS = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
+const DESKTOP_FILES = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
 
 const isGenesis = (/** @type {string} */ path) => `/${path}`.endsWith("/genesis.polity");
 
@@ -40,7 +40,7 @@ export async function droppedFiles(transfer) {
       await addEntry(chosen, entry.name, entry);
     } catch (error) {
       // Chromium lists no entries for a page from a disk. Its handles are only the second choice, because
-      // they leave out names that it takes for dangerous.
+      // they leave out names that it considers dangerous.
       const opened = location.protocol === "file:" && (await handle);
       if (!opened) throw error;
       await addHandle(chosen, opened.name, opened);
@@ -77,7 +77,7 @@ async function addEntry(chosen, path, entry) {
 }
 
 /**
- * The wanted paths that lie least deep.
+ * The wanted paths that are closest to the root.
  * @param {Chosen} chosen
  * @param {(path: string) => boolean} isWanted
  */
@@ -137,6 +137,6 @@ export function unproven(chosen, place, { comparedDirectory, uncoveredFiles }) {
     (["", "."].includes(comparedDirectory) || path.startsWith(`${comparedDirectory}/`));
   const outside = [...chosen.keys()].filter((path) => path !== place && !isCompared(path));
   return [...outside, ...uncoveredFiles].filter(
-    (path) => !isGenesis(path) && !OF_DESKTOPS.test(path),
+    (path) => !isGenesis(path) && !DESKTOP_FILES.test(path),
   );
 }

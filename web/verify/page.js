@@ -111,7 +111,7 @@ function completes(files) {
 }
 
 /**
- * Changes what is to be verified, and verifies it.
+ * Updates the selection, and verifies it.
  * @param {Promise<WebAssembly.Module>} program
  * @param {Promise<import("./chosen.js").Chosen> | import("./chosen.js").Chosen} [added]
  */

@@ -2,9 +2,9 @@
 
 /** @typedef {"good" | "warning" | "bad"} Tone */
 
-/** The exit codes of `polity verify` that are no failure. */
+/** The exit codes of `polity verify` that are not failures. */
 const EXIT = { verified: 0, unknownNetwork: 1 };
-/** The most files that the verdict names. */
+/** The maximum number of files that the verdict names. */
 const NAMED = 3;
 /** Columns of the label that begins a line of a report. */
 const LABEL_COLUMNS = 10;

@@ -2,7 +2,7 @@
 
 import { ProgramExit, directoryOf, systemCalls } from "./wasi.js";
 
-/** @param {import("./types").VerifierRequest} order */
+/** @param {import("./types").VerifierRequest} request */
 async function runVerifier({ program, files, args }) {
   const printed = {
     stdout: /** @type {BlobPart[]} */ ([]),

@@ -1,4 +1,4 @@
-"""Writes data/blocks.jsonl with the blocks of the crate zebra-test, of which nothing runs.
+"""Writes data/blocks.jsonl with the blocks of the crate zebra-test, without running its code.
 
 The Zcash Foundation publishes the crate under MIT or Apache-2.0.
 """

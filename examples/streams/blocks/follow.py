@@ -55,7 +55,7 @@ class Node:
         self.credentials = credentials
 
     def headers(self) -> dict[str, str]:
-        """Reads the credentials for each request, because a node makes a cookie at each start."""
+        """Reads the credentials for each request, because each start of a node changes them."""
         headers = {"Content-Type": "application/json"}
         if self.credentials:
             try:
@@ -286,7 +286,7 @@ def main() -> None:
     add("--credentials", metavar="FILE", help="the node's cookie, or a file with USER:PASSWORD")
     add("--network", choices=["main", "test"], default="main", help="default: main")
     add("--start", type=int, default=0, metavar="HEIGHT", help="the first block; default: 0")
-    add("--poll", type=float, default=1, metavar="SECONDS", help="between two looks; default: 1")
+    add("--poll", type=float, default=1, metavar="SECONDS", help="between polls; default: 1")
     add("--max-undo", type=int, default=MAX_UNDO, metavar="BLOCKS", help=f"default: {MAX_UNDO}")
     options = parser.parse_args()
     if options.start < 0 or not 0 < options.poll <= 3600 or not 0 <= options.max_undo <= MAX_UNDO:
