@@ -16,8 +16,8 @@ use std::{
 
 /// The oldest Python that the package supports, as `(major, minor)`.
 const PYTHON: (u32, u32) = (3, 10);
-/// Debian's packages with Python, and with what `python3 -m venv` needs.
-const PACKAGES: &str = "python3 python3-venv";
+/// Debian packages pip and `venv` separately from Python.
+const PACKAGES: &str = "python3 python3-pip python3-venv";
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
@@ -221,9 +221,9 @@ pub(crate) fn environment(
     Ok(tools)
 }
 
-/// Makes sure that Python can create environments, and returns its version.
+/// Makes sure that Python has pip and can create environments, and returns its version.
 pub(crate) fn find_or_install_python(steps: &mut Steps) -> anyhow::Result<String> {
-    let complete = || succeeds(Command::new("python3").args(["-c", "import ensurepip, venv"]));
+    let complete = || succeeds(Command::new("python3").args(["-c", "import ensurepip, pip, venv"]));
     if !complete() && can_install() {
         install_packages(steps, "Python", PACKAGES)?;
     }
@@ -233,7 +233,7 @@ pub(crate) fn find_or_install_python(steps: &mut Steps) -> anyhow::Result<String
     match version {
         Some(version) if complete() && is_supported(&version) => Ok(version),
         _ => bail!(
-            "Python {major}.{minor} or later is needed, with the module venv. Install it and try \
+            "Python {major}.{minor} or later is needed, with pip and venv. Install it and try \
              again:\n  Debian, Ubuntu: apt-get install {PACKAGES}"
         ),
     }
