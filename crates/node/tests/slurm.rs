@@ -1,14 +1,17 @@
 //! Workers on a real Slurm, which runs without root in a network of its own.
 
-use crate::test_network::{
-    CommandOutput, Node, POLITY, fast_blocks, found,
-    namespace::{CommandPrefix, Namespace},
-    until,
+use crate::{
+    newcomer::page::{Step, matches, steps},
+    test_network::{
+        CommandOutput, Node, POLITY, fast_blocks, found,
+        namespace::{CommandPrefix, Namespace},
+        until,
+    },
 };
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
-    fs,
+    env, fs,
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Stdio},
@@ -71,6 +74,26 @@ impl LoginNode {
         let mut node = Node::up_with(&prefix, data, &["--genesis", &genesis], None);
         node.ready(1);
         node
+    }
+
+    /// Runs the commands of docs/slurm.md, and compares their output.
+    fn follow_guide(&self) {
+        fs::copy(self.dir.join("count.wasm"), self.dir.join("sweep.wasm")).unwrap();
+        fs::create_dir(self.dir.join("data")).unwrap();
+        fs::write(self.dir.join("data/a.csv"), "1\n").unwrap();
+        let crate_dir = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap());
+        let steps = steps(&fs::read_to_string(crate_dir.join("../../docs/slurm.md")).unwrap());
+        assert!(steps.len() > 2, "the guide has no steps");
+        for step in steps {
+            let Step::Typed { command, expected } = step else { panic!("the guide has a file") };
+            let script =
+                format!("exec 2>&1; polity() {{ \"$0\" --data owner-1 \"$@\"; }}; {command}");
+            let mut shell = self.prefix.command("sh");
+            shell.args(["-c", script.as_str(), POLITY]).current_dir(&self.dir);
+            let printed = CommandOutput::from(shell.output().unwrap()).ok().out;
+            let lines: Vec<_> = printed.lines().collect();
+            assert!(matches(&expected, &lines), "{command}\n{printed}");
+        }
     }
 
     fn set_partition(&self, state: &str) {
@@ -183,7 +206,7 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     assert!(report.settled.len() == TASKS && executors.len() > 1, "{executors:?}");
 
     login.set_partition("DRAIN");
-    login.submit("--wall 1m");
+    let waiting = login.submit("--wall 1m");
     let is_drained = |it: &Value| says(&it["reason"], "Required partition not available");
     let blocked = login.allocator_when("a refusal during maintenance", is_drained);
     assert!(blocked["state"] == "blocked" && blocked["failures"] == 0, "{blocked}");
@@ -197,4 +220,8 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     until("another allocation", || (!login.slurm_jobs().is_empty()).then_some(()));
     assert_eq!(login.polity("slurm remove --json").ok().out.trim(), "[]");
     assert!(login.slurm_jobs().is_empty() && !data.join("slurm-default").exists());
+
+    login.polity(&format!("job cancel {waiting}")).ok();
+    login.set_partition("UP");
+    login.follow_guide();
 }

@@ -1,7 +1,7 @@
 //! Jobs that ask for measured boot, through enrolment and a kernel update. The TPMs are `swtpm`.
 
 #[path = "../../../tpm/tests/swtpm/software_tpm.rs"]
-mod software_tpm;
+pub(crate) mod software_tpm;
 
 use super::{join, key, verify};
 use crate::test_network::{

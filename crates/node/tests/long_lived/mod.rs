@@ -2,7 +2,7 @@
 
 mod key_schedule;
 mod keys;
-mod measured_boot;
+pub(crate) mod measured_boot;
 mod members;
 mod new_rules;
 mod pruning;
