@@ -8,6 +8,7 @@ mod feature_tree;
 mod features;
 mod files;
 mod libraries;
+mod links;
 mod manifests;
 mod purity;
 mod source;
