@@ -59,7 +59,10 @@ export async function start() {
     return { origin, link, pid: server.pid };
   };
 
-  /** Starts nginx, which serves a view below /polity/ as docs/web.md says, and returns that URL. */
+  /**
+   * Starts nginx, which serves a view below /polity/ as docs/web.md says, and returns that URL.
+   * /kept/ and /named/ are misconfigured: one keeps its prefix, and the other sends a foreign `Host`.
+   */
   const behindNginx = async (origin) => {
     const socket = join(dir, "nginx.sock");
     const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
@@ -74,6 +77,8 @@ export async function start() {
           listen unix:${socket};
           location / { return 404; }
           location /polity/ { proxy_pass ${origin}/; proxy_http_version 1.1; client_max_body_size 0; }
+          location /kept/ { proxy_pass ${origin}; }
+          location /named/ { proxy_pass ${origin}/; proxy_set_header Host hub.example.org; }
         }
       }`,
     );

@@ -28,7 +28,7 @@ test("a node that is killed or cut off goes offline, and comes back", async () =
   await sees("50 of 50");
   for (const [harm, mend] of [
     ["Kill", "Restart"],
-    ["Cut its links", "Mend its links"],
+    ["Cut its links", "Restore its links"],
   ]) {
     await page.getByRole("link", { name: /^owner 49 \S+: / }).press("Enter");
     await click(harm);

@@ -79,7 +79,7 @@ test("a script that is dropped with its files runs to a receipt", async () => {
   jobUrl = page.url();
 });
 
-test("results stand beside their proof, and stay text", async () => {
+test("results appear beside their proof, and stay text", async () => {
   await sees(`Task 0: ${MARKUP}.txt`);
   await sees(`${MARKUP} 3`);
   await page.getByRole("cell", { name: 'a, <b>"b"</b>' }).waitFor();
@@ -145,7 +145,9 @@ test("a job that runs again waits for a drained node, and says so", async () => 
 test("a job is paused, resumed and cancelled", async () => {
   await visit("Run");
   await sees("Drop a script and its data files here");
-  await page.getByLabel("Choose files").setInputFiles(write("spin.py", "while True: pass"));
+  await page
+    .getByLabel("Choose files")
+    .setInputFiles(write(`spin_${"long_".repeat(20)}.py`, "while True: pass"));
   await click("Run");
   await click("Pause");
   await sees("paused");
@@ -188,7 +190,7 @@ test("every other screen shows what the node has, as it happens", async () => {
     ["Jobs", "cancelled"],
     ["Disputes", "No nodes have disagreed."],
     ["Trust", "you"],
-    ["Network", "What happens"],
+    ["Network", "Recent events"],
   ]) {
     await visit(name);
     await sees(text);
@@ -233,6 +235,7 @@ test("below a prefix of nginx, a failed job is found, opens on its failure, and 
   await user.reload();
   await sees("Task 1: z.txt", user);
   assert.equal(await user.locator("td button").first().innerText(), "z.txt");
+  await user.getByRole("row", { name: "z.txt failed exited with code 1" }).waitFor();
   await click("Verify in this page", user);
   await user.getByRole("heading", { name: /^The signatures hold/ }).waitFor();
   const [download] = await Promise.all([
@@ -241,8 +244,16 @@ test("below a prefix of nginx, a failed job is found, opens on its failure, and 
   ]);
   const listed = spawnSync("tar", ["tf", await download.path()], { encoding: "utf8" }).stdout;
   assert.ok(listed.includes(`job-${user.url().slice(-8)}/receipt.polity`), listed);
-  await user.context().close();
+  await visit("Network", user);
+  await sees(/1 task of job \S+ failed\.$/, user);
   assert.deepEqual(complaints, []);
+
+  await user.goto(new URL("/kept/", base).href);
+  await sees(/the proxy must strip its path prefix/, user);
+  await user.context().close();
+  const refusal = await (await fetch(new URL("/named/", base))).json();
+  assert.equal(refusal.code, "wrong_host");
+  assert.match(refusal.next, /a proxy must send 'Host: localhost'/);
 });
 
 test("machines, data and grants have screens, and a reader is told what is the owner's", async () => {
@@ -250,8 +261,8 @@ test("machines, data and grants have screens, and a reader is told what is the o
   ok("kv", "create", "run/", "--consistency", "cluster");
   ok("kv", "set", "run/limit", MARKUP);
   await page.goto(`${server.origin}/grants`);
-  await click("Link for reading");
-  const { page: reader } = await world.open(await page.getByLabel("Link for reading").inputValue());
+  await click("Read-only link");
+  const { page: reader } = await world.open(await page.getByLabel("Read-only link").inputValue());
   await sees("Only the owner can see this.", reader);
   await visit("Cluster", reader);
   await sees("leader", reader);
@@ -263,7 +274,7 @@ test("machines, data and grants have screens, and a reader is told what is the o
 
   for (const [name, text] of [
     ["Machines", /^\d+ of \d+$/],
-    ["Cluster", "voters in reach"],
+    ["Cluster", "voters reachable"],
     ["Devices", "online"],
     ["Slurm", /^No allocator yet/],
     ["Names", /^about=<img src=x/],
@@ -281,6 +292,19 @@ test("machines, data and grants have screens, and a reader is told what is the o
   }
   await page.getByRole("link", { name: /^run/ }).click();
   await sees(MARKUP);
+
+  mkdirSync(join(world.dir, "thesis"));
+  write("thesis/one.txt", "12345");
+  ok("snapshot", "create", "thesis", "thesis");
+  await visit("Snapshots");
+  await page.getByRole("row", { name: /^thesis@\S+ 1 5\sB .* no/ }).waitFor();
+  await visit("Names");
+  await sees(/^thesis@/);
+  await page.getByRole("searchbox").fill("notes");
+  await click("Search");
+  await page.getByText(/^thesis@/).waitFor({ state: "hidden" });
+  await sees("notes/sum");
+
   await page.setViewportSize({ width: 360, height: 800 });
   await click("Menu");
   await visit("Cluster");
@@ -289,7 +313,7 @@ test("machines, data and grants have screens, and a reader is told what is the o
   await inspect(page, "cluster");
 });
 
-test("a link holds once, and nobody comes in without a token", async () => {
+test("a link works once, and nobody comes in without a token", async () => {
   const link = await server.link();
   await sees("live", (await world.open(link)).page);
   await sees(/^This link was used already/, (await world.open(link)).page);
@@ -300,10 +324,10 @@ test("a link holds once, and nobody comes in without a token", async () => {
   await inspect(stranger, "sign-in");
 });
 
-test("a link for reading shows its job and changes nothing, until it is revoked", async () => {
+test("a read-only link shows its job and changes nothing, until it is revoked", async () => {
   await page.goto(jobUrl);
-  await click("Link for reading");
-  const link = await page.getByLabel("Link for reading").inputValue();
+  await click("Read-only link");
+  const link = await page.getByLabel("Read-only link").inputValue();
   const { page: reader } = await world.open(link, { before: "delete globalThis.WebAssembly" });
   await sees("read only", reader);
   await sees("3 final", reader);
@@ -409,7 +433,7 @@ test("beyond loopback the view has the owner's certificate", async () => {
   );
 });
 
-test("the view goes on when its node returns", async () => {
+test("the view reconnects when its node returns", async () => {
   await page.goto(`${server.origin}/jobs`);
   await sees("live");
   ok("down", "--force");

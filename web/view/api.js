@@ -50,7 +50,7 @@ export async function send(path, init = {}, secret = token()) {
   } catch (error) {
     if (init.signal?.aborted) throw error;
     const next =
-      "see whether 'polity web' runs; if its certificate has changed, load the page again";
+      "check that 'polity web' is running; if its certificate has changed, reload the page";
     throw new ApiError({
       code: "unreachable",
       message: "the server of this view does not answer",

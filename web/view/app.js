@@ -121,7 +121,7 @@ let isLoading = false;
 /** The topics that have changed since the last load began. `screen` asks for a load whatever the screen's topics. */
 const due = new Set();
 
-/** Loads what these changes have made old, with one round of requests at a time. @param {string[]} changed */
+/** Reloads the data that these changes affect, with one round of requests at a time. @param {string[]} changed */
 async function load(changed) {
   for (const topic of [...changed, "status"]) due.add(topic);
   if (isLoading) return;
@@ -244,6 +244,8 @@ element(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   element("main").focus();
 });
+// The browser resolves a relative link again for each new address, which would leave the prefix.
+element("link[rel=icon]").setAttribute("href", `${PREFIX}/web/view/icon.svg`);
 
 try {
   await enter();

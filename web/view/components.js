@@ -20,7 +20,7 @@ export const heading = (title, lead, ...actions) =>
 /** @type {(title: string, ...content: Child[]) => Child} */
 export const card = (title, ...content) => h("section.card", null, h("h2", null, title), content);
 
-/** What a user wrote, or a dash. Its direction does not affect its neighbours. */
+/** A user's text, or a dash. Its direction does not affect its neighbours. */
 export const text = (/** @type {string | undefined} */ words) =>
   words ? h("bdi", null, words) : "–";
 
@@ -39,12 +39,12 @@ export const button = (label, action) =>
 export const message = (tone, text, ...more) =>
   text ? h(`div.banner.${tone}`, null, h("p", null, text), more) : null;
 
-/** What a screen says while it has nothing, and the command that changes that. */
+/** The text of an empty screen, and the command that fills it. */
 export const emptyState = (/** @type {string} */ text, command = "") =>
   h("p.empty", null, text, command && [" ", h("code", null, command)]);
 
 /**
- * On a narrow screen each row becomes a block, in which the cells have their headings beside them.
+ * On a narrow screen each row becomes a block, with the first cell as its title and without the blank cells.
  * @param {string[]} headings
  * @param {Child[][]} rows
  */
@@ -68,7 +68,13 @@ export const table = (headings, rows) =>
         h(
           "tr",
           null,
-          cells.map((cell, at) => h("td", { "data-heading": headings[at] }, h("div", null, cell))),
+          cells.map((cell, at) =>
+            h(
+              cell === "–" ? "td.blank" : "td",
+              { "data-heading": headings[at] },
+              h("div", null, cell),
+            ),
+          ),
         ),
       ),
     ),
@@ -98,14 +104,20 @@ export const nodeLinks = (nodes) => nodes.map((node, at) => [at > 0 && ", ", nod
 /** @type {(job: string, task?: number) => Child} */
 export const jobLink = (job, task) =>
   task === undefined
-    ? h("a", { href: `/jobs/${job}` }, `job ${short(job)}`)
+    ? h("a.unbroken", { href: `/jobs/${job}` }, `job ${short(job)}`)
     : h("a", { href: `/jobs/${job}?task=${task}` }, `task ${task} of job ${short(job)}`);
 
-export const JOB_HEADINGS = ["Job", "State", "Tasks agreed", "Duration", "Ordered"];
+export const JOB_HEADINGS = ["Job", "State", "Tasks agreed", "Duration", "Submitted"];
 
 /** @type {(job: import("./types").JobSummary) => Child[]} */
 export const jobRow = (job) => [
-  [programOf(job.job) && [h("strong", null, text(programOf(job.job))), " "], jobLink(job.job)],
+  [
+    programOf(job.job) && [
+      h("strong.program", { title: programOf(job.job) }, text(programOf(job.job))),
+      " ",
+    ],
+    jobLink(job.job),
+  ],
   tag(...jobState(job)),
   h(
     "span.meter",
@@ -122,7 +134,7 @@ export const jobRow = (job) => [
 ];
 
 /**
- * What a node does now: a word, and the class of its colour.
+ * A node's current activity: a word, and the class of its colour.
  * @param {import("./types").NodeInfo} node
  * @returns {[string, string]}
  */
@@ -133,7 +145,7 @@ export function activity(node) {
   if (!node.connected) return ["offline", "away"];
   if (level === "observed" && !node.load?.cordon) return [level, "warning"];
   if (node.load?.used) return ["working", "busy"];
-  return node.load?.cordon ? ["drained", "warning"] : ["waiting", "plain"];
+  return node.load?.cordon ? ["drained", "warning"] : ["idle", "plain"];
 }
 
 export const faultsOf = (/** @type {string} */ node) =>
@@ -153,7 +165,7 @@ export function faultButtons(/** @type {string} */ node) {
     );
   return [
     change(is_killed ? "Restart" : "Kill", { is_killed: !is_killed }),
-    change(is_cut_off ? "Mend its links" : "Cut its links", { is_cut_off: !is_cut_off }),
+    change(is_cut_off ? "Restore its links" : "Cut its links", { is_cut_off: !is_cut_off }),
     change(lies ? "Make it honest" : "Let it lie", { lies: !lies }),
   ];
 }

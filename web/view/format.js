@@ -2,7 +2,8 @@
 
 const NUMBERS = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
-const DATES = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const DAYS = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
+const MINUTES = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 
 export const number = (/** @type {number} */ value) => NUMBERS.format(value);
 
@@ -14,7 +15,13 @@ export const short = (/** @type {string} */ id) => id.slice(-8);
 
 export const timeOfDay = (/** @type {number} */ ms) => TIMES.format(ms);
 
-export const date = (/** @type {number} */ ms) => DATES.format(ms);
+/** Today's times have seconds. A line can break only between the day and the time. @param {number} ms */
+export function date(ms) {
+  const day = DAYS.format(ms);
+  const parts =
+    day === DAYS.format(Date.now()) ? ["today", timeOfDay(ms)] : [`${day},`, MINUTES.format(ms)];
+  return parts.map((part) => part.replaceAll(" ", "\u00a0")).join(" ");
+}
 
 export const extension = (/** @type {string} */ path) =>
   path.slice(path.lastIndexOf(".") + 1).toLowerCase();
@@ -24,7 +31,7 @@ export const capital = (/** @type {string} */ text) => text.charAt(0).toUpperCas
 /** @param {number} bytes */
 export function size(bytes) {
   const step = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
-  return `${number(bytes / 1024 ** step)} ${["B", "KiB", "MiB", "GiB", "TiB"][step]}`;
+  return `${number(bytes / 1024 ** step)}\u00a0${["B", "KiB", "MiB", "GiB", "TiB"][step]}`;
 }
 
 /** @param {number} ms */
@@ -40,7 +47,7 @@ export function duration(ms) {
   return `${Math.round(Math.max(ms, 0) / unitMs)} ${unit}`;
 }
 
-/** Labels or metadata as `key=value`. The name of a machine stands elsewhere. */
+/** Labels or metadata as `key=value`. A machine's name is shown elsewhere. */
 export const labelText = (/** @type {Record<string, unknown>} */ labels = {}, omitsName = true) =>
   Object.entries(labels)
     .filter(([key]) => !omitsName || key !== "name")
@@ -63,7 +70,7 @@ export const isSuccess = (end) => typeof end === "object" && "exit" in end && en
 /** @param {import("./types").End} end */
 export function ending(end) {
   if (typeof end === "string") return `was stopped: ${variant(end)}`;
-  return "exit" in end ? `ended with exit code ${end.exit}` : `crashed: ${variant(end.trap)}`;
+  return "exit" in end ? `exited with code ${end.exit}` : `crashed: ${variant(end.trap)}`;
 }
 
 /**

@@ -1,4 +1,4 @@
-// What stands around every screen: the header with its menu, a shared link, and the form for signing in.
+// The frame around every screen: the header with its menu, a shared link, and the form for signing in.
 
 import { here } from "./address.js";
 import { call, useToken } from "./api.js";
@@ -81,7 +81,7 @@ export function header() {
       h("bdi.quiet", null, state.status.network_name),
       h(`span.tag.${isLive ? "good" : "warning"}`, null, isLive ? "live" : "not live"),
       !state.rights.may_manage && h("span.tag.plain", null, rightsText()),
-      state.rights.may_manage && !state.simulation && button("Link for reading", share),
+      state.rights.may_manage && !state.simulation && button("Read-only link", share),
     ),
     h(
       isMenuOpen ? "nav.open" : "nav",
@@ -92,26 +92,26 @@ export function header() {
   ];
 }
 
-/** The link for reading, until the user leaves the screen for which it was made. */
+/** The read-only link, until the user leaves the screen that it points to. */
 export function sharedLink() {
   if (shared?.address !== location.href) return null;
   const value = `${shared.address.split("#")[0]}#token=${encodeURIComponent(shared.token)}`;
   const onfocus = (/** @type {FocusEvent} */ event) =>
     /** @type {HTMLInputElement} */ (event.target).select();
-  const reach = `Whoever has it can read all jobs, results and content of your nodes until ${date(shared.until)}.`;
+  const reach = `Anyone with this link can read all jobs, results and content of your nodes until ${date(shared.until)}.`;
   return h(
     "div.banner.good",
     null,
     h(
       "label",
       null,
-      "Link for reading",
+      "Read-only link",
       h("input", { type: "text", readonly: true, value, onfocus }),
     ),
     h(
       "p",
       null,
-      `${reach} To end that earlier, run: `,
+      `${reach} To revoke it earlier, run: `,
       h("code", null, `polity grant revoke ${short(shared.grant)}`),
     ),
     ["127.0.0.1", "localhost", "[::1]"].includes(location.hostname) &&
@@ -156,7 +156,7 @@ export function signIn(refusal) {
     h(
       "form.card",
       { onsubmit },
-      h("label", null, "Or enter a token of ", h("code", null, "polity grant token"), input),
+      h("label", null, "Or enter a token from ", h("code", null, "polity grant token"), input),
       h("button.primary", null, "Sign in"),
     ),
   ];

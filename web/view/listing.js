@@ -38,7 +38,7 @@ export class Answer {
   }
 }
 
-/** What the user has chosen on a screen. It is kept in the address. */
+/** The user's search and filters, which are kept in the address. */
 export class Choices {
   /** @param {URLSearchParams} query */
   constructor(query) {

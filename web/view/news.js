@@ -7,14 +7,14 @@ import { plural } from "./format.js";
 /** @typedef {{ tone: string, text: import("./types").Child }} News */
 
 /** @type {(job: import("./types").JobSummary) => [string, News]} */
-function ofJob({ job, state, tasks, settled, cancelled }) {
+function ofJob({ job, state, tasks, settled, failed, cancelled }) {
   if (state === "running") {
     return [
       `${job} runs`,
       {
         tone: "busy",
         text: [
-          "Nodes are drawn by lot for ",
+          "Nodes are drawn at random for ",
           jobLink(job),
           `, which has ${plural(tasks, "task")}.`,
         ],
@@ -22,11 +22,15 @@ function ofJob({ job, state, tasks, settled, cancelled }) {
     ];
   }
   if (cancelled)
-    return [`${job} ended`, { tone: "warning", text: ["Somebody cancelled ", jobLink(job), "."] }];
+    return [`${job} ended`, { tone: "warning", text: ["Cancelled: ", jobLink(job), "."] }];
+  if (failed > 0) {
+    const text = [`${plural(failed, "task")} of `, jobLink(job), " failed."];
+    return [`${job} ended`, { tone: "bad", text }];
+  }
   const text = [
     "The receipt of ",
     jobLink(job),
-    ` is ready: anybody can verify its ${plural(settled, "result")}.`,
+    ` is ready: ${plural(settled, "result")}, which anyone can verify.`,
   ];
   return [`${job} ended`, { tone: "good", text }];
 }
@@ -85,7 +89,7 @@ export function noteNews(jobs, disputes) {
         tone: connected ? "good" : "warning",
         text: [
           nodeLink(node),
-          connected ? " is online." : " is out of reach. Other nodes take its tasks.",
+          connected ? " is online." : " is unreachable. Other nodes take over its tasks.",
         ],
       });
     }

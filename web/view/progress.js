@@ -34,7 +34,7 @@ const givenUp = (why) => ({ stage: why === "cancelled" ? "cancelled" : "failed",
 export class Progress {
   /** @type {Task[]} */
   tasks = [];
-  /** Why the progress is old; empty while it is current. */
+  /** Why the progress is out of date; empty while it is current. */
   trouble = "";
 
   /**
@@ -55,7 +55,7 @@ export class Progress {
       }, REDRAW_MS);
     };
     const onError = (/** @type {unknown} */ error) => {
-      this.trouble = `The progress of the tasks is old. ${errorText(error)}`;
+      this.trouble = `The progress shown is out of date. ${errorText(error)}`;
       redraw();
     };
     signal.addEventListener("abort", () => finished.abort());
@@ -131,7 +131,7 @@ export class Progress {
   }
 }
 
-/** The most squares. In a larger job a square stands for several tasks, and shows the worst of them. */
+/** The maximum number of squares. In a larger job a square stands for several tasks, and shows the worst of them. */
 const SQUARES = 20_000;
 /** @type {Stage[]} */
 const WORST_FIRST = ["failed", "disputed", "running", "waiting", "cancelled", "agreed", "final"];

@@ -109,12 +109,13 @@ export async function preview({ path, size_bytes }, url, signal) {
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const text = decode(bytes.subarray(0, TEXT_BYTES));
   if (text.includes("\0"))
-    return h("p.quiet", null, "The file is no text. Download it to open it.");
+    return h("p.quiet", null, "The file is not text. Download it to open it.");
   const shown = ["csv", "tsv"].includes(ending)
     ? tableOf(path, text, ending)
     : h("pre.scrolls", { tabindex: 0, role: "group", "aria-label": path }, text);
   return [
     shown,
-    bytes.length > TEXT_BYTES && h("p.quiet", null, `This is from its first ${size(TEXT_BYTES)}.`),
+    bytes.length > TEXT_BYTES &&
+      h("p.quiet", null, `Only the first ${size(TEXT_BYTES)} are shown.`),
   ];
 }

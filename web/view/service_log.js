@@ -7,7 +7,7 @@ import { Answer, withQuery } from "./listing.js";
 import { reload } from "./state.js";
 
 const KEPT_CHARACTERS = 200_000;
-/** The most requests for one update. */
+/** The maximum number of requests for one update. */
 const PAGES = 32;
 
 export class ServiceLog {
@@ -60,7 +60,7 @@ export class ServiceLog {
               { tabindex: 0, role: "group", "aria-label": "Log" },
               h("pre", null, text),
             )
-          : emptyState("It has printed nothing."),
+          : emptyState("The log is empty."),
       ),
     );
   }

@@ -1,4 +1,4 @@
-// What all screens know about the network, and how they ask for a new picture.
+// The state that all screens share, and the events that redraw or reload them.
 
 import { ApiError, get, hasCode } from "./api.js";
 import { capital, short } from "./format.js";
@@ -64,7 +64,7 @@ export async function loadNetwork() {
   }
 }
 
-/** Why the ledger gets no new blocks; empty if enough validators are in reach. */
+/** Why the ledger gets no new blocks; empty if enough validators are reachable. */
 export function ledgerTrouble() {
   const validators = [...state.nodes.values()].filter((node) => node.validator);
   const needed = validators.length - Math.floor((validators.length - 1) / 3);
@@ -88,7 +88,7 @@ export const redraw = () => void viewEvents.dispatchEvent(new Event("redraw"));
 
 export const reload = () => void viewEvents.dispatchEvent(new Event("reload"));
 
-/** For what changes without an event. @param {AbortSignal} signal ends it */
+/** For data that changes without an event. @param {AbortSignal} signal ends it */
 export function reloadRegularly(signal) {
   const timer = setInterval(() => document.hidden || reload(), RELOAD_MS);
   signal.addEventListener("abort", () => clearInterval(timer));

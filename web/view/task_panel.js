@@ -163,7 +163,7 @@ export class TaskPanel {
       return h(
         "p.quiet",
         null,
-        why ? "It has none." : "The results appear when the nodes agree on them.",
+        why ? "The task has no results." : "The results appear when the nodes agree on them.",
       );
     const streams = [
       { path: "stdout", cid: outcome.stdout },
@@ -181,7 +181,8 @@ export class TaskPanel {
     const shown = order.slice(first, first + ROWS);
     void this.#loadNames(shown);
     const row = (/** @type {number} */ index) => {
-      const { stage } = tasks[index];
+      const { stage, outcome, why } = tasks[index];
+      const cause = stage === "failed" && (outcome ? ending(outcome.end) : variant(why));
       const props = {
         type: "button",
         "aria-pressed": String(index === this.chosen),
@@ -189,7 +190,7 @@ export class TaskPanel {
       };
       return [
         h("button.link", props, h("bdi", null, this.#names.get(index) ?? index)),
-        tag(stage, TONES[stage]),
+        [tag(stage, TONES[stage]), cause && h("div.cause", null, h("small", null, cause))],
       ];
     };
     /** @type {(label: string, to: number) => Child} */
@@ -210,8 +211,13 @@ export class TaskPanel {
         tasks.length > ROWS && [
           jump("Previous", order[first - ROWS]),
           jump("Next", order[first + ROWS]),
+          h(
+            "span.quiet",
+            null,
+            `${number(first + 1)}–${number(first + shown.length)} of ${number(tasks.length)}`,
+          ),
         ],
-        troubled >= 0 && jump("Next with trouble", troubled),
+        troubled >= 0 && jump("Next problem", troubled),
       ),
     ];
   }

@@ -381,8 +381,7 @@ export interface Allocator {
 }
 
 export interface Entry {
-  name: string;
-  version: string | null;
+  reference: string;
   type: string;
   cid: string | null;
   tags: string[];

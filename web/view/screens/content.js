@@ -20,7 +20,7 @@ function toleratedLosses({ isPinned, found }) {
 /** @param {Item} item */
 function safety(item) {
   const losses = toleratedLosses(item);
-  if (losses === undefined) return item.error ?? "asking…";
+  if (losses === undefined) return item.error ?? "checking…";
   if (losses < 0) return tag("cannot be read now", "bad");
   return losses === 0
     ? tag("lost with one node", "warning")
@@ -38,7 +38,7 @@ function holdersOf({ found, isPinned }) {
   const away = holders.length - whole.length;
   return [
     nodeLinks([...new Set(whole)]),
-    away > 0 && ` (${number(away)} more incomplete or out of reach)`,
+    away > 0 && ` (${number(away)} more incomplete or unreachable)`,
   ];
 }
 
@@ -96,7 +96,7 @@ export function contentScreen({ query, signal }) {
     return [
       heading(
         "Content",
-        "What you have pinned on this node or spread over others, with the most endangered first.",
+        "Content pinned on this node or spread over others, most at risk first.",
         checkAgain,
       ),
       h(
@@ -112,7 +112,7 @@ export function contentScreen({ query, signal }) {
         tile(number(store.damaged), "damaged blocks", store.damaged > 0 ? "bad" : "plain"),
       ),
       items.length > 0
-        ? h("div.card", null, table(["Content", "Safety", "Where it is"], worstFirst.map(row)))
+        ? h("div.card", null, table(["Content", "Safety", "Location"], worstFirst.map(row)))
         : emptyState("Nothing is pinned.", "polity put FILE"),
       atRisk > 0 &&
         h(

@@ -21,18 +21,27 @@ const link = (path, query, label) => h("a", { href: withQuery(path, query) }, te
 const nextPage = (path, query, after) =>
   after && h("p", null, link(path, { ...query, after }, "Next page"));
 
-/** @param {import("../types").Entry} entry */
-const entryRow = ({ name, version, type, cid, tags, metadata, time }) => [
-  text(version ? `${name}@${version}` : name),
-  type,
-  cid ? h("code", { title: cid }, short(cid)) : "–",
-  text([...tags, labelText(metadata, false)].filter(Boolean).join(", ")),
-  date(time),
-];
+/** @typedef {import("../types").Entry} Entry */
+/** @typedef {Record<string, (entry: Entry) => Child>} Columns the cells of a row, by their headings */
 
-/** @type {(path: string, about: { title: string, lead: string, type?: string, command: string }) => OpenScreen} */
+/** Any owner can write any metadata, so a field may have any type. @type {(value: unknown, format: (value: number) => string) => string} */
+const amount = (value, format) => (typeof value === "number" ? format(value) : "–");
+
+const word = (/** @type {unknown} */ value) => text(typeof value === "string" ? value : "");
+
+/** Polity's own metadata is left out: snapshots, models and buckets have their screens. @param {Entry} entry */
+function tagsAndMetadata({ type, tags, metadata }) {
+  const fields = ["snapshot", "model"].includes(type) ? [] : Object.entries(metadata);
+  const shown = fields.filter(([key]) => key !== "size" && key !== "polity-bucket");
+  return text([...tags, labelText(Object.fromEntries(shown), false)].filter(Boolean).join(", "));
+}
+
+/** The node takes only conditions, so a plain word becomes one. @param {string} typed */
+const conditions = (typed) => (/^[^\s=<>]+$/.test(typed) ? `prefix=${typed}` : typed);
+
+/** @type {(path: string, about: { title: string, lead: string, type?: string, columns: Columns, command: string }) => OpenScreen} */
 const catalogScreen =
-  (path, { title, lead, type, command }) =>
+  (path, { title, lead, type, columns, command }) =>
   (route) => {
     const query = route.query.get("query") ?? "";
     const onsubmit = (/** @type {SubmitEvent} */ event) => {
@@ -48,13 +57,13 @@ const catalogScreen =
       name: "query",
       value: query,
       "aria-label": "Search",
-      placeholder: "A word, or size<1G",
+      placeholder: "Name prefix, or size<1G",
     };
     const search = h(
       "form.actions",
       { onsubmit },
       h("input.search", field),
-      h("button", null, "Find"),
+      h("button", null, "Search"),
     );
     return listing(
       route,
@@ -62,12 +71,13 @@ const catalogScreen =
       section({
         title: "In the catalog",
         from: withQuery("/v1/names", {
-          query: `${type ? `type=${type}` : ""} ${query}`.trim(),
+          query: `${type ? `type=${type}` : ""} ${conditions(query.trim())}`.trim(),
           after: route.query.get("after"),
           limit: String(PAGE),
         }),
-        headings: ["Name", "Type", "Content", "Tags and metadata", "Set"],
-        rows: (/** @type {import("../types").NamePage} */ page) => page.entries.map(entryRow),
+        headings: Object.keys(columns),
+        rows: (/** @type {import("../types").NamePage} */ page) =>
+          page.entries.map((entry) => Object.values(columns).map((cell) => cell(entry))),
         below: ({ next }) => nextPage(path, { query }, next),
         empty: query ? ["Nothing matches."] : ["None yet.", command],
       }),
@@ -76,29 +86,53 @@ const catalogScreen =
 
 export const namesScreen = catalogScreen("/names", {
   title: "Names",
-  lead: "Names stand for content wherever a command takes a CID.",
+  lead: "A name works wherever a command takes a CID.",
+  columns: {
+    Name: (it) => text(it.reference),
+    Type: (it) => ("polity-bucket" in it.metadata ? "bucket" : it.type),
+    Size: (it) => amount(it.metadata.size, size),
+    "Tags and metadata": tagsAndMetadata,
+    CID: ({ cid }) => (cid ? h("code", { title: cid }, short(cid)) : "–"),
+    Updated: (it) => date(it.time),
+  },
   command: "polity name set NAME PATH",
 });
 
 export const snapshotsScreen = catalogScreen("/snapshots", {
   title: "Snapshots",
-  lead: "Directories as they were at one time.",
+  lead: "Point-in-time copies of directories.",
   type: "snapshot",
-  command: "polity snapshot create --help",
+  columns: {
+    Snapshot: (it) => text(it.reference),
+    Files: (it) => amount(it.metadata.files, number),
+    Size: (it) => amount(it.metadata.size, size),
+    Added: (it) => amount(it.metadata.added, size),
+    Encrypted: (it) => (it.metadata.encrypted ? "yes" : "no"),
+    Tags: (it) => text(it.tags.join(", ")),
+  },
+  command: "polity snapshot create NAME DIRECTORY",
 });
 
 export const modelsScreen = catalogScreen("/models", {
   title: "Models",
   lead: "Models that jobs can run.",
   type: "model",
-  command: "polity model add --help",
+  columns: {
+    Model: (it) => text(it.reference),
+    Purpose: (it) => word(it.metadata.purpose),
+    Precision: (it) => word(it.metadata.precision),
+    Size: (it) => amount(it.metadata.size, size),
+    Licence: (it) => word(it.metadata.licence),
+    Source: (it) => word(it.metadata.source),
+  },
+  command: "polity model add NAME@VERSION SOURCE",
 });
 
 /** @type {OpenScreen} */
 export const bucketsScreen = (route) =>
   listing(
     route,
-    { title: "Buckets", lead: "What programs have stored through S3." },
+    { title: "Buckets", lead: "Objects stored through the S3 endpoint." },
     section({
       title: "Your buckets",
       from: "/v1/buckets",
@@ -125,7 +159,7 @@ export function bucketScreen(route) {
     section({
       title: "Objects",
       from: () => call("POST", `/v1${path}/listings`, request),
-      headings: ["Key", "Size", "Changed", "Action"],
+      headings: ["Key", "Size", "Modified", "Action"],
       rows: (/** @type {import("../types").ObjectPage} */ { prefixes, objects }) => [
         ...prefixes.map((it) => [
           link(path, { prefix: it }, it.slice(prefix.length)),
@@ -141,7 +175,7 @@ export function bucketScreen(route) {
         ]),
       ],
       below: ({ next }) => nextPage(path, { prefix }, next),
-      empty: ["Nothing is here."],
+      empty: ["This folder is empty."],
     }),
   );
 }
@@ -160,10 +194,10 @@ export const tiersScreen = (route) =>
     route,
     {
       title: "Tiers",
-      lead: "Content that nobody uses moves from this node's store to cheaper places.",
+      lead: "Unused content moves from this node's store to cheaper storage.",
     },
     section({
-      title: "Where it can go",
+      title: "Storage tiers",
       from: "/v1/tiers",
       isForOwner: true,
       above: (
@@ -179,18 +213,18 @@ export const tiersScreen = (route) =>
           ],
         ]),
       ],
-      headings: ["Tier", "Location", "State", "Holds", "Recalled"],
+      headings: ["Tier", "Location", "State", "Stored", "Recalled"],
       rows: ({ tiers }) =>
         tiers.map(({ tier, location, problem, damaged_bundles, bytes, recalled_bytes }) => [
           tier,
           text(location),
           problem || damaged_bundles > 0
             ? [
-                tag("trouble", "bad"),
+                tag("problem", "bad"),
                 " ",
                 text(problem ?? plural(damaged_bundles, "damaged bundle")),
               ]
-            : tag("no trouble", "good"),
+            : tag("healthy", "good"),
           size(bytes),
           size(recalled_bytes),
         ]),
@@ -210,11 +244,11 @@ export const datasetsScreen = (route) =>
       title: "On this machine",
       from: "/v1/datasets",
       isForOwner: true,
-      headings: ["Dataset", "File", "Epsilon spent", "Who may ask"],
+      headings: ["Dataset", "File", "Epsilon spent", "Allowed to ask"],
       rows: (/** @type {import("../types").Dataset[]} */ all) =>
         all.map(({ name, path, problem, epsilon_spent, epsilon_budget, allow }) => [
           link(`/datasets/${name}`, {}, name),
-          [text(path), problem && h("div", null, tag("trouble", "bad"), " ", text(problem))],
+          [text(path), problem && h("div", null, tag("problem", "bad"), " ", text(problem))],
           `${epsilon_spent} of ${epsilon_budget}`,
           text(allow.map((it) => it.name).join(", ")),
         ]),
@@ -226,7 +260,7 @@ export const datasetsScreen = (route) =>
 export const datasetScreen = (route) =>
   listing(
     route,
-    { title: `Dataset ${route.id}`, lead: "Who has asked what, latest first." },
+    { title: `Dataset ${route.id}`, lead: "The questions asked of this dataset, latest first." },
     section({
       title: "Questions",
       from: `/v1/datasets/${route.id}`,
@@ -256,7 +290,7 @@ export const datasetScreen = (route) =>
 function valueText({ value, base64 }) {
   if (value === undefined) return h("span.quiet", null, base64 === undefined ? "–" : "binary data");
   return h(
-    "code.whole",
+    "code.whole.value",
     null,
     value.length > VALUE_CHARACTERS ? `${value.slice(0, VALUE_CHARACTERS)}…` : value,
   );
@@ -265,13 +299,13 @@ function valueText({ value, base64 }) {
 /** @type {(prefix: string, after: string | null) => import("../listing.js").Section} */
 const keysBelow = (prefix, after) =>
   section({
-    title: `Keys below ${prefix}`,
+    title: `Keys in ${prefix}`,
     from: withQuery("/v1/kv/keys", { prefix, after, limit: String(PAGE), local: "true" }),
     headings: ["Key", "Value", "Version"],
     rows: (/** @type {import("../types").KeyPage} */ { keys }) =>
       keys.map((it) => [text(it.key), valueText(it), number(it.version)]),
     below: ({ next }) => nextPage("/keys", { prefix }, next),
-    empty: ["It has no keys."],
+    empty: ["This prefix has no keys."],
   });
 
 /** @type {OpenScreen} */
@@ -281,14 +315,14 @@ export function keysScreen(route) {
   if (prefix) {
     const about = {
       title,
-      lead: "As this node has them now.",
+      lead: "This node's copy of the values.",
       search: link("/keys", {}, "All prefixes"),
     };
     return listing(route, about, keysBelow(prefix, route.query.get("after")));
   }
   return listing(
     route,
-    { title, lead: "Small values that programs share, and who holds them." },
+    { title, lead: "Small values that programs share, and the locks on them." },
     section({
       title: "Prefixes",
       from: "/v1/kv/prefixes",

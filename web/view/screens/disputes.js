@@ -18,7 +18,7 @@ import { date, number, plural, short, variant } from "../format.js";
 const LISTED = 50;
 const CAUSES = new Map([
   ["refuted", "signed a wrong result"],
-  ["unfounded", "accused others without ground"],
+  ["unfounded", "accused others without grounds"],
 ]);
 
 /** @param {import("../types").Dispute} dispute */
@@ -57,7 +57,7 @@ export function disputeCard(dispute) {
     ),
     h("p", null, summary(dispute)),
     table(
-      ["Node", "Result that it signed", "Verdict"],
+      ["Node", "Signed result", "Verdict"],
       claims.map((claim) => [
         nodeLink(claim.node),
         h("code", null, claim.outcome ? short(claim.outcome) : "none"),
@@ -111,7 +111,7 @@ export function disputesScreen() {
           card(
             "Sanctions",
             table(
-              ["Node", "Why", "Sanction of its owner", "Evidence"],
+              ["Node", "Why", "Sanction on its owner", "Evidence"],
               sanctions.slice(0, LISTED).map(sanctionRow),
             ),
           ),
@@ -121,7 +121,7 @@ export function disputesScreen() {
         : emptyState("No nodes have disagreed."),
       disputes.length > LISTED &&
         emptyState(
-          `These are the latest of ${number(disputes.length)}. For all, type:`,
+          `These are the latest of ${number(disputes.length)}. To list all, run:`,
           "polity ledger disputes",
         ),
     ],

@@ -63,9 +63,9 @@ function clusterHealth({ name, leader, members, problems = [], left_behind }) {
     h(
       "div.tiles",
       null,
-      tile(name, "its name"),
-      tile(`${reached} of ${voters.length}`, "voters in reach", spare < 0 ? "bad" : "plain"),
-      tile(number(Math.max(spare, 0)), "more may fail", spare > 0 ? "plain" : "warning"),
+      tile(name, "cluster name"),
+      tile(`${reached} of ${voters.length}`, "voters reachable", spare < 0 ? "bad" : "plain"),
+      tile(number(Math.max(spare, 0)), "more voters can fail", spare > 0 ? "plain" : "warning"),
     ),
   ];
 }
@@ -93,7 +93,7 @@ export const clusterScreen = (route) =>
     route,
     {
       title: "Cluster",
-      lead: "Your machines share one queue. It works while most of their voters do.",
+      lead: "Your machines share one queue. It works as long as a majority of the voters is up.",
     },
     section({
       title: "Members",
@@ -151,12 +151,12 @@ export const devicesScreen = (route) =>
     route,
     {
       title: "Devices",
-      lead: "Machines and edge devices that take commands, and what they were told to run.",
+      lead: "Machines and edge devices, and the commands sent to them.",
     },
     section({
       title: "Commands",
       from: "/v1/commands?all=true",
-      headings: ["Command", "Program", "State", "Devices done", "Ordered"],
+      headings: ["Command", "Program", "State", "Devices reported", "Submitted"],
       rows(/** @type {import("../types").CommandSummary[]} */ all) {
         void loadPrograms(all);
         return all
@@ -208,9 +208,9 @@ export function commandScreen(route) {
     ownerButton(capital(change), ["POST", `${path}/changes`, { change }], done, question);
   return listing(
     route,
-    { title: `Command ${short(route.id)}`, lead: "What each device did, failures first." },
+    { title: `Command ${short(route.id)}`, lead: "The result on each device, failures first." },
     section({
-      title: "Its devices",
+      title: "Devices",
       from,
       above([
         {
@@ -219,10 +219,12 @@ export function commandScreen(route) {
         },
       ]) {
         void loadPrograms([{ job }]);
-        const mayGoOn = (/** @type {import("../types").DeviceStatus} */ it) =>
+        const mayContinue = (/** @type {import("../types").DeviceStatus} */ it) =>
           !it.recorded && (!it.hold || ["wave", "paused", "waits for"].includes(variant(it.hold)));
         const isOpen =
-          rollout.halt !== "cancelled" && time <= order.payload.expires && devices.some(mayGoOn);
+          rollout.halt !== "cancelled" &&
+          time <= order.payload.expires &&
+          devices.some(mayContinue);
         return [
           facts([
             ["Program", text(programOf(job))],
@@ -234,12 +236,12 @@ export function commandScreen(route) {
               "div.actions",
               null,
               rollout.halt
-                ? change("resume", "The command goes on.")
-                : change("pause", "No further device begins."),
+                ? change("resume", "The command has resumed.")
+                : change("pause", "No more devices will start."),
               change(
                 "cancel",
                 "The command is cancelled.",
-                "Cancel it on all devices that have not begun?",
+                "Cancel it on all devices that have not started?",
               ),
             ),
         ];
@@ -257,7 +259,7 @@ export function commandScreen(route) {
             recorded ? date(recorded.time) : "–",
           ]);
       },
-      empty: ["It names no device."],
+      empty: ["The command targets no device."],
     }),
   );
 }
@@ -297,7 +299,7 @@ const allocatorRow = ({
       ownerButton(
         "Resume",
         ["POST", "/v1/slurm", { change: { resume: { name: settings.name } } }],
-        "The allocator goes on.",
+        "The allocator has resumed.",
       ),
     word !== "removing" &&
       ownerButton(

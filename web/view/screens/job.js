@@ -1,4 +1,4 @@
-// One job: its way from order to receipt, and the progress of every task.
+// One job: its progress from order to receipt, and the state of every task.
 
 import { banner } from "../../verify/report.js";
 import { PREFIX } from "../address.js";
@@ -34,9 +34,9 @@ function steps({ summary, order, drawn }, { tasks }) {
   const of = (/** @type {number} */ count) => `${number(count)} of ${number(summary.tasks)}`;
   const started = Math.max(summary.agreed, tasks.filter((task) => task.nodes.length > 0).length);
   const all = [
-    { name: "Ordered", text: `${plural(summary.tasks, "task")}, signed`, isDone: true },
-    { name: "Drawn", text: "nodes chosen by lot", isDone: drawn !== null || hasEnded },
-    { name: "Run", text: `${of(started)} begun`, isDone: started >= summary.tasks },
+    { name: "Submitted", text: `${plural(summary.tasks, "task")}, signed`, isDone: true },
+    { name: "Drawn", text: "nodes drawn at random", isDone: drawn !== null || hasEnded },
+    { name: "Run", text: `${of(started)} started`, isDone: started >= summary.tasks },
     {
       name: k > 1 ? "Agreed" : "Computed",
       text: `${of(summary.agreed)}, ${k > 1 ? `${k} nodes each` : "not compared"}`,
@@ -49,7 +49,7 @@ function steps({ summary, order, drawn }, { tasks }) {
     },
     {
       name: "Receipt",
-      text: hasEnded ? "anybody can verify it" : "comes at the end",
+      text: hasEnded ? "anyone can verify it" : "issued at the end",
       isDone: hasEnded,
     },
   ];
@@ -73,14 +73,14 @@ function steps({ summary, order, drawn }, { tasks }) {
 }
 
 /**
- * What the squares and the steps do not tell.
+ * Problems that the squares and the steps do not show.
  * @param {JobDetail} detail
  * @param {Progress} progress
  */
 function notices({ summary, order, troubles = [] }, progress) {
   const { k } = order.payload.verification;
   const usable = [...state.nodes.values()].filter(
-    (node) => ["working", "waiting"].includes(activity(node)[0]) && !node.load?.cordon,
+    (node) => ["working", "idle"].includes(activity(node)[0]) && !node.load?.cordon,
   ).length;
   const isStuck = summary.state === "running" && usable < k;
   const stuck = `Each task needs ${plural(k, "node")}, but only ${number(usable)} of them ${usable === 1 ? "is" : "are"} online and neither drained nor barred.`;
@@ -206,7 +206,7 @@ export function jobScreen(route) {
         program ? `${title}: ${program}` : title,
         [
           tag(...jobState(summary)),
-          ` ordered ${date(summary.issued)}`,
+          ` submitted ${date(summary.issued)}`,
           took && `, ${isFinished ? "took" : "running for"} ${took}`,
         ],
         isFinished &&

@@ -51,7 +51,7 @@ export function jobsScreen({ query }) {
     return [
       heading(
         "Jobs",
-        "What was ordered from this node, latest first.",
+        "Jobs submitted to this node, latest first.",
         state.rights.may_submit &&
           !state.simulation &&
           h("a.button.primary", { href: "/run" }, "Run a script"),

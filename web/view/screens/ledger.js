@@ -12,7 +12,7 @@ const row = ({ height, time, proposer, transactions, descriptions }) => [
   date(time),
   proposer ? nodeLink(proposer) : "–",
   transactions === 0
-    ? h("span.quiet", null, "nothing")
+    ? h("span.quiet", null, "empty")
     : [
         descriptions.map((text) => h("div", null, capital(text))),
         transactions > descriptions.length &&
@@ -31,15 +31,11 @@ export function ledgerScreen({ query }) {
     return [
       heading(
         "Ledger",
-        `The record that all nodes share, kept by ${plural(state.status.validators, "validator")}. No block changes once it is here.`,
+        `The record that all nodes share, kept by ${plural(state.status.validators, "validator")}. Blocks never change.`,
       ),
       blocks.length > 0
-        ? h(
-            "div.card",
-            null,
-            table(["Block", "Time", "Proposed by", "It records"], blocks.map(row)),
-          )
-        : emptyState("This node keeps no such blocks."),
+        ? h("div.card", null, table(["Block", "Time", "Proposed by", "Contents"], blocks.map(row)))
+        : emptyState("This node does not keep these blocks."),
       last > 1 && h("a", { href: `/ledger?below=${last}` }, "Earlier blocks"),
     ];
   }

@@ -22,24 +22,24 @@ const FIGURES = [
     ({ clock, head_time }) => Math.max(0, Math.round((clock - head_time) / 1000)),
   ],
 ];
-const LEAST_SPAN_MS = 60_000;
+const MIN_SPAN_MS = 60_000;
 
 /** @type {(figure: typeof FIGURES[0]) => import("../types").Child} */
 function chart([title, valueOf]) {
   const { history, status } = state;
   const samples = [...history, status];
-  const begin = Math.min(samples[0].clock, status.clock - LEAST_SPAN_MS);
-  const most = Math.max(...samples.map(valueOf));
+  const begin = Math.min(samples[0].clock, status.clock - MIN_SPAN_MS);
+  const peak = Math.max(...samples.map(valueOf));
   const x = (/** @type {Status} */ { clock }) =>
     ((1000 * (clock - begin)) / (status.clock - begin)).toFixed(1);
   const points = samples
-    .map((sample) => `${x(sample)},${(98 - (94 * valueOf(sample)) / Math.max(most, 1)).toFixed(1)}`)
+    .map((sample) => `${x(sample)},${(98 - (94 * valueOf(sample)) / Math.max(peak, 1)).toFixed(1)}`)
     .join(" ");
   return h(
     "section.card.chart",
     null,
     h("h2", null, title, h("strong", null, number(valueOf(status)))),
-    h("small", null, `at most ${number(most)}`),
+    h("small", null, `peak ${number(peak)}`),
     h(
       "svg",
       { viewBox: "0 0 1000 100", preserveAspectRatio: "none", "aria-hidden": "true" },
@@ -55,7 +55,7 @@ export const metricsScreen = () => ({
   title: "Metrics",
   render: () => [
     heading("Metrics", [
-      "Since this page was opened, for up to an hour. Prometheus can keep more from ",
+      "Since this page was opened, for up to an hour. For a longer history, let Prometheus scrape ",
       h("code", null, "/metrics"),
       ".",
     ]),

@@ -37,7 +37,7 @@ function pointAt(turns, radius) {
   return [Math.round(radius * Math.cos(angle)), Math.round(radius * Math.sin(angle))];
 }
 
-/** Where the nodes stand around the centre. Those of one owner are side by side. @param {number} count */
+/** The positions of the nodes around the centre. Those of one owner are side by side. @param {number} count */
 function positions(count) {
   const rings = Math.ceil(count / RING);
   return Array.from({ length: count }, (_, index) =>
@@ -138,13 +138,13 @@ function legend() {
   return h(
     "ul.legend",
     null,
-    entry("works", shape(false, "busy", 9)),
-    entry("waits", shape(false, "plain", 9)),
+    entry("working", shape(false, "busy", 9)),
+    entry("idle", shape(false, "plain", 9)),
     entry("in a dispute, or observed", shape(false, "warning", 9)),
     entry("barred, quarantined or banned", shape(false, "bad", 9)),
     entry("offline", shape(false, "away", 9)),
-    entry("validator: votes", shape(true, "plain", 9)),
-    entry("judges a dispute", shape(true, "partial", 9)),
+    entry("validator", shape(true, "plain", 9)),
+    entry("judging a dispute", shape(true, "partial", 9)),
     !state.simulation && entry("nodes of one owner", h("path.owner", { d: "M-3 0h6" })),
     state.simulation &&
       entry("lies (only you see this)", [shape(false, "plain", 9), h("circle.secret", { r: 4 })]),
@@ -154,12 +154,12 @@ function legend() {
 /** @param {NodeInfo[]} nodes */
 function introduction(nodes) {
   if (state.simulation) {
-    return "Machines of strangers run each other's tasks. Each task goes to two of them, drawn by lot. If they disagree, validators run it again, and the liar is barred for a while.";
+    return "Machines of strangers run each other's tasks. Each task goes to two of them, drawn at random. If they disagree, validators run it again, and the liar is barred for a while.";
   }
   const owners = new Set(nodes.map((node) => node.owner)).size;
   if (owners > 1)
     return `${plural(nodes.length, "node")} of ${plural(owners, "owner")}, as this node sees them.`;
-  return "All nodes are yours; one machine can run several. When they agree, that shows that a result repeats, but not that it is honest.";
+  return "All nodes are yours; one machine can run several. When they agree, that shows that a result is reproducible, not that it is honest.";
 }
 
 /** @returns {import("../types").Screen} */
@@ -246,7 +246,7 @@ export function networkScreen() {
               : emptyState("No job yet.", "polity run script.py"),
           ),
           card(
-            "What happens",
+            "Recent events",
             news.length > 0
               ? h(
                   "ol.news",

@@ -31,7 +31,7 @@ function drainButton({ node, owner, load }) {
     : change(
         "Drain",
         { drain: { node, reason: "drained in the web view" } },
-        "The node gets no new tasks. Those that it runs go on.",
+        "The node gets no new tasks. Its running tasks continue.",
       );
 }
 
@@ -56,12 +56,12 @@ const taskTable = (tasks) =>
         ["Task", "Name", "Running for", "Memory limit"],
         tasks.map(({ job, task, name, since, memory_limit_bytes }) => [
           jobLink(job, task),
-          text(name),
+          text(name === "task" ? "" : name),
           since ? duration(state.status.clock - since) : "–",
           size(memory_limit_bytes),
         ]),
       )
-    : emptyState("It runs no task of your cluster's jobs.");
+    : emptyState("This node is running none of your cluster's tasks.");
 
 /** @param {import("../types").NodeUsage} usage */
 function historyTable({ hours }) {
@@ -75,7 +75,7 @@ function historyTable({ hours }) {
       size(hour.received_bytes),
     ]);
   return rows.length > 0
-    ? table(["Hour", "Processors", "Tasks", "Backlog", "Received"], rows.reverse())
+    ? table(["Hour", "CPU", "Tasks", "Backlog", "Received"], rows.reverse())
     : emptyState("The node takes a sample every minute.");
 }
 
@@ -103,12 +103,12 @@ export function nodeScreen({ id }) {
     return [
       heading(
         `Node ${nameOf(id) || short(id)}`,
-        `${id === state.status.node ? "This view shows what it knows. " : ""}${role}`,
+        `${id === state.status.node ? "The view is connected to this node. " : ""}${role}`,
         faultButtons(id),
         drainButton(node),
       ),
       card(
-        "About it",
+        "Details",
         facts([
           ["State", tag(...activity(node))],
           [
@@ -117,10 +117,10 @@ export function nodeScreen({ id }) {
               ? date(node.barred_until)
               : null,
           ],
-          ["Gets no tasks", load?.cordon],
+          ["Drained", load?.cordon],
           ["Owner", [h("bdi", null, node.owner_name), " ", h("code", null, node.owner)]],
           [
-            "Level of trust",
+            "Trust level",
             h("a", { href: `/trust/${node.owner}` }, state.trust.nodes[id] ?? "normal"),
           ],
           [

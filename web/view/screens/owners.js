@@ -1,4 +1,4 @@
-// What the owner has allowed others, and who owes whom.
+// Grants, and accounts with other owners.
 
 import { tag, text } from "../components.js";
 import { h } from "../dom.js";
@@ -34,9 +34,9 @@ function grantRow({ id, by, may, labels, until, status }) {
     revoked
       ? tag("revoked", "plain")
       : refusal
-        ? [tag("does not hold", "warning"), " ", text(refusal)]
+        ? [tag("invalid", "warning"), " ", text(refusal)]
         : [
-            tag("holds", "good"),
+            tag("valid", "good"),
             ` until ${date(until)}`,
             use.map((it) => it && h("div.quiet", null, it)),
           ],
@@ -59,7 +59,7 @@ export const grantsScreen = (route) =>
       title: "Given or accepted on this machine",
       from: "/v1/grants",
       isForOwner: true,
-      headings: ["Grant", "From", "To", "May", "State", "Action"],
+      headings: ["Grant", "From", "To", "Rights", "State", "Action"],
       rows: (/** @type {import("../types").Grant[]} */ all) =>
         all.toSorted((a, b) => b.issued - a.issued).map(grantRow),
       empty: ["No grant yet.", "polity grant KEY --may read"],
@@ -77,7 +77,7 @@ function accountRow({
     [text(name), " ", h("small", null, short(owner))],
     [
       Number(balance) === 0
-        ? "even"
+        ? "settled"
         : balance.startsWith("-")
           ? `you owe ${balance.slice(1)}`
           : `owes you ${balance}`,
@@ -98,12 +98,21 @@ function accountRow({
 export const accountsScreen = (route) =>
   listing(
     route,
-    { title: "Accounts", lead: "Who used whose machines, and who owes whom." },
+    {
+      title: "Accounts",
+      lead: "The work that you and other owners did for each other, and the balance.",
+    },
     section({
       title: "With other owners",
       from: "/v1/accounts?local=true",
       isForOwner: true,
-      headings: ["Owner", "Balance", "Tasks you ran", "Tasks it ran", "Its credit"],
+      headings: [
+        "Owner",
+        "Balance",
+        "Tasks run for them",
+        "Tasks run for you",
+        "Their credit limit",
+      ],
       rows: (/** @type {import("../types").Account[]} */ all) => all.map(accountRow),
       empty: ["You have no account with another owner yet."],
     }),

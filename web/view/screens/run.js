@@ -201,13 +201,13 @@ export function runScreen({ signal }) {
             h(
               "label",
               null,
-              "Arguments, one in each line. {} is the file's name",
+              "Arguments, one per line. {} is the file's name",
               h("textarea", { name: "arguments", rows: 2, placeholder: "{}", spellcheck: "false" }),
             ),
             h(
               "label",
               null,
-              "Who must agree on a result",
+              "Nodes that must agree on a result",
               h(
                 "select",
                 { name: "verify" },
@@ -217,7 +217,7 @@ export function runScreen({ signal }) {
             h(
               "p.quiet",
               null,
-              "Whoever runs or verifies a task can read the script and the task's file.",
+              "Anyone who runs or verifies a task can read the script and the task's file.",
             ),
             h(
               "div.actions",

@@ -90,11 +90,11 @@ export function serviceScreen({ id, signal }) {
         "Instances",
         service.instances.length > 0
           ? table(["Instance", "State", "Node", "Starts"], service.instances.map(row))
-          : emptyState("None runs.", `polity service resume ${id}`),
+          : emptyState("No instance is running.", `polity service resume ${id}`),
       ),
       log.render(),
       card(
-        "About it",
+        "Details",
         facts([
           ["Program", h("code", null, service.program)],
           ["Trust", reputation && reputationText(reputation)],

@@ -36,12 +36,12 @@ export function flowsScreen() {
     topics: ["work", "status"],
     load: async () => void (flows = await get("/v1/flows")),
     render: () => [
-      heading("Streams", "Flows work on data that keeps coming. Other nodes can check each step."),
+      heading("Streams", "Flows process data as it arrives. Other nodes can check each step."),
       flows.length > 0
         ? h(
             "div.card",
             null,
-            table(["Flow", "State", "Lines each second", "Longest lag"], flows.map(row)),
+            table(["Flow", "State", "Lines per second", "Longest lag"], flows.map(row)),
           )
         : emptyState("No flow yet.", "polity stream run flow.toml"),
     ],
@@ -73,13 +73,13 @@ export function flowScreen({ id }) {
       h(
         "div.tiles",
         null,
-        tile(number(fastest(flow)), "lines each second"),
+        tile(number(fastest(flow)), "lines per second"),
         tile(duration(longestLag(flow)), "longest lag"),
       ),
       card(
         "Streams",
         table(
-          ["Stream", "Lines", "Lines each second", "Waiting"],
+          ["Stream", "Lines", "Lines per second", "Waiting"],
           flow.streams.map((it) => [
             it.name,
             number(it.lines),

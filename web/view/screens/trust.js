@@ -158,7 +158,7 @@ export function trustScreen() {
     render: () => [
       heading(
         "Trust",
-        "Your own judgement of each owner. A further node checks an observed one. One that is quarantined or banned gets no work from you.",
+        "Your own judgement of each owner. An extra node checks an observed owner's results. A quarantined or banned owner gets no work from you.",
       ),
       warnings(),
       h(
@@ -199,7 +199,7 @@ export function ownerScreen({ id }) {
     topics: ["ledger", "peers"],
     load: async () => void (owner = await get(`/v1/trust/owners/${id}`)),
     render: () => [
-      heading(`Owner ${short(id)}`, h("bdi", null, summaryOf(id)?.name)),
+      heading(`Owner ${summaryOf(id)?.name || short(id)}`, h("code", null, id)),
       warnings(),
       card(
         "Your judgement",
