@@ -92,7 +92,9 @@ async fn guard(State(has_tls): State<bool>, request: Request, next: Next) -> Res
         .is_some_and(|addr: SocketAddr| addr.ip().is_loopback());
     if !has_tls && !is_loopback && !host_is_one_of(request.headers(), &LOOPBACK_HOSTS) {
         let error = ApiError::new(Code::WrongHost, "this view answers to loopback names only");
-        return ErrorResponse(error.next("use the host name 127.0.0.1")).into_response();
+        let next = "use the host name 127.0.0.1; a proxy must send 'Host: localhost' (nginx: \
+                    proxy_set_header Host localhost; Caddy: header_up Host localhost)";
+        return ErrorResponse(error.next(next)).into_response();
     }
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
