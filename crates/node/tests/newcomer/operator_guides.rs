@@ -57,8 +57,10 @@ impl Machines {
         }
         let mut replacements =
             BTreeMap::from(ADDRESSES.map(|text| (text, format!("127.0.0.1:{}", free_port()))));
-        let listen = format!("--listen {}", replacements["lab.example:9443"]);
-        replacements.insert("--listen :9443", listen);
+        let published = replacements["lab.example:9443"].clone();
+        replacements.insert("--listen :9443", format!("--listen {published}"));
+        // On loopback, a published service has no TLS. The map applies this before the address.
+        replacements.insert("https://lab.example:9443", format!("http://{published}"));
         Self { dir, replacements, ports: BTreeMap::new(), nodes: Vec::new() }
     }
 
