@@ -164,7 +164,7 @@ class Reporter:
     def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Any:
         """Keeps the first step of a test that did not pass."""
         report = yield
-        # A test that is expected to fail with 32 bits may pass here, which is no failure.
+        # A test that is expected to fail with 32 bits may pass here, which is not a failure.
         if call.excinfo is not None and self.result[0] == "passed":
             self.result = (report.outcome, describe(call.excinfo))
         return report

@@ -132,7 +132,7 @@ test("the page of a run verifies a large result to its last byte", async (contex
   assert.equal(
     run().status,
     0,
-    "the page is no file of the user, so new results can replace these",
+    "the page is not the user's file, so new results can replace these",
   );
   flipOneBit(join(world.dir, "large/large"), 251 * 80_000 - 1);
   assert.match(await drop(page, join(world.dir, "large")), /^Not verified/);

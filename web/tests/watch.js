@@ -1,4 +1,4 @@
-// `watch.js TASKS OPTION…` opens the view of a node, prints a line, follows the next job of so many tasks
+// `watch.js TASKS OPTION…` opens the view of a node, prints a line, follows the next job of TASKS tasks
 // to its receipt, and prints what that has cost.
 
 import { readFileSync } from "node:fs";

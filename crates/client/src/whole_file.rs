@@ -13,13 +13,13 @@ use std::{
 /// The mode of a file that all users can read.
 const PUBLIC: u32 = 0o644;
 
-/// Reads the last `most_bytes` of a file.
-pub fn read_end(path: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
+/// Reads the last `max_bytes` of a file.
+pub fn read_end(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
-    let start = file.metadata()?.len().saturating_sub(most_bytes);
+    let start = file.metadata()?.len().saturating_sub(max_bytes);
     file.seek(SeekFrom::Start(start))?;
     let mut bytes = Vec::new();
-    file.take(most_bytes).read_to_end(&mut bytes)?;
+    file.take(max_bytes).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 

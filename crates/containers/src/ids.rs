@@ -51,7 +51,7 @@ impl Ids {
         write("gid_map", format!("0 {gid} {count}"))
     }
 
-    /// The user or group of a box for which an id of the machine stands.
+    /// The user or group of a box that an id of the machine maps to.
     pub(crate) fn in_box(id: u32) -> Option<u32> {
         id.checked_sub(FIRST_ID).filter(|id| *id < USER_IDS)
     }

@@ -25,7 +25,7 @@ const OUT_OF_DATE: &str = "web/verify/verifier.wasm.gz is out of date; run: carg
 /// The exit codes of `polity verify`.
 const VERIFIED: u8 = 0;
 const NOT_VERIFIED: u8 = 123;
-/// Each forgery costs a run of the program, so only every so many bytes of a file are changed.
+/// Each forgery costs a run of the program, so only one byte in this many is changed.
 const STRIDE: usize = 37;
 
 /// One test, because most of its time goes into compiling the program.

@@ -297,7 +297,7 @@ impl RulesUpgrade {
                 peer_info.refresh(nodes.clone()).await;
                 self.record_asked(nodes);
             }
-            // So many validators cannot all be lying.
+            // That many validators cannot all be lying.
             if self.is_outdated() {
                 bail!(
                     "this version of polity is too old for the network, which follows newer rules; \
@@ -435,7 +435,7 @@ mod tests {
         let validator = Validator::start().await;
         validator.pass(SETTLE_MS);
         validator.answer(102, true);
-        assert!(validator.upgrade.vote().is_none(), "two of four are no quorum");
+        assert!(validator.upgrade.vote().is_none(), "two of four is not a quorum");
         validator.answer(103, true);
         validator.answer(105, true);
         let tx = validator.upgrade.adoption().unwrap();

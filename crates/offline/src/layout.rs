@@ -228,7 +228,7 @@ pub mod tests {
             let expected = ".polity/partial/a.csv/receipt.polity";
             assert_eq!(files[0].path, Path::new(expected));
             assert_eq!(files[0].former_path.as_deref(), Some(Path::new("a.csv/receipt.polity")));
-            assert_eq!(files[1].path, Path::new(".polity/stdout/a.csv"), "it is no result anyway");
+            assert_eq!(files[1].path, Path::new(".polity/stdout/a.csv"), "it is not a result");
         }
         let reserved = &files(&sweep, &stopped(1, End::OutputLimit))[0];
         assert_eq!(reserved.path, Path::new(".polity/partial/receipt.polity"));

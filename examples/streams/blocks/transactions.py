@@ -40,7 +40,7 @@ class Reader:
         return first if first < 253 else self.integer(2 ** (first - 252))
 
     def items(self, size: int) -> list[bytes]:
-        """A count, and so many items of one size."""
+        """A count, and that many items of one size."""
         return [self.take(size) for _ in range(self.count())]
 
 
@@ -85,7 +85,7 @@ def read_sapling(reader: Reader) -> tuple[bytes, int]:
     if not spends and not outputs:
         return blake(b"ZTxIdSaplingHash", []), 0
     balance, anchor = reader.take(8), reader.take(32 if spends else 0)
-    # Proofs and signatures are no part of the id.
+    # Proofs and signatures are not part of the id.
     reader.take(256 * len(spends) + 192 * len(outputs) + 64)
     of_spends = [
         blake(b"ZTxIdSSpendCHash", [spend[32:64] for spend in spends]),

@@ -127,7 +127,7 @@ enum Command {
     Notebook(notebook::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
-    /// Let another key command your devices, or write your names
+    /// Give another key some of your rights, such as running jobs
     Grant(grant::Args),
     /// Add other networks, in which you run jobs as a guest
     #[command(subcommand)]

@@ -139,7 +139,7 @@ mod tests {
                 &[&CALL_MODULES, PACKAGE].concat()
             ),
             "3g6zhljbffa63pyvvab6ojv3owqgbem4a65avfbsxc3g77u2pzyq",
-            "type 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
+            "run 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
              this digest here"
         );
     }

@@ -78,7 +78,7 @@ async fn a_sleep_advances_only_the_virtual_clock() {
     let (before, after, cpu) = (u64_at(seen, 32), u64_at(seen, 40), u64_at(seen, 48));
     assert!((START_NS..START_NS + 10_000).contains(&before), "{before}");
     assert!((HOUR_NS..HOUR_NS + 10_000).contains(&(after - before)), "{}", after - before);
-    assert!(cpu < 10_000, "sleeping is no work: {cpu}");
+    assert!(cpu < 10_000, "sleeping is not work: {cpu}");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use proptest::prelude::{Strategy, any, prop, prop_oneof, proptest};
 use protocol::NoResult;
 
 fn inspection_error(program: &[u8]) -> String {
-    inspect(program).expect_err("this is no program").to_string()
+    inspect(program).expect_err("not a program").to_string()
 }
 
 #[test]

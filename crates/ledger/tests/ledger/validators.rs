@@ -84,7 +84,7 @@ fn votes_count_once_in_their_epoch_and_for_one_change() {
         let vote = vote(&polity, by, &swap);
         assert_eq!(polity.block(vec![vote]), []);
     }
-    assert_eq!(polity.ledger.next_validators(), None, "two and one of four are no quorum");
+    assert_eq!(polity.ledger.next_validators(), None, "neither two nor one is a quorum");
     let by_outsider = vote(&polity, 105, &swap);
     assert_eq!(polity.refusal(by_outsider), Some(Refusal::NotAValidator(public(105))));
     let last = vote(&polity, 104, &swap);

@@ -182,6 +182,6 @@ mod tests {
         assert!(heights.sync_status(&connected).lagging.is_empty());
         heights.report(key(3), Height(143));
         heights.set_validators(&[1, 2, 4].map(key));
-        assert!(heights.sync_status(&connected).lagging.is_empty(), "it is no validator any more");
+        assert!(heights.sync_status(&connected).lagging.is_empty(), "it is no longer a validator");
     }
 }

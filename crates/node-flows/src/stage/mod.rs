@@ -112,7 +112,7 @@ impl StageRunner<'_> {
         let lines = input.lines();
         let results = match self.flow.run_step(&plan, &input).await? {
             Ok(results) => results,
-            // The nodes may lack time or memory for so many lines.
+            // The nodes may lack time or memory for that many lines.
             Err(NoAgreement { why: NotAgreed::Poison, .. }) if lines > 1 => {
                 return self.try_again_with(lines / 2);
             }

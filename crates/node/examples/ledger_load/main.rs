@@ -27,7 +27,7 @@ ledger_load junk DIR OWNERS VALIDATORS all|valid
     Floods those validators until it is ended: with all junk of the last owner and of a stranger, or
     only with the owner's transactions that apply.
 ledger_load year DIR BLOCKS TXS_PER_BLOCK CHANGES HEARTBEAT_MS
-    Founds a polity a year ago, and writes its ledger with so many changes of the validators into
+    Founds a polity a year ago, and writes its ledger with that many changes of the validators into
     the directory owner-1 of its last validator. Prints the bytes of all blocks.";
 
 fn main() -> anyhow::Result<()> {

@@ -70,7 +70,7 @@ impl Year {
                     .await?;
             }
         }
-        ensure!(chain.ledger.epoch() == self.changes, "too few blocks for so many changes");
+        ensure!(chain.ledger.epoch() == self.changes, "too few blocks for that many changes");
         Ok(size_bytes)
     }
 }

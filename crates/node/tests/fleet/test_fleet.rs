@@ -27,7 +27,7 @@ pub(super) struct TestFleet {
 }
 
 impl TestFleet {
-    /// Starts so many machines. Those with an even number have the label `site=even`.
+    /// Starts that many machines. Those with an even number have the label `site=even`.
     pub(super) fn start(count: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut homes = found(dir.path(), 1, 1, params());
@@ -80,7 +80,7 @@ impl TestFleet {
         node.status().unwrap()["node"].as_str().unwrap().into()
     }
 
-    /// Waits until the home is in touch with so many devices, and the ledger has all labels.
+    /// Waits until the home is in touch with that many devices, and the ledger has all labels.
     pub(super) fn wait_for_online(&self, count: usize) {
         until("the devices", || {
             let run = ["run", "--all-nodes", "--native", "/bin/sh", "--dry-run", "--json"];

@@ -33,7 +33,7 @@ use std::{
     thread,
 };
 
-/// The checker's search is exponential, so the clients move on to another key after so many operations.
+/// The checker's search is exponential, so clients change keys after this many operations.
 const OPERATIONS_PER_KEY: usize = 10;
 /// The operations of each consistency that must succeed in each phase.
 const SUCCESSES: usize = 25;

@@ -126,7 +126,7 @@ pub(crate) fn propose_recovery(node: &Node, remaining: usize, change: &[&str]) -
     node.polity(&[&["validator", "recover", "--yes"], change].concat()).ok().out.trim().into()
 }
 
-/// Waits until a node reaches so many validators, including itself.
+/// Waits until a node reaches that many validators, including itself.
 pub(crate) fn wait_for_validators(node: &Node, count: usize) {
     until("the node to notice which validators are there", || {
         let list = node.polity(&["validator", "list", "--json"]).ok().json();

@@ -55,7 +55,7 @@ impl FlowClient {
         until(what, || Some(self.info()).filter(&holds))
     }
 
-    /// Waits until a stream has so many lines.
+    /// Waits until a stream has that many lines.
     #[track_caller]
     pub(super) fn until_lines(&self, name: &str, lines: u64) -> FlowInfo {
         self.until(&format!("{lines} lines of {name}"), |flow| stream(flow, name).lines == lines)

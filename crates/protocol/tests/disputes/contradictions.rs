@@ -116,7 +116,7 @@ fn verdicts_of_one_validator_that_differ_are_a_contradiction() {
     let proves = |first, second| proves(&Contradiction::Verdicts { first, second });
     let base = || rule(101, &[(0, Some(0)), (1, Some(1))]);
     assert!(proves(base(), rule(101, &[(1, Some(0))])), "the second of two");
-    assert!(!proves(base(), rule(101, &[(1, None)])), "not to have run it is no finding");
+    assert!(!proves(base(), rule(101, &[(1, None)])), "not running it is not a finding");
     assert!(!proves(rule(101, &[(1, None)]), base()));
     assert!(!proves(base(), rule(101, &[(1, Some(1)), (2, Some(0))])), "the same, and more");
     assert!(!proves(base(), rule(101, &[(2, Some(0))])), "other tasks");

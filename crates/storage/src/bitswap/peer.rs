@@ -310,7 +310,7 @@ mod tests {
         peer.request(a, Request::Block);
         peer.request(b, Request::Cancel);
         assert_eq!(peer.batch().requests, [(a, Request::Block), (b, Request::Cancel)]);
-        assert!(peer.was_requested(&a) && peer.was_requested(&b), "what comes late is no offence");
+        assert!(peer.was_requested(&a) && peer.was_requested(&b), "late blocks are not offences");
         for n in 0..MAX_REMEMBERED_REQUESTS {
             peer.request(Cid::of(Codec::Raw, &n.to_be_bytes()), Request::Block);
         }

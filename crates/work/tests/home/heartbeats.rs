@@ -119,8 +119,8 @@ fn heartbeats_extend_a_lease_by_the_wall_time_of_the_assigned_tasks_at_most() {
     work_until(&mut world, job, begun.after_ms(3 * LONG_MS));
     assert!(!lost(&world).is_empty());
     // Twice, because a node alternates between submitters.
-    let most_ms = 2 * (LONG_MS + Config::default().lease_ms) + 20 * SECOND_MS;
-    assert!(world.now.since_ms(begun) <= most_ms, "{}", world.now.since_ms(begun));
+    let max_ms = 2 * (LONG_MS + Config::default().lease_ms) + 20 * SECOND_MS;
+    assert!(world.now.since_ms(begun) <= max_ms, "{}", world.now.since_ms(begun));
 }
 
 #[test]
@@ -142,8 +142,8 @@ fn a_node_that_finishes_nothing_is_lost_despite_its_heartbeats() {
     all_work_until(&mut world, begun.after_ms(100 * LONG_MS));
     assert!(!lost(&world).is_empty());
     // The node may spend the time of six of its longest tasks on other homes.
-    let most_ms = 6 * (LONG_MS + Config::default().lease_ms) + 60 * SECOND_MS;
-    assert!(world.now.since_ms(begun) <= most_ms, "{}", world.now.since_ms(begun));
+    let max_ms = 6 * (LONG_MS + Config::default().lease_ms) + 60 * SECOND_MS;
+    assert!(world.now.since_ms(begun) <= max_ms, "{}", world.now.since_ms(begun));
 }
 
 #[test]

@@ -156,7 +156,7 @@ fn a_reveal_that_does_not_open_its_commitment_is_kept_and_its_node_replaced() {
     let cause = Cause::Opening { job, task, attempt };
     assert_eq!(found.check(world.network), Ok((cheat, cause)));
     assert_eq!(world.accused[..], *std::slice::from_ref(found));
-    assert_eq!(world.disputes, [], "a reveal without a commitment is no claim");
+    assert_eq!(world.disputes, [], "a reveal without a commitment is not a claim");
 }
 
 #[test]

@@ -181,7 +181,7 @@ async fn wait_until_settled(
     let command = if speaks_http { "call" } else { "open" };
     out.data(&service, String::new)?;
     out.print_advice(match service.wanted {
-        _ if detach => format!("Your node takes care of it; {explain}"),
+        _ if detach => format!("Your node continues in the background; {explain}"),
         0 => format!("{name} is stopped."),
         count => format!(
             "{name} runs with {}. Reach it with: polity service {command} {name}",

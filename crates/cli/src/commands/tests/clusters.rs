@@ -71,7 +71,7 @@ fn a_removed_machine_can_be_added_again_by_its_key() {
     let key = world.polity.nodes[1].public();
     assert_eq!(world.run_polity(&format!("cluster remove {key}")), Exit::Success);
     assert_eq!(members(), 1);
-    // A machine that is no member can only be removed by its whole key.
+    // A machine that is not a member can only be removed by its whole key.
     assert_eq!(world.run_polity("cluster remove nobody"), Exit::Usage);
     let other = identity::SecretKey::from_seed([77; 32]).public();
     assert_eq!(world.run_polity(&format!("cluster remove {other}")), Exit::Success);

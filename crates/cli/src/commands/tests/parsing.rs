@@ -32,7 +32,7 @@ fn a_file_that_looks_like_an_option_is_recognised() {
         let error = Cli::try_parse_from(&args).unwrap_err();
         super::super::file_like_option(&args, &error)
     };
-    // `-x` is no option of `run`, and `-o` is one.
+    // `-x` is not an option of `run`, but `-o` is.
     for prefix in ["-x", "-o"] {
         let file = tempfile::Builder::new().prefix(prefix).tempfile_in(".").unwrap();
         let name = file.path().file_name().unwrap().to_str().unwrap();

@@ -98,7 +98,7 @@ fn only_text(name: &str, values: &BTreeSet<&str>) -> Option<String> {
              text"
         )),
         [only] if numbers.len() > 1 => Some(format!(
-            "the program gets {:?} for {name}. This is no number, and all other values of {name} are",
+            "the program gets {:?} for {name}. This is not a number, unlike its other values",
             text::truncate(only, SHOWN_CHARS)
         )),
         _ => None,

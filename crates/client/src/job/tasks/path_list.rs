@@ -174,7 +174,7 @@ mod tests {
         let first = PathBuf::from(name).join("a.csv");
         assert_eq!(read(&line, &base).unwrap(), std::slice::from_ref(&first));
         assert_eq!(read(b"b.csv\n", &base).unwrap(), [beside.path().join("b.csv")]);
-        // Two paths to the same file are no conflict.
+        // Two paths to the same file do not conflict.
         std::os::unix::fs::symlink(here.path().canonicalize().unwrap(), beside.path().join(name))
             .unwrap();
         assert_eq!(read(&line, &base).unwrap(), [first]);

@@ -38,7 +38,7 @@ fn run(seed: u64) -> String {
     run_scenario(seed, scenario, |mut world| async move {
         let honest = others(&[liar]);
         work(&world, &polity, &honest, 0..6).await;
-        assert_eq!(world.assert_only_liars_accused(&[]), [], "silence is no evidence");
+        assert_eq!(world.assert_only_liars_accused(&[]), [], "silence is not evidence");
         // It received everything all the time.
         let height = world.validators[honest[0]].chain.height();
         world.validators[liar].chain.reaches(height).await;

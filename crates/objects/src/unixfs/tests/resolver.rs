@@ -69,7 +69,7 @@ fn of_a_sharded_directory_only_the_shards_on_the_way_are_wanted() {
     let (blocks, root) = blocks();
     for i in 0..300 {
         let (leaf, taken) = blocks.resolve(root, &format!("sub/many/{i}")).expect("a file");
-        assert_eq!(leaf.roots.len(), 4, "shards are no roots");
+        assert_eq!(leaf.roots.len(), 4, "shards are not roots");
         assert!((5..=9).contains(&taken), "{taken} blocks");
     }
     let gone = blocks.resolve(root, "sub/many/300");
