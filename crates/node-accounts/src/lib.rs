@@ -22,7 +22,7 @@ mod wire;
 
 use anyhow::{Context, ensure};
 use api::{ApiError, Code, NodeApi, Reply};
-use concurrency::{StreamLimits, StreamPermits, block_in_place, blocking, lock};
+use concurrency::{StreamLimits, block_in_place, blocking, lock};
 use futures::FutureExt;
 use identity::PublicKey;
 use node_core::{
@@ -135,23 +135,16 @@ impl Capability for AccountService {
     }
 
     fn spawn(self: Arc<Self>, _: &Arc<dyn NodeApi>, tasks: &mut TaskSet) -> anyhow::Result<()> {
-        let incoming = self.home.streams.accept(wire::ACCOUNTS)?;
-        let permits = StreamPermits::new(
-            self.home.streams.clone(),
-            self.home.chain.is_admitted(),
-            STREAM_LIMITS,
-        );
-        let handle = move |Incoming { peer, stream }, permit| {
+        let (chain, streams) = (self.home.chain.clone(), self.home.streams.clone());
+        let answer = move |Incoming { peer, stream }| {
             let service = self.clone();
             async move {
                 service.serve(peer, stream).await;
-                drop(permit);
+                anyhow::Ok(())
             }
         };
-        tasks.spawn("the exchange of account entries", async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
-        });
+        let serving = chain.serve_peers(streams, wire::ACCOUNTS, STREAM_LIMITS, answer)?;
+        tasks.spawn("the exchange of account entries", serving);
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use crate::{
     sync::{CATALOG, Connection, SESSION_TIMEOUT},
 };
 use anyhow::ensure;
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use identity::PublicKey;
 use protocol::{
     catalog::sync::{REQUEST_ITEMS, SyncReply, SyncRequest},
@@ -17,26 +17,13 @@ const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 256, strangers: 0, p
 
 impl CatalogReplica {
     pub(crate) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let incoming = self.context.objects.streams.accept(CATALOG)?;
-        let permits = StreamPermits::new(
-            self.context.objects.streams.clone(),
-            self.home().chain.is_admitted(),
-            STREAM_LIMITS,
-        );
-        let handle = move |Incoming { peer, stream }, permit| {
+        let (chain, streams) = (self.home().chain.clone(), self.context.objects.streams.clone());
+        chain.serve_peers(streams, CATALOG, STREAM_LIMITS, move |Incoming { peer, stream }| {
             let replica = self.clone();
             async move {
                 let answering = replica.answer_all(peer, Connection(stream));
-                let answered = tokio::time::timeout(SESSION_TIMEOUT, answering).await;
-                if let Err(error) = answered.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-                    tracing::debug!(?peer, %error, "a peer's reconciliation ended early");
-                }
-                drop(permit);
+                tokio::time::timeout(SESSION_TIMEOUT, answering).await?
             }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
         })
     }
 

@@ -5,7 +5,7 @@ use crate::{
     reservations::Reservation,
     wire::{DATASETS, Failure, Link, PROMPT_TIMEOUT},
 };
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use futures::{FutureExt, future::BoxFuture};
 use identity::{PublicKey, Signed};
 use protocol::{
@@ -14,7 +14,7 @@ use protocol::{
         message::{Offer, Reply, Request},
         question::Decimal,
     },
-    port::{Incoming, StreamError, Streams},
+    port::{Incoming, StreamError},
 };
 use std::sync::Arc;
 
@@ -31,15 +31,9 @@ const OFFERED_COLUMNS: usize = 200;
 impl Datasets {
     pub(crate) fn serve(self) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
         let network = Arc::new(self.context.network.clone());
-        let incoming = network.accept(DATASETS)?;
-        let permits =
-            StreamPermits::new(network, self.context.home.chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |Incoming { peer, stream }, permit| {
-            self.clone().answer(self.link(peer, stream)).map(move |()| drop(permit))
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+        let chain = self.context.home.chain.clone();
+        chain.serve_peers(network, DATASETS, STREAM_LIMITS, move |Incoming { peer, stream }| {
+            self.clone().answer(self.link(peer, stream)).map(Ok)
         })
     }
 

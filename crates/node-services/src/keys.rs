@@ -19,7 +19,7 @@ use api::{
 };
 use bytes::Bytes;
 use cluster::Leading;
-use concurrency::{StreamLimits, StreamPermits, lock};
+use concurrency::{StreamLimits, lock};
 use identity::{PublicKey, canonical};
 use node_core::errors::{internal, refused};
 use protocol::{
@@ -147,21 +147,10 @@ impl Services {
         self,
         node: Node,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = self.home().streams.clone();
-        let incoming = streams.accept(KEYS)?;
-        let permits = StreamPermits::new(streams, self.home().chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |Incoming { peer, stream }, permit| {
+        let (chain, streams) = (self.home().chain.clone(), self.home().streams.clone());
+        chain.serve_peers(streams, KEYS, STREAM_LIMITS, move |Incoming { peer, stream }| {
             let (services, node) = (self.clone(), node.clone());
-            async move {
-                if let Err(error) = services.serve_key_stream(&node, peer, stream).await {
-                    tracing::debug!(?peer, %error, "a request about keys ended early");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { services.serve_key_stream(&node, peer, stream).await }
         })
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{Services, propagate_panic};
 use anyhow::{Context, bail};
-use concurrency::{StreamLimits, StreamPermits, lock};
+use concurrency::{StreamLimits, lock};
 use identity::{PublicKey, canonical};
 use protocol::{
     port::{Incoming, Protocol, Stream, StreamError, read_frame, write_frame},
@@ -165,22 +165,10 @@ impl Services {
         self,
         protocol: Protocol,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = self.home().streams.clone();
-        let is_admitted = self.home().chain.is_admitted();
-        let incoming = streams.accept(protocol)?;
-        let permits = StreamPermits::new(streams, is_admitted, STREAM_LIMITS);
-        let handle = move |Incoming { peer, stream }, permit| {
+        let (chain, streams) = (self.home().chain.clone(), self.home().streams.clone());
+        chain.serve_peers(streams, protocol, STREAM_LIMITS, move |Incoming { peer, stream }| {
             let services = self.clone();
-            async move {
-                if let Err(error) = services.serve_stream(peer, stream).await {
-                    tracing::debug!(?peer, %error, "a request about a service ended early");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { services.serve_stream(peer, stream).await }
         })
     }
 

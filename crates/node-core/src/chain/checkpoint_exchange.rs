@@ -6,7 +6,7 @@ use super::{
     run_to_end,
     throttle::cost_of_sending,
 };
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use futures::{AsyncWriteExt, io::BufReader};
 use identity::{PublicKey, canonical};
 use ledger::{Checkpoint, Ledger};
@@ -33,19 +33,12 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// # Errors
 /// If the protocol is in use already.
 pub async fn serve_checkpoints(chain: Chain, streams: Arc<dyn Streams>) -> Result<(), StreamError> {
-    let incoming = streams.accept(CHECKPOINTS)?;
-    let permits = StreamPermits::new(streams, chain.is_admitted(), STREAM_LIMITS);
-    let handle = |Incoming { peer, stream }, permit| {
-        let chain = chain.clone();
-        async move {
-            if let Err(error) = send(&chain, peer, stream).await {
-                tracing::debug!(?peer, %error, "a checkpoint was not sent");
-            }
-            drop(permit);
-        }
+    let served = chain.clone();
+    let answer = move |Incoming { peer, stream }| {
+        let chain = served.clone();
+        async move { send(&chain, peer, stream).await.map_err(anyhow::Error::from) }
     };
-    permits.serve(incoming, |next| next.peer, handle).await;
-    Ok(())
+    chain.serve_peers(streams, CHECKPOINTS, STREAM_LIMITS, answer)?.await
 }
 
 async fn send(chain: &Chain, peer: PublicKey, mut stream: Stream) -> io::Result<()> {

@@ -20,6 +20,7 @@ mod history;
 mod member_proofs;
 mod network_height;
 mod peer_heights;
+mod peer_streams;
 mod peer_tx;
 mod peers;
 mod recent_blocks;

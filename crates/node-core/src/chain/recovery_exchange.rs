@@ -3,7 +3,7 @@
 
 use super::{Chain, ChainError, catch_up, peers::first_turn, run_to_end};
 use api::RecoveryInfo;
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use futures::{AsyncWriteExt, future::join_all};
 use identity::{Digest, PublicKey, SecretKey, Signature, canonical};
 use ledger::Ledger;
@@ -283,11 +283,9 @@ impl RecoveryExchange {
     }
 
     async fn serve(&self) -> Result<(), StreamError> {
-        let incoming = self.streams.accept(RECOVERIES)?;
-        let permits =
-            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
-        let handle = |Incoming { peer, mut stream }, permit| {
-            let exchange = self.clone();
+        let exchange = self.clone();
+        let answer = move |Incoming { peer, mut stream }| {
+            let exchange = exchange.clone();
             async move {
                 let send = async {
                     let account = exchange.chain.account(peer);
@@ -298,16 +296,10 @@ impl RecoveryExchange {
                     write_frame(&mut stream, &report).await?;
                     stream.close().await
                 };
-                let sent =
-                    timeout(REPORT_TIMEOUT, send).await.unwrap_or_else(|late| Err(late.into()));
-                if let Err(error) = sent {
-                    tracing::debug!(?peer, %error, "the recoveries were not reported");
-                }
-                drop(permit);
+                timeout(REPORT_TIMEOUT, send).await?.map_err(anyhow::Error::from)
             }
         };
-        permits.serve(incoming, |next| next.peer, handle).await;
-        Ok(())
+        self.chain.serve_peers(self.streams.clone(), RECOVERIES, STREAM_LIMITS, answer)?.await
     }
 
     async fn report(&self) -> Result<RecoveryReport, ChainError> {

@@ -5,7 +5,7 @@ use crate::private::{
     PrivateStore,
     wire::{JobState, MESSAGE_BYTES, PRIVATE, Request, TIMEOUT},
 };
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use identity::{PublicKey, canonical};
 use protocol::{
     Job, JobId,
@@ -20,20 +20,12 @@ const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 2_048, strangers: 0,
 
 impl Home {
     pub(super) async fn serve_private(self) -> Result<(), HomeError> {
-        let incoming = self.streams.accept(PRIVATE)?;
-        let permits =
-            StreamPermits::new(self.streams.clone(), self.chain.is_admitted(), STREAM_LIMITS);
-        let handle = |next, permit| {
+        let (chain, streams) = (self.chain.clone(), self.streams.clone());
+        let answer = move |next| {
             let home = self.clone();
-            async move {
-                if let Err(error) = home.answer_private(next).await {
-                    tracing::debug!(%error, "a stream about a private job ended");
-                }
-                drop(permit);
-            }
+            async move { home.answer_private(next).await }
         };
-        permits.serve(incoming, |next| next.peer, handle).await;
-        Ok(())
+        chain.serve_peers(streams, PRIVATE, STREAM_LIMITS, answer)?.await
     }
 
     async fn answer_private(&self, Incoming { peer, mut stream }: Incoming) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! Answers homes that ask for the progress of the replicas that they assigned to this worker.
 
 use super::{Worker, acts_for};
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use identity::{PublicKey, canonical};
 use protocol::{
     ProgressReply, ProgressRequest, ReplicaProgress, limits,
@@ -18,23 +18,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 impl Worker {
     /// Answers progress requests until the network closes.
     pub(super) async fn serve_progress(self: Arc<Self>) -> Result<(), StreamError> {
-        let incoming = self.parts.streams.accept(PROGRESS)?;
-        let permits = StreamPermits::new(
-            self.parts.streams.clone(),
-            self.parts.chain.is_admitted(),
-            STREAM_LIMITS,
-        );
-        let handle = |next, permit| {
+        let (chain, streams) = (self.parts.chain.clone(), self.parts.streams.clone());
+        let answer = move |next| {
             let worker = self.clone();
             async move {
-                // A home that went away does not need the reply.
-                let answering = worker.answer_request(next);
-                let _finished = tokio::time::timeout(REQUEST_TIMEOUT, answering).await;
-                drop(permit);
+                let answering = tokio::time::timeout(REQUEST_TIMEOUT, worker.answer_request(next));
+                answering.await?.map_err(anyhow::Error::from)
             }
         };
-        permits.serve(incoming, |next| next.peer, handle).await;
-        Ok(())
+        chain.serve_peers(streams, PROGRESS, STREAM_LIMITS, answer)?.await
     }
 
     async fn answer_request(&self, Incoming { peer, mut stream }: Incoming) -> io::Result<()> {

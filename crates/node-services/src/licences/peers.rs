@@ -8,7 +8,6 @@ use crate::{
 };
 use anyhow::Context;
 use api::{ApiError, Code, GrantToken, NodeApi};
-use concurrency::StreamPermits;
 use identity::{PublicKey, Signed, canonical};
 use node_core::errors::refused;
 use protocol::{
@@ -56,21 +55,10 @@ impl Services {
         self,
         api: Arc<dyn NodeApi>,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = self.home().streams.clone();
-        let incoming = streams.accept(LICENCE)?;
-        let permits = StreamPermits::new(streams, self.home().chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |Incoming { peer, stream }, permit| {
+        let (chain, streams) = (self.home().chain.clone(), self.home().streams.clone());
+        chain.serve_peers(streams, LICENCE, STREAM_LIMITS, move |Incoming { peer, stream }| {
             let (services, api) = (self.clone(), api.clone());
-            async move {
-                if let Err(error) = services.serve_holder(&*api, peer, stream).await {
-                    tracing::debug!(?peer, %error, "a request about a licence ended early");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { services.serve_holder(&*api, peer, stream).await }
         })
     }
 

@@ -6,7 +6,7 @@ use super::{
     wire::{self, Answer, BOOT, REQUEST_BYTES, Request},
 };
 use anyhow::Context;
-use concurrency::{StreamLimits, StreamPermits, blocking};
+use concurrency::{StreamLimits, blocking};
 use identity::{PublicKey, canonical};
 use node_core::NodeContext;
 use protocol::port::{Incoming, StreamError, read_frame, write_frame};
@@ -39,22 +39,11 @@ impl Prover {
     pub(super) fn serve(
         self: Arc<Self>,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = self.context.objects.streams.clone();
-        let incoming = streams.accept(BOOT)?;
-        let permits =
-            StreamPermits::new(streams, self.context.home.chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |incoming, permit| {
+        let (chain, streams) =
+            (self.context.home.chain.clone(), self.context.objects.streams.clone());
+        chain.serve_peers(streams, BOOT, STREAM_LIMITS, move |incoming| {
             let prover = self.clone();
-            async move {
-                if let Err(error) = prover.serve_one(incoming).await {
-                    tracing::debug!(%error, "a request to the TPM ended early");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { prover.serve_one(incoming).await }
         })
     }
 

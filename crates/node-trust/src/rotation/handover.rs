@@ -4,7 +4,7 @@
 
 use super::{FIRST_RETRY_MS, KeyRotation};
 use anyhow::{Context, bail, ensure};
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use identity::{PublicKey, SecretKey, Sign, Signed, canonical};
 use protocol::port::{Incoming, Presence, Protocol, StreamError, read_frame, write_frame};
 use serde::{Deserialize, Serialize};
@@ -33,24 +33,11 @@ impl KeyRotation {
     pub(super) fn serve(
         self: Arc<Self>,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = self.context.objects.streams.clone();
-        let incoming = streams.accept(OWNER_KEY)?;
-        let permits =
-            StreamPermits::new(streams, self.context.home.chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |incoming, permit| {
+        let (chain, streams) =
+            (self.context.home.chain.clone(), self.context.objects.streams.clone());
+        chain.serve_peers(streams, OWNER_KEY, STREAM_LIMITS, move |incoming| {
             let keys = self.clone();
-            async move {
-                if let Err(error) =
-                    async { timeout(TIMEOUT, keys.hand_over(incoming)).await? }.await
-                {
-                    tracing::debug!(%error, "a peer did not get the owner's key");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { timeout(TIMEOUT, keys.hand_over(incoming)).await? }
         })
     }
 

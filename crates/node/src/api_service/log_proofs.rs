@@ -5,7 +5,7 @@ use anyhow::{Context, ensure};
 use api::{ApiError, Code, request::list::ProveLog};
 use bytes::Bytes;
 use cluster::LogDigests;
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use identity::{Digest, PublicKey, Signed, canonical};
 use node_core::{
@@ -192,21 +192,10 @@ async fn sign(home: &Home, request: LogRequest) -> Result<LogReply, ApiError> {
 pub(crate) fn serve(
     context: NodeContext,
 ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-    let streams = context.objects.streams.clone();
-    let incoming = streams.accept(LOG_PROOF)?;
-    let permits = StreamPermits::new(streams, context.home.chain.is_admitted(), STREAM_LIMITS);
-    let handle = move |incoming, permit| {
+    let (chain, streams) = (context.home.chain.clone(), context.objects.streams.clone());
+    chain.serve_peers(streams, LOG_PROOF, STREAM_LIMITS, move |incoming| {
         let home = context.home.clone();
-        async move {
-            if let Err(error) = async { timeout(TIMEOUT, answer(&home, incoming)).await? }.await {
-                tracing::debug!(%error, "a peer got no statement about the cluster's log");
-            }
-            drop(permit);
-        }
-    };
-    Ok(async move {
-        permits.serve(incoming, |next| next.peer, handle).await;
-        Ok(())
+        async move { timeout(TIMEOUT, answer(&home, incoming)).await? }
     })
 }
 

@@ -3,7 +3,7 @@
 use super::LoadHistory;
 use anyhow::{Context, ensure};
 use api::NodeUsage;
-use concurrency::{StreamLimits, StreamPermits};
+use concurrency::StreamLimits;
 use identity::PublicKey;
 use node_core::{NodeContext, measure, metrics};
 use protocol::port::{Incoming, Protocol, StreamError, read_frame, write_frame};
@@ -43,22 +43,10 @@ impl LoadHistory {
         self,
         context: NodeContext,
     ) -> Result<impl Future<Output = anyhow::Result<()>>, StreamError> {
-        let streams = context.objects.streams.clone();
-        let incoming = streams.accept(USAGE)?;
-        let permits = StreamPermits::new(streams, context.home.chain.is_admitted(), STREAM_LIMITS);
-        let handle = move |incoming, permit| {
+        let (chain, streams) = (context.home.chain.clone(), context.objects.streams.clone());
+        chain.serve_peers(streams, USAGE, STREAM_LIMITS, move |incoming| {
             let (history, context) = (self.clone(), context.clone());
-            async move {
-                let answering = history.answer(&context, incoming);
-                if let Err(error) = async { timeout(TIMEOUT, answering).await? }.await {
-                    tracing::debug!(%error, "a peer did not get this machine's usage");
-                }
-                drop(permit);
-            }
-        };
-        Ok(async move {
-            permits.serve(incoming, |next| next.peer, handle).await;
-            Ok(())
+            async move { timeout(TIMEOUT, history.answer(&context, incoming)).await? }
         })
     }
 
