@@ -22,7 +22,7 @@ pub fn sources(
         );
     }
     let ledger = chain.ledger();
-    let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
+    let owner = |node: &PublicKey| ledger.roster().owner_of(node);
     let own_owner = owner(&me);
     let unconnected: BTreeSet<_> =
         first.iter().copied().filter(|node| !connected.contains(node)).collect();

@@ -62,7 +62,7 @@ fn roster(chain: &Chain, me: PublicKey) -> cluster::RosterView {
     let (removals, chain) = (chain.clone(), chain.clone());
     let own_nodes = move || {
         let ledger = chain.ledger();
-        let owner = ledger.roster().node(&me).map(|record| record.owner);
+        let owner = ledger.roster().owner_of(&me);
         let own = ledger.roster().nodes().filter(|(_, record)| Some(record.owner) == owner);
         own.map(|(node, _)| *node).collect()
     };

@@ -21,7 +21,7 @@ impl Chain {
         block: &HashedBlock,
         me: PublicKey,
     ) -> Result<Arc<Ledger>, ChainError> {
-        let owner = |node: &PublicKey| tip.roster().node(node).map(|record| record.owner);
+        let owner = |node: &PublicKey| tip.roster().owner_of(node);
         let leads = self.0.leads_cluster.load(Ordering::Relaxed);
         let is_foreign = |tx: &Tx| {
             let Tx::Agree(agreements) = tx else { return false };

@@ -262,7 +262,7 @@ impl Chain {
     /// mean that this node lacks blocks.
     pub fn has_same_owner_if_known(&self, one: &PublicKey, other: &PublicKey) -> Option<bool> {
         let ledger = self.ledger();
-        let owner = |node: &PublicKey| ledger.roster().node(node).map(|record| record.owner);
+        let owner = |node: &PublicKey| ledger.roster().owner_of(node);
         Some(owner(one)? == owner(other)?)
     }
 

@@ -105,7 +105,7 @@ impl OrderChecker<'_> {
     /// Checks that the job may be on this node, and that enough parties may run it.
     fn check_private(&self, order: &Signed<Job>) -> Result<(), ApiError> {
         let (roster, job) = (self.chain.ledger().roster().clone(), &order.payload);
-        let is_own = roster.node(&self.me).is_some_and(|me| me.owner == Job::submitter(order));
+        let is_own = roster.owner_of(&self.me) == Some(Job::submitter(order));
         if !is_own || !Job::is_open_to(order, &roster, &self.me) {
             return Err(refused("this node is not allowed to hold this private job")
                 .next("submit it to a node of your own, with the class internal"));

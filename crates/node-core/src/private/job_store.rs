@@ -106,7 +106,7 @@ impl PrivateStore {
 
     pub(crate) fn is_of_submitter(&self, node: &PublicKey) -> bool {
         let ledger = self.parts.chain.ledger();
-        ledger.roster().node(node).is_some_and(|it| it.owner == Job::submitter(&self.order))
+        ledger.roster().owner_of(node) == Some(Job::submitter(&self.order))
     }
 
     pub(crate) async fn put_outputs(&self, blobs: Vec<(Cid, Bytes)>) -> Result<(), BlobError> {

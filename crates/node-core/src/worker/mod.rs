@@ -389,7 +389,7 @@ impl Worker {
         {
             return Err("it is private, and closed to this node or to its home");
         }
-        let owner = roster.node(&self.parts.key.public()).map(|record| record.owner);
+        let owner = roster.owner_of(&self.parts.key.public());
         if self.parts.control.serves_only_owner() && owner != Some(Job::submitter(order)) {
             return Err("this node runs only the jobs of its owner");
         }
@@ -561,6 +561,5 @@ impl Worker {
 /// Whether a node may act as the home of a job: it is the home, or a node of the same owner, which
 /// may lead the home's cluster.
 fn acts_for(roster: &Roster, node: &PublicKey, home: &PublicKey) -> bool {
-    let owner = |node: &PublicKey| roster.node(node).map(|record| record.owner);
-    node == home || (owner(node).is_some() && owner(node) == owner(home))
+    node == home || roster.owner_of(node).is_some_and(|owner| roster.owner_of(home) == Some(owner))
 }

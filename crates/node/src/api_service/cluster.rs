@@ -137,7 +137,7 @@ impl ApiService {
 
     fn removed_own_nodes(&self) -> Vec<PublicKey> {
         let ledger = self.home().chain.ledger();
-        let owner = ledger.roster().node(&self.me()).map(|record| record.owner);
+        let owner = ledger.roster().owner_of(&self.me());
         let own = ledger.roster().removed_nodes().filter(|(_, it)| Some(it.owner) == owner);
         own.map(|(node, _)| *node).collect()
     }

@@ -43,7 +43,7 @@ pub(super) fn state_of(ledger: &Ledger, record: &DisputeRecord) -> DisputeState 
 
 fn dispute_info(ledger: &Ledger, record: &DisputeRecord) -> DisputeInfo {
     let claim_info = |node: PublicKey, outcome: Option<OutcomeDigest>| {
-        let owner = ledger.roster().node(&node).map_or(node, |record| record.owner);
+        let owner = ledger.roster().owner_of(&node).unwrap_or(node);
         ClaimInfo { node, owner, owner_name: owner_name(ledger, &owner), outcome }
     };
     DisputeInfo {

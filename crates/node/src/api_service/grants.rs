@@ -62,7 +62,7 @@ impl ApiService {
                 .filter(|_| chain.check(ledger.network()).is_ok()),
             revoked: matches!(self.context.check_grants(chain), Err(Refusal::GrantRevoked(_))),
         };
-        let owner = ledger.roster().node(&self.me()).map(|node| node.owner);
+        let owner = ledger.roster().owner_of(&self.me());
         let mut all: Vec<_> = chains.iter().map(status).collect();
         for (status, chain) in all.iter_mut().zip(&chains) {
             if status.refusal.is_none() && Some(status.owner) == owner {
@@ -116,7 +116,7 @@ impl ApiService {
         if holder != ledger.principal(&chain.last().payload.holder) {
             return Err(refuse(Refusal::NotTheHolder(proof.by)));
         }
-        if ledger.roster().node(&self.me()).map(|node| node.owner) != Some(owner) {
+        if ledger.roster().owner_of(&self.me()) != Some(owner) {
             return Err(refuse("its grant comes from another owner than this node's"));
         }
         Ok(holder)

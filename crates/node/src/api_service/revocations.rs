@@ -64,7 +64,7 @@ impl ApiService {
         holder: Option<PublicKey>,
     ) -> Result<(), ApiError> {
         let (ledger, chain) = (self.home().chain.ledger(), &revocation.payload.chain);
-        let owner = ledger.roster().node(&self.me()).map(|node| node.owner);
+        let owner = ledger.roster().owner_of(&self.me());
         let is_own = owner == Some(ledger.principal(&chain.root_key()));
         if holder.is_some_and(|holder| !is_own || holder != ledger.principal(&revocation.by)) {
             let message = "your grant does not allow revoking the grants of others";

@@ -34,7 +34,7 @@ impl ApiService {
         let connected = self.connected_nodes();
         let parties: BTreeSet<_> =
             connected.iter().filter_map(|node| roster.party_of_node(node)).collect();
-        let owner = roster.node(&me).map(|record| record.owner);
+        let owner = roster.owner_of(&me);
         // Requests that need the key say why it cannot be read.
         let configured_owner = || {
             let key = self.context.data.owner_key().ok()??.public();

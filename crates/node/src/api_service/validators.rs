@@ -29,7 +29,7 @@ impl ApiService {
         let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let roster = ledger.roster();
         let info = |node: &PublicKey| {
-            let owner = roster.node(node).map(|record| record.owner);
+            let owner = roster.owner_of(node);
             let record = owner.and_then(|owner| roster.owner(&owner));
             ValidatorInfo {
                 node: *node,

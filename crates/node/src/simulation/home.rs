@@ -70,7 +70,7 @@ impl SimulatedHome {
         let connected = count(world.connected_nodes().count());
         Status {
             node,
-            owner: ledger.roster().node(&node).map_or(node, |record| record.owner),
+            owner: ledger.roster().owner_of(&node).unwrap_or(node),
             network: ledger.network(),
             network_name: genesis.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_string(),
