@@ -16,7 +16,7 @@ from pathlib import Path
 import numpy
 import pandas
 import pytest
-from page_examples import run_examples
+from page_examples import follow
 from sklearn.datasets import load_breast_cancer
 from sklearn.linear_model import LogisticRegression
 
@@ -266,15 +266,15 @@ def test_a_trial_needs_no_node_and_shows_the_traceback(script, monkeypatch):
     assert not Path("no-node").exists()
 
 
-def test_the_examples_of_the_manual_run(sites, script, capsys):
+def test_the_examples_of_the_manual_run(sites, script, tmp_path):
     page = (Path(__file__).parents[2] / "docs/federated.md").read_text()
     Path(script).write_text(re.search(r"```python train.py\n(.*?)```", page, re.DOTALL)[1])
     approve(sites, script)
     approve(sites, "logistic", "--columns=age,stage,died")
-    assert run_examples("datasets.md") == 1
-    assert re.search(r"mean +age", capsys.readouterr().out)
-    assert run_examples("federated.md") == 2
-    assert "stage=III" in capsys.readouterr().out
+    (statistics,) = follow("datasets.md", tmp_path, console=False)
+    assert re.search(r"mean +age", statistics)
+    regression, _ = follow("federated.md", tmp_path, console=False)
+    assert "stage=III" in regression
 
 
 @pytest.mark.scientific

@@ -20,7 +20,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.config import Config
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
-from page_examples import run_examples
+from page_examples import follow
 
 import polity
 
@@ -324,12 +324,12 @@ def test_a_job_reads_objects_and_its_results_verify(s3, bucket, guests, weather,
     polity.verify(tmp_path / job.id)
 
 
-def test_the_examples_of_the_manual_run(settings, tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
+def test_the_examples_of_the_manual_run(settings, tmp_path, monkeypatch):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     monkeypatch.setenv("AWS_ENDPOINT_URL", settings["url"])
     monkeypatch.setenv("AWS_DEFAULT_REGION", settings["region"])
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", settings["access_key_id"])
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", settings["secret_access_key"])
-    assert (run_examples("s3.md"), run_examples("buckets.md")) == (1, 1)
-    assert capsys.readouterr().out.split() == ["JFK,44.96", "1"]
+    (stored,) = follow("s3.md", tmp_path, console=False)
+    (counted,) = follow("buckets.md", tmp_path, console=False)
+    assert (stored.strip(), counted.strip()) == ("JFK,44.96", "1")
