@@ -7,7 +7,7 @@ use crate::{
     step::StepContext,
 };
 use identity::PublicKey;
-use protocol::{CommitBatch, Commitment, Contradiction, JobId, TaskIndex};
+use protocol::{Attempt, CommitBatch, Commitment, Contradiction, JobId, TaskIndex};
 
 /// The leaves of a batch: new ones, repeated ones, late ones, and ones that contradict an earlier
 /// commitment.
@@ -27,29 +27,12 @@ impl Work {
         step: &mut StepContext<'_>,
     ) {
         let id = batch.statement.payload.job;
-        let job = self.job_of(id);
-        let Some(record) = self.jobs.get(&job) else {
-            self.counts.late += 1;
-            batch.leaves.iter().for_each(|leaf| step.close((node, job), leaf.task));
-            return;
-        };
-        if batch.leaves.iter().any(|leaf| record.statement_id(leaf.task) != id) {
-            self.counts.malformed += 1;
-            return;
-        }
-        let max_leaves = self.config.max_batch_leaves(record.order.payload.verification.n);
-        if batch.statement.by != node || !(1..=max_leaves).contains(&batch.leaves.len()) {
-            self.counts.malformed += 1;
-            return;
-        }
         let replicas = batch.leaves.iter().map(|leaf| (leaf.task, leaf.attempt));
-        let Some(candidate) =
-            record.candidate(&node).filter(|candidate| record.owns(*candidate, replicas))
-        else {
-            self.counts.foreign += 1;
-            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
+        let is_valid = batch.statement.by == node;
+        let Some((job, candidate)) = self.check_batch(node, id, is_valid, replicas, step) else {
             return;
         };
+        let Some(record) = self.jobs.get(&job) else { return };
         let sorted = sort(record, &batch);
         self.counts.repeated += sorted.again.len() as u64;
         self.counts.late += sorted.late.len() as u64;
@@ -73,6 +56,39 @@ impl Work {
             );
         }
         self.take_commitments(node, candidate, job, batch, &sorted.fresh, step);
+    }
+
+    /// The job of a batch of commitments or reveals, and the sender's index among its candidates.
+    /// Counts a batch that is late, malformed or about the replicas of others, and returns `None`.
+    /// `is_valid` is the result of the caller's own checks.
+    pub(super) fn check_batch(
+        &mut self,
+        node: PublicKey,
+        id: JobId,
+        is_valid: bool,
+        replicas: impl ExactSizeIterator<Item = (TaskIndex, Attempt)> + Clone,
+        step: &mut StepContext<'_>,
+    ) -> Option<(JobId, CandidateIndex)> {
+        let job = self.job_of(id);
+        let Some(record) = self.jobs.get(&job) else {
+            self.counts.late += 1;
+            replicas.for_each(|(task, _)| step.close((node, job), task));
+            return None;
+        };
+        let max_leaves = self.config.max_batch_leaves(record.order.payload.verification.n);
+        if !is_valid
+            || !(1..=max_leaves).contains(&replicas.len())
+            || replicas.clone().any(|(task, _)| record.statement_id(task) != id)
+        {
+            self.counts.malformed += 1;
+            return None;
+        }
+        let candidate = record.candidate(&node).filter(|it| record.owns(*it, replicas));
+        if candidate.is_none() {
+            self.counts.foreign += 1;
+            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
+        }
+        Some((job, candidate?))
     }
 
     fn take_commitments(

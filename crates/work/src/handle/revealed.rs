@@ -3,7 +3,7 @@
 use crate::{
     Work,
     place::Readmission,
-    state::{CandidateIndex, JobRecord, TaskState, Timer, fault_weight},
+    state::{CandidateIndex, JobRecord, TaskState, Timer},
     step::StepContext,
 };
 use identity::{PublicKey, canonical};
@@ -38,30 +38,11 @@ impl Work {
         step: &mut StepContext<'_>,
     ) {
         let statement_id = batch.statement.payload.job;
-        let job = self.job_of(statement_id);
-        let Some(record) = self.jobs.get(&job) else {
-            self.counts.late += 1;
-            batch.leaves.iter().for_each(|leaf| step.close((node, job), leaf.task));
-            return;
-        };
-        if batch.leaves.iter().any(|leaf| record.statement_id(leaf.task) != statement_id) {
-            self.counts.malformed += 1;
-            return;
-        }
-        let max_leaves = self.config.max_batch_leaves(record.order.payload.verification.n);
-        let whole = outcomes.len() == batch.leaves.len();
-        if batch.statement.by != node || !whole || !(1..=max_leaves).contains(&batch.leaves.len()) {
-            self.counts.malformed += 1;
-            return;
-        }
         let replicas = batch.leaves.iter().map(|leaf| (leaf.task, leaf.attempt));
-        let Some(candidate) =
-            record.candidate(&node).filter(|candidate| record.owns(*candidate, replicas))
-        else {
-            self.counts.foreign += 1;
-            self.record_fault(&node, |history| history.foreign += 1, fault_weight::FOREIGN);
-            return;
-        };
+        let is_valid = batch.statement.by == node && outcomes.len() == batch.leaves.len();
+        let checked = self.check_batch(node, statement_id, is_valid, replicas, step);
+        let Some((job, candidate)) = checked else { return };
+        let Some(record) = self.jobs.get(&job) else { return };
         self.workers.note_message(&node, step.now);
         let mut free_bytes = self.config.outcome_limit_bytes(record.task_count());
         free_bytes = free_bytes.saturating_sub(record.outcome_bytes);
