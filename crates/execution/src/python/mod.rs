@@ -139,8 +139,8 @@ mod tests {
                 &[&CALL_MODULES, PACKAGE].concat()
             ),
             "3g6zhljbffa63pyvvab6ojv3owqgbem4a65avfbsxc3g77u2pzyq",
-            "run 'cargo xtask python', and write the new CID into python/interpreter/python.cid and \
-             this digest here"
+            "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
+             and this digest here"
         );
     }
 

@@ -276,7 +276,7 @@ pub mod tests {
         assert_eq!(found(&dir, &["a[1].csv"]).unwrap(), ["a[1].csv"]);
         let sub = dir.path().join("d[2]");
         let below = PatternOptions { dir: Some(&sub), ..PatternOptions::default() };
-        assert_eq!(all(&["*.csv".into()], &below).unwrap().len(), 1, "the directory is not a pattern");
+        assert_eq!(all(&["*.csv".into()], &below).unwrap().len(), 1, "the directory is literal");
     }
 
     #[test]
