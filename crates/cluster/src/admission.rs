@@ -61,10 +61,13 @@ impl<M: Replicated> LogClient<M> {
         knows_workers: bool,
     ) -> Result<Admission, Error> {
         let (leader, holders) = (self.leads()?, self.holders());
-        let (has_workers, is_worker, members) = {
+        let (has_workers, is_worker, members, tags) = {
             let state = self.state.read();
             let workers = &state.workers;
-            (workers.are_enabled(), workers.has(&node), holders.len() + workers.count())
+            // A temporary node cannot drop its label by joining again.
+            let kept = workers.get(&node).filter(|_| workers.is_temporary(&node));
+            let tags = kept.cloned().unwrap_or(tags);
+            (workers.are_enabled(), workers.has(&node), holders.len() + workers.count(), tags)
         };
         if has_workers && !knows_workers {
             let reason = "this cluster needs a newer polity; update this machine";

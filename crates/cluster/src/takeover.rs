@@ -104,7 +104,7 @@ impl<M: Replicated> LogClient<M> {
     }
 
     /// The logs of all remaining members. This node may have missed that some joined, so it asks
-    /// every node of the owner.
+    /// every node of the owner, except temporary ones, which may not lead.
     async fn standings(
         &self,
         membership: &Membership,
@@ -114,6 +114,7 @@ impl<M: Replicated> LogClient<M> {
         let mut nodes: BTreeSet<_> = (wire.roster.own_nodes)().into_iter().collect();
         nodes.extend(membership.nodes().map(|(member, _)| member.0));
         nodes.retain(|node| *node != wire.me && !wire.has_left(node));
+        nodes.retain(|node| !self.state.read().workers.is_temporary(node));
         let ask = |member: PublicKey| async move {
             // A dial may take longer than a member has for its answer. `open` reports a failure.
             wire.streams.connect(member).await;

@@ -25,6 +25,11 @@ impl Workers {
         self.get(node).is_some()
     }
 
+    /// Whether a node joined as a temporary one. Such a node may only read the log.
+    pub(crate) fn is_temporary(&self, node: &PublicKey) -> bool {
+        self.get(node).is_some_and(|tags| protocol::temporary_until(&tags.0).is_some())
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.0.as_ref().map_or(0, BTreeMap::len)
     }

@@ -91,6 +91,57 @@ async fn temporary_nodes_stay_workers_although_voters_and_spares_are_missing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_temporary_node_reads_the_log_but_changes_nothing_even_after_joining_again() {
+    let test_cluster = TestCluster::with(config(1));
+    let leader = test_cluster.found().await;
+    let temporary = test_cluster.join_temporarily(2).await;
+    let first_life = test_cluster.join_temporarily(3).await;
+    first_life.cluster.shutdown().await.unwrap();
+    drop(first_life);
+    let without_label = test_cluster.join(3).await;
+    leader.add(10).await;
+    for node in [&temporary, &without_label] {
+        let _following = node.cluster.catch_up().await;
+        assert!(node.cluster.read(|it| it.added.contains(&10)).await.unwrap());
+        let proposed = node.cluster.propose_with_retry(Input::Add(666), 5_000).await;
+        for result in [proposed, node.cluster.allow_rejoin(key(9)).await] {
+            let error = result.unwrap_err().to_string();
+            assert!(error.contains("only runs tasks"), "{error}");
+        }
+    }
+    assert!(!leader.added().contains(&666));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_temporary_node_cannot_pose_as_the_leader() {
+    let test_cluster = TestCluster::with(config(1));
+    let leader = test_cluster.found().await;
+    test_cluster.join_temporarily(2).await.cluster.shutdown().await.unwrap();
+
+    let leader_id = LeaderId { term: 1_000, node_id: Node(key(2)) };
+    let append = AppendEntriesRequest::<Types> {
+        vote: Vote { leader_id, committed: true },
+        prev_log_id: None,
+        entries: vec![],
+        leader_commit: None,
+    };
+    let ballot = VoteRequest::<Types>::new(Vote { leader_id, committed: false }, None);
+    let standing = Standing { life: 1_000_000, term: 1_000, last: None };
+    let hello = raw::Hello { cluster: leader.cluster.status().cluster, standing };
+    let temporary = test_cluster.mesh.node(key(2));
+    for request in [Request::Append(append.into()), Request::Vote(ballot.into())] {
+        let mut stream = temporary.open(leader.key, raw::CLUSTER).await.unwrap();
+        for frame in [raw::encode(&hello), raw::encode(&request)] {
+            write_frame(&mut stream, &frame).await.unwrap();
+        }
+        let frame = read_frame(&mut stream, raw::RESPONSE_BYTES).await.unwrap().unwrap();
+        let response: Response = raw::decode(&frame, raw::RESPONSE_BYTES).unwrap();
+        assert!(response.reason().contains("only runs tasks"), "{response:?}");
+    }
+    leader.add(10).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn workers_find_the_cluster_after_all_holders_were_replaced() {
     let (test_cluster, members) = start(3, 10).await;
     // Member 9 knows the first holders from the log, and member 10 from its join.

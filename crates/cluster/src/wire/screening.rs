@@ -58,7 +58,8 @@ impl<M: Replicated> Server<M> {
         let silence = Duration::from_millis(self.log_client.voter_policy.silence_ms);
         let has_leader = self.log_client.attachment.heard_leader_within(silence);
         let is_holder = !self.may_miss_removals();
-        if is_holder && self.is_removed(&node) {
+        // An idle worker also misses that a node is temporary, and so may not lead.
+        if is_holder && (self.is_removed(&node) || self.is_temporary(&node)) {
             Response::Dismissed { reason: removed(node).reason() }
         } else if is_holder && has_leader && self.is_member(&node) {
             Response::Managed

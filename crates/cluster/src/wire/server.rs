@@ -6,7 +6,7 @@ use super::{
         Append, Ballot, CLUSTER, HELLO_BYTES, Hello, REQUEST_BYTES, SMALL_REQUEST_BYTES, decode,
         encode, is_dag_cbor,
     },
-    trust::removed,
+    trust::{only_runs_tasks, removed},
 };
 use crate::{
     Error, Replicated,
@@ -228,6 +228,7 @@ impl<M: Replicated> Server<M> {
             _ if hello.cluster.is_none() || self.wire().cluster().is_none() => {
                 Response::Refused { reason: "it has not joined this cluster".into() }
             }
+            _ if self.is_temporary(&peer) && !only_reads(&request) => only_runs_tasks(),
             Request::Vote(_) | Request::PreVote(_) | Request::Transfer { .. }
                 if self.wire().superseded().is_some() =>
             {
@@ -472,6 +473,13 @@ async fn refuse(refused: &Response, mut reader: Reader, mut writer: Writer, time
     };
     // The peer may have stopped reading.
     drop(timeout(time_limit, refusing).await);
+}
+
+fn only_reads(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Probe | Request::Screen { .. } | Request::Follow { .. } | Request::ReadIndex
+    )
 }
 
 fn managed(done: Result<(), Error>) -> Response {

@@ -46,6 +46,10 @@ impl<M: Replicated> Server<M> {
         self.log_client.state.read().workers.has(peer)
     }
 
+    pub(super) fn is_temporary(&self, peer: &PublicKey) -> bool {
+        self.log_client.state.read().workers.is_temporary(peer)
+    }
+
     /// Whether a peer was removed, as far as this node knows.
     pub(super) fn is_removed(&self, peer: &PublicKey) -> bool {
         if self.is_member(peer) {
@@ -97,6 +101,9 @@ impl<M: Replicated> Server<M> {
         let refused = |reason: String| Err(Response::Refused { reason });
         if self.wire().has_left(&peer) {
             return refused(RequestError::Left.to_string());
+        }
+        if self.is_temporary(&peer) {
+            return Err(only_runs_tasks());
         }
         let leader = vote.leader_id;
         if leader.node_id.0 != peer {
@@ -171,6 +178,12 @@ impl<M: Replicated> Server<M> {
         matches!(asking.await, Ok((Response::Standing(its), Response::NotLeader { leader }))
             if leader == Some(peer) && its.last.map(LogId::from) > mine)
     }
+}
+
+/// The refusal for a temporary node that tries to write or to lead.
+pub(super) fn only_runs_tasks() -> Response {
+    let reason = "a temporary node only runs tasks; use another machine of the cluster".into();
+    Response::Refused { reason }
 }
 
 /// The refusal for a removed node.
