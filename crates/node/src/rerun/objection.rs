@@ -3,7 +3,7 @@
 use super::Rerun;
 use identity::Signed;
 use node_core::chain::ChainError;
-use protocol::{Agreements, Dispute, TaskIndex, Tx, limits};
+use protocol::{Agreements, Dispute, Height, TaskIndex, Tx, limits};
 
 impl Rerun {
     /// Compares the agreements in new final blocks with the commitments of this node.
@@ -52,6 +52,21 @@ impl Rerun {
         }
     }
 
+    /// The block whose roster must list the nodes of the dispute. A home can name a draw in which
+    /// this node was not a candidate; the last block is used then, unless the ledger fixes the draw.
+    fn objection_height(&self, agreements: &Agreements) -> Height {
+        let ledger = self.parts.chain.ledger();
+        let was_candidate = ledger.roster_at(agreements.drawn).is_some_and(|roster| {
+            let party = roster.party_of_node(&self.me);
+            party.is_some_and(|party| !roster.barred_parties().contains(&party))
+        });
+        if was_candidate || agreements.order.payload.is_ordered_first() {
+            agreements.drawn
+        } else {
+            ledger.tip().height
+        }
+    }
+
     /// The dispute with the claims of the executors and that of this node.
     fn objection(
         &self,
@@ -68,7 +83,7 @@ impl Rerun {
         claims.truncate(usize::from(limits::REPLICAS) - 1);
         claims.push(own_claim);
         claims.sort_by_key(protocol::Claim::node);
-        let drawn = agreements.drawn;
+        let drawn = self.objection_height(agreements);
         let dispute = Dispute { order, addition, drawn, task, claims, audits: Vec::new() };
         Some(Tx::Dispute(Box::new(Signed::new(dispute, network, key))))
     }

@@ -1,8 +1,9 @@
 //! Tests of executors that dispute a final outcome which differs from their own.
 
 use super::fixture::{TASK, World, key, lie};
+use node_core::join;
 use protocol::{
-    Dispute, Tx,
+    Dispute, InvitationKind, Time, Tx,
     draw::{Skip, SkipReason},
 };
 
@@ -30,6 +31,27 @@ async fn a_final_outcome_that_differs_from_the_committed_one_is_disputed() {
     let record = world.chain.ledger().dispute(&order.payload.id(), TASK).unwrap().clone();
     assert!(record.after_final && record.filed_by == key(executor).public());
     assert!(world.commitment_log.take(&task_id).is_none(), "the node objects once");
+}
+
+#[tokio::test]
+async fn a_node_that_was_admitted_after_the_named_draw_can_object() {
+    let world = World::new().await;
+    world.store_inputs().await;
+    let order = world.order();
+    let honest = world.honest(&order).await;
+    let with_old_draw = world.agreed(&order, lie());
+    let (sponsor, kind) = (key(world.candidates(&order)[2] - 100), InvitationKind::Machine);
+    let line = join::invite(&world.chain, &sponsor, key(50), kind, Time(60_000), Vec::new());
+    let admission = join::admission(&line, None, &key(106), "late".into()).unwrap();
+    world.block(vec![Tx::Admit(Box::new(admission))]).await;
+    let task_id = (order.payload.id(), TASK);
+    world.commitment_log.insert(task_id, world.commitment(&order, 106, honest));
+    let mut rerun = world.rerun(106);
+    world.block(vec![Tx::Agree(Box::new(with_old_draw))]).await;
+    rerun.step().await.unwrap();
+    world.block(world.sent()).await;
+    let record = world.chain.ledger().dispute(&order.payload.id(), TASK).unwrap().clone();
+    assert!(record.after_final && record.filed_by == key(106).public());
 }
 
 #[tokio::test]
