@@ -38,7 +38,7 @@ impl ValidReceipt {
         lines.push(row("", &format!("{tasks} of {submitter}, {verification}, signed {issued}")));
         lines.extend(self.what_ran());
         lines.push(match self.report.placement {
-            Placement::Fast => "nodes     drawn at random when the job was submitted".into(),
+            Placement::Fast => "nodes     drawn at random by the node that took the job".into(),
             Placement::Sealed => {
                 "nodes     drawn at random after the ledger had recorded the job".into()
             }
@@ -270,6 +270,9 @@ impl ValidReceipt {
         } else if self.report.placement == Placement::Fast {
             let line = "that the submitter did not try again until it got the nodes it wanted: \
                         --placement sealed prevents that";
+            lines.push(line.into());
+            let line = "that the node which took the job did not repeat the draw until it got the \
+                        nodes it wanted: --placement sealed prevents that too";
             lines.push(line.into());
         }
         let k = self.receipt.body.order.payload.verification.k;

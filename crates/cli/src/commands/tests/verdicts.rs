@@ -74,13 +74,14 @@ fn a_receipt_names_refuted_nodes_and_decided_tasks() {
     assert_contains_in_order(
         &check.text(),
         &[
-            "drawn at random when the job was submitted",
+            "drawn at random by the node that took the job",
             "REFUTED   …",
             "of owner 4 (…",
             "wrong results in 2 tasks, as the validators found: lie.csv verdict.csv",
             "VERDICT   the validators decided 1 task: verdict.csv",
             "that the validators were honest about wrong results",
             "that the submitter did not try again",
+            "that the node which took the job did not repeat the draw",
         ],
     );
     let json = check.json();
@@ -98,7 +99,8 @@ fn a_sealed_order_has_no_warning_about_the_draw() {
     let text = world.check_receipt().text();
     assert!(
         text.contains("after the ledger had recorded the job")
-            && !text.contains("did not try again"),
+            && !text.contains("did not try again")
+            && !text.contains("did not repeat the draw"),
         "{text}"
     );
 }
