@@ -25,7 +25,7 @@ Examples:
 pub(super) enum Command {
     /// Store a secret, which you type or pass on stdin
     Set {
-        /// The name by which flows refer to it
+        /// The name by which flows, services and tiers refer to it
         #[arg(value_name = "NAME")]
         name: String,
         /// Exists only so that the error does not echo the secret.
@@ -55,7 +55,7 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
             check_name(&name).map_err(|error| Failure::usage(error.to_string()))?;
             data.set_secret(&name, &read_value(&name, context)?)?;
             out.data(&json!({ "secret": name }), String::new)?;
-            out.print_message(format!("The secret is stored. Flows name it \"secret:{name}\"."));
+            out.print_message(format!("The secret {name} is stored."));
         }
         Command::List => {
             let names = data.secret_names()?;
