@@ -10,7 +10,7 @@ fn with_settings(settings: &str) -> Newcomer {
     let user = Newcomer::new();
     let data = user.at("data/polity-embedded");
     fs::create_dir_all(&data).unwrap();
-    let config = format!("idle_exit_ms = 600000\n[network]\nlisten = []\n{settings}");
+    let config = format!("executors = 1\n{settings}");
     fs::write(data.join("config.toml"), config).unwrap();
     user
 }
