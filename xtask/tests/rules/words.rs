@@ -88,6 +88,14 @@ const PHRASES: &[(&str, &str)] = &[
     ("takes office", "starts to lead"),
     ("its oaths", "its commitments"),
     ("letters to a node", "messages to a node"),
+    ("the lot of block", "the random draw of block"),
+    ("type 'cargo", "run 'cargo"),
+    ("type `cargo", "run `cargo"),
+    ("type 'polity", "run 'polity"),
+    ("type `polity", "run `polity"),
+    ("is no part of", "is not part of"),
+    ("are no part of", "are not part of"),
+    ("are no quorum", "are not a quorum"),
 ];
 
 #[test]
