@@ -27,7 +27,7 @@ use std::{
 
 const SAMPLE_IDS: [&str; 4] = ["7hTqK2Lm", "4kWn8Pzc", "4fzxk2ua", "z6Mk…"];
 /// The addresses on the pages. Each becomes a free port on loopback.
-const ADDRESSES: [&str; 3] = ["lab.example:8443", "lab.example:9443", "127.0.0.1:4880"];
+const ADDRESSES: [&str; 3] = ["lab.example:8443", "lab.example:9443", "127.0.0.1:4881"];
 const READING_VERBS: [&str; 3] = ["list", "status", "describe"];
 const PRINTS_42: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
