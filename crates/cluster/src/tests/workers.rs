@@ -95,9 +95,7 @@ async fn a_temporary_node_reads_the_log_but_changes_nothing_even_after_joining_a
     let test_cluster = TestCluster::with(config(1));
     let leader = test_cluster.found().await;
     let temporary = test_cluster.join_temporarily(2).await;
-    let first_life = test_cluster.join_temporarily(3).await;
-    first_life.cluster.shutdown().await.unwrap();
-    drop(first_life);
+    test_cluster.join_temporarily(3).await.cluster.shutdown().await.unwrap();
     let without_label = test_cluster.join(3).await;
     leader.add(10).await;
     for node in [&temporary, &without_label] {
