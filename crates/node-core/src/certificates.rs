@@ -153,35 +153,21 @@ pub fn ip_addresses(network: &Network) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::FutureExt;
-    use protocol::port::Answer;
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    struct SetClock(AtomicU64);
-
-    impl Clock for SetClock {
-        fn now(&self) -> Time {
-            Time(self.0.load(Ordering::Relaxed))
-        }
-
-        fn until(&self, _: Time) -> Answer<'static, ()> {
-            std::future::pending().boxed()
-        }
-    }
+    use sim::clock::FrozenClock;
 
     #[test]
     fn a_certificate_is_renewed_long_before_it_ends() {
         let dir = tempfile::tempdir().unwrap();
         let data = DataDir::at(dir.path().join("node"));
         data.owner_key_or_new([1; 32]).unwrap();
-        let clock = Arc::new(SetClock(1_800_000_000_000.into()));
+        let clock = Arc::new(FrozenClock::at(Time(1_800_000_000_000)));
         let config = toml::from_str("addr = '127.0.0.1:0'").unwrap();
         let addresses = Box::new(Vec::new);
         let current = Mutex::default();
         let certificates = Certificates { config, data, clock: clock.clone(), addresses, current };
         let mut current = None;
         let mut after_days = |days: u64| {
-            clock.0.fetch_add(days * 86_400_000, Ordering::Relaxed);
+            clock.advance(days * 86_400_000);
             certificates.refresh(&mut current).unwrap();
             current.as_ref().unwrap().key.cert.clone()
         };

@@ -301,23 +301,11 @@ pub async fn log_whether_admitted(chain: &Chain, streams: &dyn Streams, node: Pu
 mod tests {
     use super::*;
     use crate::chain::serve;
-    use protocol::{Founder, Genesis, HashedBlock, Params, port::Answer};
-    use sim::streams::Mesh;
+    use protocol::{Founder, Genesis, HashedBlock, Params};
+    use sim::{clock::FrozenClock, streams::Mesh};
 
     /// A month after the founding.
     const NOW: Time = Time(30 * 86_400_000);
-
-    struct FrozenClock;
-
-    impl Clock for FrozenClock {
-        fn now(&self) -> Time {
-            NOW
-        }
-
-        fn until(&self, _: Time) -> Answer<'static, ()> {
-            Box::pin(std::future::pending())
-        }
-    }
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -361,12 +349,13 @@ mod tests {
             })
         });
         let admission = admission_of(&chain, 50, 2);
-        join(&chain, &FrozenClock, &streams, &submit, admission).await.unwrap();
+        join(&chain, &FrozenClock::at(NOW), &streams, &submit, admission).await.unwrap();
         assert!(chain.admits(&key(102).public()));
 
         // An invitation admits one owner, and trying again does not change that.
         let admission = admission_of(&chain, 50, 3);
-        let error = join(&chain, &FrozenClock, &streams, &submit, admission).await.unwrap_err();
+        let error =
+            join(&chain, &FrozenClock::at(NOW), &streams, &submit, admission).await.unwrap_err();
         assert!(matches!(error, JoinError::Refused(Refusal::Spent)) && error.is_final(), "{error}");
         // An owner cannot join twice.
         let admission = admission_of(&chain, 51, 2);
@@ -376,7 +365,8 @@ mod tests {
         let voucher = Voucher { owner: mine, node: key(103).public(), name: "guest".into() };
         other.voucher = Signed::new(voucher, chain.network(), &key(2));
         let admission = Signed::new(other, chain.network(), &key(51));
-        let error = join(&chain, &FrozenClock, &streams, &submit, admission).await.unwrap_err();
+        let error =
+            join(&chain, &FrozenClock::at(NOW), &streams, &submit, admission).await.unwrap_err();
         assert!(matches!(error, JoinError::Member(owner) if owner == mine), "{error}");
     }
 

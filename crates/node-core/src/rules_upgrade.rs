@@ -317,21 +317,8 @@ impl RulesUpgrade {
 mod tests {
     use super::*;
     use identity::NetworkId;
-    use protocol::{Founder, Genesis, Params, port::Answer};
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    /// A clock that the test sets.
-    #[derive(Default)]
-    struct TestClock(AtomicU64);
-
-    impl Clock for TestClock {
-        fn now(&self) -> Time {
-            Time(self.0.load(Ordering::SeqCst))
-        }
-        fn until(&self, _: Time) -> Answer<'static, ()> {
-            Box::pin(std::future::pending())
-        }
-    }
+    use protocol::{Founder, Genesis, Params};
+    use sim::clock::FrozenClock;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -340,19 +327,19 @@ mod tests {
     /// One of four validators, whose keys are 101 to 104. Node 105 follows.
     struct Validator {
         upgrade: RulesUpgrade,
-        clock: Arc<TestClock>,
+        clock: Arc<FrozenClock>,
         dir: tempfile::TempDir,
     }
 
     impl Validator {
         async fn start() -> Self {
-            let clock = Arc::new(TestClock::default());
+            let clock = Arc::new(FrozenClock::default());
             let dir = tempfile::tempdir().unwrap();
             let upgrade = Self::open(&dir, &clock).await;
             Self { upgrade, clock, dir }
         }
 
-        async fn open(dir: &tempfile::TempDir, clock: &Arc<TestClock>) -> RulesUpgrade {
+        async fn open(dir: &tempfile::TempDir, clock: &Arc<FrozenClock>) -> RulesUpgrade {
             let founder = |n: u8| {
                 let node = key(100 + n).public();
                 let founder = Founder { node, name: n.to_string(), addresses: Vec::new() };
@@ -366,7 +353,7 @@ mod tests {
 
         /// Time passes, and the nodes that the validator then asks stay silent.
         fn pass(&self, ms: u64) {
-            self.clock.0.fetch_add(ms, Ordering::SeqCst);
+            self.clock.advance(ms);
             self.upgrade.record_asked(self.upgrade.nodes_to_ask());
         }
 
@@ -385,13 +372,13 @@ mod tests {
     async fn a_validator_asks_every_node_of_the_roster_before_it_votes() {
         let validator = Validator::start().await;
         let (upgrade, follower) = (&validator.upgrade, key(105).public());
-        validator.clock.0.fetch_add(SETTLE_MS, Ordering::SeqCst);
+        validator.clock.advance(SETTLE_MS);
         (102..=104).for_each(|peer| validator.answer(peer, true));
         assert!(upgrade.vote().is_none(), "the follower has never been connected");
         assert_eq!(upgrade.nodes_to_ask(), [follower]);
         validator.answer(105, false);
         assert!(upgrade.vote().is_none() && upgrade.nodes_to_ask().is_empty());
-        validator.clock.0.fetch_add(ASK_AGAIN_MS, Ordering::SeqCst);
+        validator.clock.advance(ASK_AGAIN_MS);
         assert_eq!(upgrade.nodes_to_ask(), [follower]);
         validator.answer(105, true);
         assert!(upgrade.vote().is_some());
@@ -452,7 +439,7 @@ mod tests {
     async fn a_damaged_list_of_outdated_nodes_is_named() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(FILE), b"no list").unwrap();
-        let clock = Arc::new(TestClock::default());
+        let clock = Arc::new(FrozenClock::default());
         let chain = Validator::start().await.upgrade.0.chain.clone();
         let error = RulesUpgrade::open(dir.path(), key(101), chain, clock).err().unwrap();
         assert!(error.to_string().contains("outdated-nodes is damaged; delete it"), "{error}");

@@ -351,21 +351,8 @@ mod tests {
     use super::*;
     use futures::AsyncWriteExt;
     use identity::{NetworkId, SecretKey, Signed};
-    use protocol::{Founder, Genesis, Params, Speed, port::Answer};
-    use sim::streams::Mesh;
-
-    /// A clock that always shows the same time.
-    struct FixedClock(Time);
-
-    impl Clock for FixedClock {
-        fn now(&self) -> Time {
-            self.0
-        }
-
-        fn until(&self, _: Time) -> Answer<'static, ()> {
-            Box::pin(std::future::pending())
-        }
-    }
+    use protocol::{Founder, Genesis, Params, Speed};
+    use sim::{clock::FrozenClock, streams::Mesh};
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -379,7 +366,7 @@ mod tests {
         let chain = crate::test_chain::in_memory(genesis).await;
         let speed = Some(Speed { mflops: 5, memory_mib_s: 6, disk_mib_s: 7, fuel_ms: 8 });
         let profile = Profile { cores: u16::from(n), speed, ..Profile::default() };
-        let clock = Arc::new(FixedClock(Time(clock)));
+        let clock = Arc::new(FrozenClock::at(Time(clock)));
         let dir = tempfile::tempdir().unwrap();
         let upgrade = RulesUpgrade::open(dir.path(), key(n), chain.clone(), clock.clone()).unwrap();
         PeerInfoProtocol {

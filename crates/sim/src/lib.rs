@@ -2,6 +2,7 @@
 
 pub mod blobs;
 pub mod bound;
+pub mod clock;
 pub mod contract;
 pub mod disk;
 pub mod fleet;

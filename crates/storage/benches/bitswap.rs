@@ -8,24 +8,24 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod data;
+
 use bytes::Bytes;
+use data::{noise, put};
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt, StreamExt, future};
 use identity::{Digest, NetworkId, PublicKey, SecretKey};
 use network::{Address, Network, Service};
-use objects::{Cid, FileBuilder};
-use protocol::{
-    Time,
-    port::{Answer, BlobError, Blobs, Clock, Protocol, Stream, Streams},
-};
+use objects::Cid;
+use protocol::port::{Answer, BlobError, Blobs, Protocol, Stream, Streams};
+use sim::clock::ElapsedClock;
 use std::{
     fs,
     io::{BufRead, BufReader, Read},
     process::{Child, Command, Stdio},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 use storage::{
-    Store,
     bitswap::{self, Bitswap},
     exchange::DagLimits,
 };
@@ -143,19 +143,6 @@ fn peak_mib() -> f64 {
     line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
 }
 
-/// The clock of this machine.
-struct SystemClock(Instant);
-
-impl Clock for SystemClock {
-    fn now(&self) -> Time {
-        Time(u64::try_from(self.0.elapsed().as_millis()).unwrap())
-    }
-
-    fn until(&self, at: Time) -> Answer<'static, ()> {
-        tokio::time::sleep(Duration::from_millis(at.since_ms(self.now()))).boxed()
-    }
-}
-
 fn join(seed: u8, listen: &[&str]) -> (Network, Service) {
     let listen = listen.iter().map(ToString::to_string).collect();
     let config = network::Config { listen, ..network::Config::default() };
@@ -193,7 +180,7 @@ fn exchange(blobs: Arc<dyn Blobs>, network: &Network) -> (Bitswap, bitswap::Serv
     bitswap::start(
         blobs,
         Arc::new(network.clone()),
-        Arc::new(SystemClock(Instant::now())),
+        Arc::new(ElapsedClock(Instant::now().into())),
         anything,
         bitswap::Config::default(),
     )
@@ -232,33 +219,6 @@ async fn serve(mib: usize) {
     }
     serving.stop().await;
     service.shutdown().await.unwrap();
-}
-
-async fn put(store: &Store, mib: usize) -> Cid {
-    let (mut builder, mut blocks) = (FileBuilder::new(), Vec::new());
-    let mut chunk = vec![0; 1 << 20];
-    for at in 0..mib {
-        noise(at as u64, &mut chunk);
-        builder.push(&Bytes::copy_from_slice(&chunk), &mut blocks);
-        if blocks.len() >= 32 {
-            let some = blocks.drain(..).map(|block| (block.cid, block.bytes)).collect();
-            store.put(some).await.unwrap();
-        }
-    }
-    let root = builder.finish(&mut blocks);
-    let rest = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
-    store.put(rest).await.unwrap();
-    root.cid
-}
-
-fn noise(seed: u64, bytes: &mut [u8]) {
-    let mut state = seed * 2 + 1;
-    for word in bytes.chunks_mut(8) {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        word.copy_from_slice(&state.to_le_bytes()[..word.len()]);
-    }
 }
 
 /// Writes as many bytes as the peer asks for.

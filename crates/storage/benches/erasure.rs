@@ -6,21 +6,22 @@
 
 #![allow(clippy::unwrap_used)]
 
-use bytes::Bytes;
+mod data;
+
+use data::{noise, put};
 use futures::{FutureExt, future};
 use identity::{Digest, NetworkId, PublicKey, SecretKey};
-use objects::{Cid, FileBuilder};
+use objects::Cid;
 use protocol::{
-    Time,
     durability::Candidate,
-    port::{Answer, BlobError, Blobs, Clock},
+    port::{Answer, BlobError, Blobs},
 };
-use sim::streams::Mesh;
+use sim::{clock::ElapsedClock, streams::Mesh};
 use std::{
     collections::BTreeMap,
     hint::black_box,
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Instant,
 };
 use storage::{
     erasure::{Code, Config, Parts, PinStore, PinnedBlocks, Server, ShardManager, Wanted},
@@ -36,16 +37,6 @@ fn main() {
         coding(data, total);
     }
     tokio::runtime::Runtime::new().unwrap().block_on(repairing(mib));
-}
-
-fn noise(seed: u64, bytes: &mut [u8]) {
-    let mut state = seed * 2 + 1;
-    for word in bytes.chunks_mut(8) {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        word.copy_from_slice(&state.to_le_bytes()[..word.len()]);
-    }
 }
 
 /// The fastest of many rounds, over stripes that do not fit the first-level cache.
@@ -84,19 +75,6 @@ fn coding(data: usize, total: usize) {
     println!("erasure-decode-one-{data}+{parity} {:.2} GB/s", gigabytes / decode);
 }
 
-struct SystemClock(Instant);
-
-impl Clock for SystemClock {
-    fn now(&self) -> Time {
-        Time(u64::try_from(self.0.elapsed().as_millis()).unwrap())
-    }
-
-    fn until(&self, at: Time) -> Answer<'static, ()> {
-        let wait = Duration::from_millis(at.since_ms(self.now()));
-        tokio::time::sleep(wait).boxed()
-    }
-}
-
 /// Pins in memory.
 #[derive(Default)]
 struct MemoryPins(Mutex<BTreeMap<String, Vec<Cid>>>);
@@ -128,7 +106,7 @@ fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed([seed; 32])
 }
 
-async fn node(mesh: &Mesh, clock: &Arc<SystemClock>, seed: u8) -> Node {
+async fn node(mesh: &Mesh, clock: &Arc<ElapsedClock>, seed: u8) -> Node {
     let dir = tempfile::tempdir().unwrap();
     let store = storage::open(dir.path(), storage::Config::default()).unwrap();
     let blobs: Arc<dyn Blobs> = Arc::new(store);
@@ -163,23 +141,6 @@ async fn node(mesh: &Mesh, clock: &Arc<SystemClock>, seed: u8) -> Node {
     Node { blobs, manager, _serving: (served.unwrap(), server), _dir: dir }
 }
 
-async fn put(node: &Node, mib: usize) -> Cid {
-    let (mut builder, mut blocks) = (FileBuilder::new(), Vec::new());
-    let mut chunk = vec![0; 1 << 20];
-    for at in 0..mib {
-        noise(at as u64, &mut chunk);
-        builder.push(&Bytes::copy_from_slice(&chunk), &mut blocks);
-        if blocks.len() >= 32 {
-            let some = blocks.drain(..).map(|block| (block.cid, block.bytes)).collect();
-            node.blobs.put(some).await.unwrap();
-        }
-    }
-    let root = builder.finish(&mut blocks);
-    let rest = blocks.into_iter().map(|block| (block.cid, block.bytes)).collect();
-    node.blobs.put(rest).await.unwrap();
-    root.cid
-}
-
 /// CPU seconds of this process, with a resolution of 0.01 s.
 fn busy_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
@@ -191,7 +152,7 @@ fn busy_seconds() -> f64 {
 /// Protects an object at 4+2 and distributes it to six nodes, reads it with two of them gone, and
 /// replaces one.
 async fn repairing(mib: usize) {
-    let (mesh, clock) = (Mesh::new(), Arc::new(SystemClock(Instant::now())));
+    let (mesh, clock) = (Mesh::new(), Arc::new(ElapsedClock(Instant::now().into())));
     let mut nodes = Vec::new();
     for seed in 1..=7 {
         nodes.push(node(&mesh, &clock, seed).await);
@@ -203,7 +164,7 @@ async fn repairing(mib: usize) {
         free_bytes: 1 << 40,
         is_connected: true,
     };
-    let root = put(&nodes[0], mib).await;
+    let root = put(&*nodes[0].blobs, mib).await;
     let bytes = (mib << 20) as f64;
     let print_figures = |name: &str, bytes: f64, (start, busy): (Instant, f64)| {
         println!("{name} {:.0} MB/s", bytes / 1e6 / start.elapsed().as_secs_f64());

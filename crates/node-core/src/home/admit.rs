@@ -526,20 +526,8 @@ mod tests {
     use super::*;
     use identity::{Digest, NetworkId, SecretKey};
     use objects::Codec;
-    use protocol::{
-        Founder, Genesis, HashedBlock, Limits, Params, Placement, Verification, port::Answer,
-    };
-
-    struct FrozenClock(Time);
-
-    impl Clock for FrozenClock {
-        fn now(&self) -> Time {
-            self.0
-        }
-        fn until(&self, _: Time) -> Answer<'static, ()> {
-            Box::pin(std::future::pending())
-        }
-    }
+    use protocol::{Founder, Genesis, HashedBlock, Limits, Params, Placement, Verification};
+    use sim::clock::FrozenClock;
 
     fn key(n: u8) -> SecretKey {
         SecretKey::from_seed([n; 32])
@@ -589,7 +577,7 @@ mod tests {
     }
 
     fn refusal(chain: &Chain, order: Signed<Job>) -> Result<(), ApiError> {
-        let clock = FrozenClock(Time(3_000));
+        let clock = FrozenClock::at(Time(3_000));
         let outdated = |_| vec![key(102).public()];
         let me = key(101).public();
         let checker = OrderChecker { me, chain, clock: &clock, outdated: &outdated };

@@ -1,18 +1,15 @@
 //! The parts of a node that exchange blocks, in the process of the test.
 
 use bytes::Bytes;
-use futures::FutureExt;
 use identity::{Digest, NetworkId, SecretKey};
 use network::{Address, GuestConfig, Network};
 use objects::{Cid, FileWalker};
-use protocol::{
-    Time,
-    port::{Answer, Blobs, Clock, Offence},
-};
+use protocol::port::{Blobs, Offence};
+use sim::clock::ElapsedClock;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 use storage::{
     Store, bitswap,
@@ -31,19 +28,6 @@ pub(crate) struct LocalNode {
     dir: PathBuf,
 }
 
-/// A clock that counts from the start of the test.
-struct ElapsedClock(Instant);
-
-impl Clock for ElapsedClock {
-    fn now(&self) -> Time {
-        Time(u64::try_from(self.0.elapsed().as_millis()).unwrap())
-    }
-
-    fn until(&self, at: Time) -> Answer<'static, ()> {
-        tokio::time::sleep(Duration::from_millis(at.since_ms(self.now()))).boxed()
-    }
-}
-
 impl LocalNode {
     /// Starts with the store in `dir`, without a listening address.
     pub(crate) fn start(dir: &Path) -> Self {
@@ -57,7 +41,7 @@ impl LocalNode {
         let (bitswap, blocks) = bitswap::start(
             Arc::new(store.clone()),
             Arc::new(network.clone()),
-            Arc::new(ElapsedClock(Instant::now())),
+            Arc::new(ElapsedClock(Instant::now().into())),
             Arc::new(|_: identity::PublicKey, _: &Cid| true),
             bitswap::Config::default(),
         )

@@ -14,14 +14,10 @@ use protocol::{
     Agreed, Agreements, Attempt, Claim, CommitBatch, Commitment, Dispute, Founder, Genesis,
     HashedBlock, Height, Job, Limits, Member, OutcomeDigest, Params, Placement, Reveal,
     RevealBatch, Salt, TaskIndex, TaskSpec, TaskTable, Time, Tx, Verification, commitment_of, draw,
-    port::{Answer, Blobs, Clock},
-    set_digest,
+    port::Blobs, set_digest,
 };
-use sim::streams::Mesh;
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicU64, Ordering},
-};
+use sim::{clock::FrozenClock, streams::Mesh};
+use std::sync::{Arc, Mutex};
 use storage::{Store, exchange::Fetcher};
 use tempfile::TempDir;
 
@@ -40,30 +36,11 @@ pub(super) fn other_lie() -> OutcomeDigest {
     OutcomeDigest(Digest([67; 32]))
 }
 
-/// A clock that tests set by hand.
-#[derive(Default)]
-pub(super) struct ManualClock(AtomicU64);
-
-impl ManualClock {
-    pub(super) fn set(&self, time: Time) {
-        self.0.store(time.0, Ordering::SeqCst);
-    }
-}
-
-impl Clock for ManualClock {
-    fn now(&self) -> Time {
-        Time(self.0.load(Ordering::SeqCst))
-    }
-    fn until(&self, _: Time) -> Answer<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-}
-
 /// Owners 1 to 5 with nodes 101 to 105. The first four nodes are validators. The clock shows the
 /// time of the last block.
 pub(super) struct World {
     pub(super) chain: Chain,
-    pub(super) clock: Arc<ManualClock>,
+    pub(super) clock: Arc<FrozenClock>,
     pub(super) commitment_log: Arc<CommitmentLog>,
     pub(super) executor: Arc<Executor>,
     store: Store,
@@ -86,7 +63,7 @@ impl World {
         let chain = crate::test_chain::in_memory(genesis).await;
         let dir = tempfile::tempdir().unwrap();
         let store = storage::open(dir.path(), storage::Config::default()).unwrap();
-        let (mesh, clock) = (Mesh::new(), Arc::new(ManualClock::default()));
+        let (mesh, clock) = (Mesh::new(), Arc::new(FrozenClock::default()));
         clock.set(Time(1_000));
         let streams = mesh.node(key(101).public());
         let blobs = Arc::new(store.clone());

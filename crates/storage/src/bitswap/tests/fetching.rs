@@ -32,7 +32,8 @@ async fn an_empty_answer_of_the_store_means_that_the_blocks_are_missing() {
     let mesh = Mesh::new();
     let b = node(&mesh, 2, Config::default());
     b.store(&[blob(0), blob(1)]).await;
-    let (blobs, clock) = (Arc::new(EmptyAnswers::default()), Arc::new(TestClock::new()));
+    let (blobs, clock) =
+        (Arc::new(EmptyAnswers::default()), Arc::new(ManualClock::at(Time(1_000_000))));
     let gate = Arc::new(BlockList::default());
     let started = start(blobs.clone(), mesh.node(key(1)), clock, gate, Config::default());
     let (bitswap, _server) = started.expect("the protocol is free");

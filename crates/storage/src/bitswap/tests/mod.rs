@@ -17,46 +17,17 @@ use identity::{PublicKey, SecretKey};
 use objects::{Block, Cid, Codec};
 use protocol::{
     Time,
-    port::{Answer, Blobs, Clock, Events, Incoming, Stream, Streams},
+    port::{Blobs, Clock, Events, Incoming, Stream, Streams},
 };
 use sim::{
     blobs::{MemoryBlobs, blob},
+    clock::ManualClock,
     streams::{Mesh, MeshNode},
 };
 use std::sync::{Arc, Mutex};
-use tokio::sync::watch;
 
 fn key(seed: u8) -> PublicKey {
     SecretKey::from_seed([seed; 32]).public()
-}
-
-/// A clock that the test moves.
-#[derive(Clone)]
-struct TestClock(watch::Sender<u64>);
-
-impl TestClock {
-    fn new() -> Self {
-        Self(watch::channel(1_000_000).0)
-    }
-
-    fn advance(&self, ms: u64) {
-        self.0.send_modify(|now| *now += ms);
-    }
-}
-
-impl Clock for TestClock {
-    fn now(&self) -> Time {
-        Time(*self.0.borrow())
-    }
-
-    fn until(&self, at: Time) -> Answer<'static, ()> {
-        let mut now = self.0.subscribe();
-        Box::pin(async move {
-            if now.wait_for(|now| *now >= at.0).await.is_err() {
-                future::pending().await
-            }
-        })
-    }
 }
 
 /// Refuses to serve the listed blobs.
@@ -73,14 +44,14 @@ impl Serve for BlockList {
 struct Node {
     bitswap: Bitswap,
     blobs: MemoryBlobs,
-    clock: TestClock,
+    clock: ManualClock,
     gate: Arc<BlockList>,
     service: Server,
 }
 
 fn node(mesh: &Mesh, seed: u8, config: Config) -> Node {
     let (blobs, clock, gate) =
-        (MemoryBlobs::new(), TestClock::new(), Arc::new(BlockList::default()));
+        (MemoryBlobs::new(), ManualClock::at(Time(1_000_000)), Arc::new(BlockList::default()));
     let started = start(
         Arc::new(blobs.clone()),
         mesh.node(key(seed)),

@@ -15,12 +15,11 @@ use protocol::{
     durability::{Candidate, KeptObject},
     port::{Answer, BlobError, Blobs, Clock},
 };
-use sim::{blobs::MemoryBlobs, streams::Mesh};
+use sim::{blobs::MemoryBlobs, clock::ManualClock, streams::Mesh};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
 };
-use tokio::sync::watch;
 
 const NETWORK: NetworkId = NetworkId(Digest([8; 32]));
 const LIMITS: DagLimits = DagLimits { blocks: 10_000, bytes: 1 << 30 };
@@ -31,37 +30,6 @@ fn secret(seed: u8) -> SecretKey {
 
 fn key(seed: u8) -> PublicKey {
     secret(seed).public()
-}
-
-/// A clock that the test moves.
-#[derive(Clone)]
-struct TestClock(watch::Sender<u64>);
-
-impl TestClock {
-    fn new() -> Self {
-        Self(watch::channel(1_000).0)
-    }
-
-    fn advance(&self, ms: u64) {
-        self.0.send_modify(|now| *now += ms);
-    }
-}
-
-impl Clock for TestClock {
-    fn now(&self) -> Time {
-        Time(*self.0.borrow())
-    }
-
-    fn until(&self, at: Time) -> Answer<'static, ()> {
-        let mut now = self.0.subscribe();
-        async move {
-            // If the clock is dropped first, the time never comes.
-            if now.wait_for(|now| *now >= at.0).await.is_err() {
-                future::pending::<()>().await;
-            }
-        }
-        .boxed()
-    }
 }
 
 /// Pins in memory.
@@ -117,16 +85,15 @@ struct Node {
 
 struct World {
     mesh: Mesh,
-    steady: TestClock,
+    steady: ManualClock,
     /// The wall clock of all nodes.
-    clock: TestClock,
+    clock: ManualClock,
 }
 
 impl World {
     fn new() -> Self {
-        let clock = TestClock::new();
-        clock.advance(1_000_000);
-        Self { mesh: Mesh::new(), steady: TestClock::new(), clock }
+        let clock = ManualClock::at(Time(1_001_000));
+        Self { mesh: Mesh::new(), steady: ManualClock::at(Time(1_000)), clock }
     }
 
     fn parts(&self, seed: u8, blobs: &MemoryBlobs, keep: &MemoryPins, config: Config) -> Parts {

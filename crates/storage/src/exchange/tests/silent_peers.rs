@@ -3,24 +3,12 @@
 use super::{wire::write_answer, *};
 use futures::{AsyncWriteExt, StreamExt};
 use protocol::port::read_frame;
+use sim::clock::ElapsedClock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The paused clock of tokio, which jumps when every task waits.
-struct PausedClock(Instant);
-
-impl Clock for PausedClock {
-    fn now(&self) -> Time {
-        Time(u64::try_from(self.0.elapsed().as_millis()).expect("a test is short"))
-    }
-
-    fn until(&self, time: Time) -> Answer<'static, ()> {
-        Box::pin(tokio::time::sleep_until(self.0 + Duration::from_millis(time.0)))
-    }
-}
-
 fn fetcher(mesh: &Mesh, config: Config) -> Fetcher {
-    let clock = Arc::new(PausedClock(Instant::now()));
+    let clock = Arc::new(ElapsedClock(Instant::now()));
     Fetcher::new(Arc::new(MemoryBlobs::new()), mesh.node(key(1)), clock, config)
 }
 
