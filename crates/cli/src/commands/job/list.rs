@@ -125,6 +125,7 @@ fn state(job: &JobSummary) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::tests::values;
     use objects::{Cid, Codec};
 
     #[test]
@@ -140,14 +141,7 @@ mod tests {
             unsettled,
             failed,
             cancelled,
-            receipt: None,
-            priority: Default::default(),
-            deadline: None,
-            paused: false,
-            running: 0,
-            open: false,
-            private: false,
-            finished: None,
+            ..values::summary()
         };
         let states = [job(0, 0, false), job(0, 1, false), job(1, 0, false), job(7, 1, true)]
             .map(|job| state(&job));

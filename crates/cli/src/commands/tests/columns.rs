@@ -5,6 +5,7 @@ use super::super::{
     ledger::{block, disputes, evidence, sanctions},
     node::list as nodes,
 };
+use crate::commands::tests::values;
 use api::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, FinalBlock, JobState, JobSummary,
     LostRight, NodeInfo, SanctionInfo,
@@ -61,14 +62,7 @@ fn jobs() {
         unsettled: 1_000_000,
         failed: 1_000_000,
         cancelled: true,
-        receipt: None,
-        priority: Default::default(),
-        deadline: None,
-        paused: false,
-        running: 0,
-        open: false,
-        private: false,
-        finished: None,
+        ..values::summary()
     };
     assert_fits("job list", &jobs::table(&[summary], &Default::default(), Time(0)));
 }

@@ -10,6 +10,7 @@ mod storage;
 mod validators;
 
 use super::lies::Lie;
+use crate::commands::tests::values;
 use api::{
     ApiError, AuditCount, Code, DisputeInfo, EvidenceInfo, FinalBlock, JobDetail, JobEvents,
     JobState, JobSummary, JobTimes, JoinLine, KnownTask, LostRight, NodeApi, NodeInfo, PinInfo,
@@ -221,15 +222,8 @@ impl FakePolity {
             settled: outcomes.len() as u32,
             unsettled: unsettled.len() as u32,
             failed: outcomes.iter().filter(|outcome| !outcome.end.is_success()).count() as u32,
-            cancelled: false,
             receipt: Some(root.cid),
-            priority: Default::default(),
-            deadline: None,
-            paused: false,
-            running: 0,
-            open: false,
-            private: false,
-            finished: None,
+            ..values::summary()
         };
         let events = self.events_of(&order.payload, &outcomes, &lies, &unsettled, root.cid);
         StoredJob { order, after: Vec::new(), table, events, receipt, summary, lies }
@@ -461,13 +455,7 @@ impl FakePolity {
             node: self.nodes[0].public(),
             owner: self.owner.public(),
             network: self.network(),
-            network_name: "test".into(),
             version: "0".into(),
-            addresses: Vec::new(),
-            validator: true,
-            admitted: true,
-            exclusion: None,
-            validators: 4,
             height: Height(2),
             head_time: Time(1_000),
             clock: Time(2_000),
@@ -477,14 +465,7 @@ impl FakePolity {
             job_lifetime_ms: self.genesis.params.job_lifetime_ms,
             distinct: self.genesis.params.distinct,
             heartbeat_ms: self.genesis.params.heartbeat_ms,
-            reserve_bytes: 0,
-            totals: Default::default(),
-            sync: Default::default(),
-            uptime_ms: None,
-            reachability: api::Reachability::default(),
-            owner_keys: None,
-            ledger_recovery: None,
-            kernel_engine: None,
+            ..values::status()
         })
     }
 

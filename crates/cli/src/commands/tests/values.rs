@@ -1,8 +1,9 @@
 //! Small values for tests.
 
-use identity::Digest;
+use api::{JobState, JobSummary, Status};
+use identity::{Digest, NetworkId, PublicKey};
 use objects::{Cid, Codec};
-use protocol::{End, JobId, Outcome, TaskIndex, TaskSpec, TaskTable};
+use protocol::{Distinct, End, Height, JobId, Outcome, TaskIndex, TaskSpec, TaskTable, Time};
 
 /// The outcome of a task that wrote nothing.
 pub(crate) fn outcome(task: u32, end: End) -> Outcome {
@@ -28,4 +29,61 @@ pub(crate) fn table(names: &[&str]) -> TaskTable {
         params: Vec::new(),
     };
     TaskTable::of(Vec::new(), names.iter().map(task).collect())
+}
+
+/// The status of a validator with two peers.
+pub(crate) fn status() -> Status {
+    Status {
+        node: PublicKey([1; 32]),
+        owner: PublicKey([11; 32]),
+        network: NetworkId(Digest([2; 32])),
+        network_name: "test".into(),
+        version: "0.1.0".into(),
+        addresses: Vec::new(),
+        validator: true,
+        admitted: true,
+        exclusion: None,
+        validators: 4,
+        height: Height(41),
+        head_time: Time(0),
+        clock: Time(0),
+        peers: 2,
+        parties: 3,
+        fingerprint: Digest([5; 32]),
+        job_lifetime_ms: 86_400_000,
+        distinct: Distinct::Owners,
+        heartbeat_ms: 60_000,
+        reserve_bytes: 0,
+        totals: Default::default(),
+        sync: Default::default(),
+        uptime_ms: None,
+        reachability: api::Reachability::default(),
+        owner_keys: None,
+        ledger_recovery: None,
+        kernel_engine: None,
+    }
+}
+
+/// A running job of one task.
+pub(crate) fn summary() -> JobSummary {
+    JobSummary {
+        job: JobId(Cid::of(Codec::Raw, b"")),
+        submitter: PublicKey([11; 32]),
+        issued: Time(1),
+        state: JobState::Running,
+        tasks: 1,
+        agreed: 0,
+        settled: 0,
+        unsettled: 0,
+        failed: 0,
+        cancelled: false,
+        receipt: None,
+        priority: Default::default(),
+        deadline: None,
+        paused: false,
+        running: 0,
+        open: false,
+        private: false,
+        finished: None,
+    }
 }

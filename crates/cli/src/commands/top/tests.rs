@@ -5,10 +5,11 @@ use super::{
     plain,
     view::{Key, View},
 };
-use api::{ClusterInfo, JobState, JobSummary, MemberInfo, NodeInfo, NodeLoad, Status, Totals};
-use identity::{Digest, NetworkId, PublicKey};
+use crate::commands::tests::values;
+use api::{ClusterInfo, JobSummary, MemberInfo, NodeInfo, NodeLoad, Status, Totals};
+use identity::PublicKey;
 use objects::{Cid, Codec};
-use protocol::{Distinct, Height, JobId, Priority, Profile, Time};
+use protocol::{Height, JobId, Priority, Profile, Time};
 use ratatui::{Terminal, backend::TestBackend};
 use std::collections::BTreeMap;
 
@@ -47,21 +48,15 @@ fn job(n: u8, priority: Priority, settled: u32) -> JobSummary {
         job: JobId(Cid::of(Codec::Raw, &[n])),
         submitter: key(1),
         issued: Time(NOW - 1_000 * u64::from(n)),
-        state: JobState::Running,
         tasks: 1_000_000,
         agreed: settled,
         settled,
         unsettled: 2,
-        failed: 0,
-        cancelled: false,
-        receipt: None,
         priority,
         deadline: (n == 2).then_some(Time(NOW + 3_600_000)),
         paused: n == 3,
         running: if n == 1 { 9 } else { 0 },
-        open: false,
-        private: false,
-        finished: None,
+        ..values::summary()
     }
 }
 
@@ -70,33 +65,12 @@ fn answer(at: u64, settled: u32) -> Answer {
     let cordoned = nodes[1].load.as_mut().unwrap();
     cordoned.cordon = Some("new disk".into());
     let status = Status {
-        node: key(1),
-        owner: key(11),
-        network: NetworkId(Digest([2; 32])),
         network_name: "lab".into(),
-        version: "0.1.0".into(),
-        addresses: Vec::new(),
-        validator: true,
-        admitted: true,
-        exclusion: None,
-        validators: 4,
         height: Height(1_234),
         head_time: Time(at - 1_500),
         clock: Time(at),
-        peers: 2,
-        parties: 3,
-        fingerprint: Digest([5; 32]),
-        job_lifetime_ms: 86_400_000,
-        distinct: Distinct::Owners,
-        heartbeat_ms: 60_000,
-        reserve_bytes: 0,
         totals: Totals { jobs: 3, paused: 1, queued: [0, 3, 999_000, 0, 5], running: 9, agreed: 2 },
-        sync: Default::default(),
-        uptime_ms: None,
-        reachability: api::Reachability::default(),
-        owner_keys: None,
-        ledger_recovery: None,
-        kernel_engine: None,
+        ..values::status()
     };
     let jobs = vec![
         job(1, Priority::Normal, settled),

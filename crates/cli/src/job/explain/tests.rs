@@ -4,16 +4,17 @@ mod ended;
 mod private;
 
 use super::*;
+use crate::commands::tests::values;
 use api::{
-    AuditCount, Factors, Ineligible, JobError, JobSummary, JobTimes, NodeEligibility,
-    PeerStatusInfo, ReplicaDetail, ReplicaState, ReplicaUsage, Step, TaskState,
+    AuditCount, Factors, Ineligible, JobError, JobTimes, NodeEligibility, PeerStatusInfo,
+    ReplicaDetail, ReplicaState, ReplicaUsage, Step, TaskState,
 };
 use api::{DisputeState, TaskDetail};
 use identity::{Digest, NetworkId, PublicKey, SecretKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
-    Attempt, Distinct, End, Height, Job, JobId, Limits, NoResult, OutcomeDigest, Placement,
-    TaskIndex, Verification,
+    Attempt, End, Height, Job, JobId, Limits, NoResult, OutcomeDigest, Placement, TaskIndex,
+    Verification,
     draw::{Skip, SkipReason},
 };
 
@@ -47,35 +48,7 @@ fn nodes() -> Vec<NodeInfo> {
 }
 
 fn status() -> Status {
-    Status {
-        node: key(1),
-        owner: key(11),
-        network: NetworkId(Digest([2; 32])),
-        network_name: "test".into(),
-        version: "0.1.0".into(),
-        addresses: Vec::new(),
-        validator: true,
-        admitted: true,
-        exclusion: None,
-        validators: 4,
-        height: Height(41),
-        head_time: Time(NOW - 2_000),
-        clock: Time(NOW),
-        peers: 2,
-        parties: 3,
-        fingerprint: Digest([5; 32]),
-        job_lifetime_ms: 86_400_000,
-        distinct: Distinct::Owners,
-        heartbeat_ms: 60_000,
-        reserve_bytes: 0,
-        totals: Default::default(),
-        sync: Default::default(),
-        uptime_ms: None,
-        reachability: api::Reachability::default(),
-        owner_keys: None,
-        ledger_recovery: None,
-        kernel_engine: None,
-    }
+    Status { head_time: Time(NOW - 2_000), clock: Time(NOW), ..values::status() }
 }
 
 fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
@@ -113,26 +86,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
         dispute,
     };
     JobDetail {
-        summary: JobSummary {
-            job: JobId(cid),
-            submitter: key(11),
-            issued: Time(1),
-            state: JobState::Running,
-            tasks: 1,
-            agreed: 0,
-            settled: 0,
-            unsettled: 0,
-            failed: 0,
-            cancelled: false,
-            receipt: None,
-            priority: Default::default(),
-            deadline: None,
-            paused: false,
-            running: 0,
-            open: false,
-            private: false,
-            finished: None,
-        },
+        summary: values::summary(),
         order: Signed::new(order, network, &SecretKey::from_seed([1; 32])),
         ordered: None,
         after: Vec::new(),
