@@ -2,8 +2,8 @@
 
 use crate::id_lookup::{ItemNames, NODES, find_id};
 use api::{
-    Code, NodeApi, NodeInfo,
-    request::{call, list::ListDevices},
+    NodeApi, NodeInfo,
+    request::{call_if_supported, list::ListDevices},
 };
 use client::{failure::Failure, text};
 use identity::PublicKey;
@@ -24,13 +24,8 @@ pub(crate) struct DeviceNames(BTreeMap<PublicKey, String>);
 
 impl DeviceNames {
     pub(crate) async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
-        match call(node, ListDevices {}).await {
-            // Nodes of earlier versions know no devices.
-            Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => {
-                Ok(Self::default())
-            }
-            devices => Ok(Self::new(&devices?)),
-        }
+        let devices = call_if_supported(node, ListDevices {}).await?;
+        Ok(devices.map(|devices| Self::new(&devices)).unwrap_or_default())
     }
 
     pub(crate) fn new(devices: &[DeviceInfo]) -> Self {

@@ -2,7 +2,7 @@
 
 use api::{
     ApiError, Code, NodeApi, Status,
-    request::{call, list::GetValidators},
+    request::{call_if_supported, list::GetValidators},
 };
 use protocol::Certificate;
 use std::{fmt, time::Duration};
@@ -56,12 +56,10 @@ impl Stall {
         if status.ledger_recovery.is_some() || node.head().await?.recovery_id().is_some() {
             return Ok(Some(Self::Recovery));
         }
-        let connected = match call(node, GetValidators {}).await {
+        let connected = match call_if_supported(node, GetValidators {}).await? {
+            Some(info) => info.validators.iter().filter(|it| it.connected).count(),
             // Nodes of earlier versions have only the long list.
-            Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => {
-                node.nodes().await?.iter().filter(|it| it.validator && it.connected).count()
-            }
-            info => info?.validators.iter().filter(|it| it.connected).count(),
+            None => node.nodes().await?.iter().filter(|it| it.validator && it.connected).count(),
         };
         let no_quorum = Self::of_validators(connected, status.validators as usize);
         Ok(no_quorum.or(is_overdue.then_some(Self::NoBlock)))

@@ -118,6 +118,20 @@ pub fn call<R: Request>(node: &(impl RequestHandler + ?Sized), request: R) -> Re
     call_as(node, Caller::owner(), request)
 }
 
+/// As [`call`], but returns `None` if the node is too old to know the request.
+pub fn call_if_supported<R: Request>(
+    node: &(impl RequestHandler + ?Sized),
+    request: R,
+) -> Reply<'_, Option<R::Answer>> {
+    async move {
+        match call(node, request).await {
+            Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+    .boxed()
+}
+
 /// Sends a request for a caller, and waits for its answer.
 ///
 /// # Errors

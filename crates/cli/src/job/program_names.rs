@@ -1,9 +1,9 @@
 //! Tells the node the file names of programs, and shows the programs of jobs in lists.
 
 use api::{
-    Code, JobProgram, NodeApi,
+    JobProgram, NodeApi,
     request::{
-        call,
+        call, call_if_supported,
         list::{ListPrograms, NameProgram},
     },
 };
@@ -24,12 +24,7 @@ pub(crate) struct ProgramNames(BTreeMap<JobId, JobProgram>);
 impl ProgramNames {
     /// Empty for a node of an earlier version.
     pub(crate) async fn fetch(node: &impl NodeApi) -> Result<Self, Failure> {
-        match call(node, ListPrograms {}).await {
-            Err(error) if matches!(error.code, Code::NotFound | Code::Unsupported) => {
-                Ok(Self::default())
-            }
-            all => Ok(all?.into_iter().collect()),
-        }
+        Ok(call_if_supported(node, ListPrograms {}).await?.into_iter().flatten().collect())
     }
 
     /// The name of a job's program, or else the end of its CID.

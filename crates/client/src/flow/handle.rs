@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use api::{
     ApiError, Code, FlowChange, FlowInfo, NodeApi,
     request::{
-        Request, call,
+        Request, call, call_if_supported,
         list::{ChangeFlow, GetFlow, ListFlows},
     },
 };
@@ -77,8 +77,5 @@ impl<N: NodeApi> FlowHandle<'_, N> {
 /// # Errors
 /// Why the node does not answer.
 pub async fn list_if_supported(node: &(impl NodeApi + ?Sized)) -> Result<Vec<FlowInfo>, ApiError> {
-    match call(node, ListFlows {}).await {
-        Err(error) if matches!(error.code, Code::Unsupported | Code::NotFound) => Ok(Vec::new()),
-        answer => answer,
-    }
+    Ok(call_if_supported(node, ListFlows {}).await?.unwrap_or_default())
 }

@@ -1,13 +1,10 @@
 //! `polity kv watch`: prints keys, and then each change.
 
 use super::{Context, read_failure, report};
-use crate::connect;
+use crate::{commands::stream::output::stdout_closed, connect};
 use api::{ApiError, kv::KeyInfo};
 use client::{exit::Exit, failure::Failure, kv::Watch, text};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::time::Duration;
-
-const PIPE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+use std::pin::pin;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -21,10 +18,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let on_outage = |error: &ApiError| {
         out.print_message(format!("{}; trying again", text::escape(&error.message)));
     };
+    // So that `watch | head -n 1` ends without a further change.
+    let mut closed = pin!(stdout_closed());
     loop {
         let changes = tokio::select! {
             biased;
-            () = stdout_closed() => return Ok(Exit::Success),
+            () = &mut closed => return Ok(Exit::Success),
             changes = watch.changes(&node, on_outage) => changes.map_err(read_failure)?,
         };
         for info in &changes {
@@ -41,17 +40,4 @@ fn line(info: &KeyInfo) -> String {
     }
     let value = report::value_line(info.value.as_deref(), info.base64.as_ref(), usize::MAX);
     format!("{summary}: {value}")
-}
-
-/// Waits until the reader of a pipe has gone, so that `watch | head -n 1` ends without a further change.
-async fn stdout_closed() {
-    let stdout = std::io::stdout();
-    loop {
-        // Errors and hang-ups are reported without being asked for.
-        let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
-        if poll(&mut polled, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) == Ok(1) {
-            return;
-        }
-        tokio::time::sleep(PIPE_CHECK_INTERVAL).await;
-    }
 }

@@ -183,13 +183,8 @@ pub(super) async fn drain(args: DrainArgs, context: &Context<'_>) -> Result<Exit
     let ledger = why_ledger_stops_without(&api.status().await?, &nodes, &node);
     let stopped: Vec<_> =
         queue.into_iter().chain(ledger.map(|why| ("the ledger gets no new blocks", why))).collect();
-    let services = match api::request::call(&api, api::request::list::ListServices {}).await {
-        // A node of an earlier version has none.
-        Err(error) if matches!(error.code, api::Code::NotFound | api::Code::Unsupported) => {
-            Vec::new()
-        }
-        listed => listed?,
-    };
+    let services = api::request::call_if_supported(&api, api::request::list::ListServices {});
+    let services = services.await?.unwrap_or_default();
     let mut warnings = String::new();
     for service in services.iter().filter(|it| it.instances.iter().any(|it| it.node == Some(node)))
     {

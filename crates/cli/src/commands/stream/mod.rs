@@ -5,7 +5,7 @@ mod control;
 mod describe;
 mod explain;
 mod list;
-mod output;
+pub(super) mod output;
 mod pipe;
 mod read;
 mod receipts;

@@ -144,7 +144,7 @@ pub(super) async fn print_on_stderr(lines: &str) {
 
 /// Returns when the reader of stdout has gone, as `head` does, even if nothing is written
 /// meanwhile.
-pub(super) async fn stdout_closed() {
+pub(in crate::commands) async fn stdout_closed() {
     let wait = || {
         let stdout = io::stdout();
         // Without any flag, `poll` reports only errors and hang-ups.
