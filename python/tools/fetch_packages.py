@@ -32,7 +32,7 @@ from urllib.parse import unquote, urlsplit
 
 PYTHON = sys.executable
 if importlib.util.find_spec("pip") is None:
-    # The Python with which a virtual environment was made may have pip.
+    # The Python that created a virtual environment may have pip.
     PYTHON = f"{sys.base_exec_prefix}/bin/python3.{sys.version_info.minor}"
 # That one would refuse otherwise, if the user wants a virtual environment.
 ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PYTHONSAFEPATH": "1"}
@@ -43,13 +43,13 @@ RUN_PIP = (
 )
 LIBRARY = "file:/usr/local/lib/python"
 VERSION = "3.15"
-# The largest file of requirements, and how deep such files can include each other.
+# The maximum size of a requirements file, and the maximum depth of includes.
 FILE_BYTES, INCLUDE_DEPTH = 1 << 20, 8
-# The maximum number of pips at a time, and of packages in a chain in which each needs the next.
+# The maximum number of concurrent pip processes, and the maximum depth of dependencies.
 PIPS, NEED_DEPTH = 8, 32
 # With more packages than these, the user learns why the command waits.
 MANY_PACKAGES = 20
-# The mark of UTF-32 begins with that of UTF-16.
+# The byte order mark of UTF-32 begins with that of UTF-16.
 ENCODINGS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -92,7 +92,7 @@ class Requirement(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The name in a form that does not depend on who wrote it."""
+        """The normalised name."""
         return normal(self.name)
 
 
@@ -221,12 +221,12 @@ def carried(packages: zipfile.ZipFile) -> Iterator[tuple[str, bytes]]:
 
 
 def normal(name: str) -> str:
-    """A name in a form that does not depend on who wrote it."""
+    """Normalises the name of a package."""
     return re.sub(r"[-_.]+", "_", name).lower()
 
 
 def write_stand_in(directory: Path, name: str, metadata: bytes) -> None:
-    """Writes a wheel without content, so that pip takes the package for available."""
+    """Writes a wheel without content, so that pip considers the package available."""
     with zipfile.ZipFile(directory / f"{name}-py3-none-any.whl", "w") as wheel:
         info = f"{name}.dist-info"
         tags = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
@@ -236,7 +236,7 @@ def write_stand_in(directory: Path, name: str, metadata: bytes) -> None:
 
 
 class Download(NamedTuple):
-    """What one run of pip gave."""
+    """The result of one run of pip."""
 
     wheels: list[Path]
     # What pip printed, if it failed.
@@ -246,7 +246,7 @@ class Download(NamedTuple):
 
 
 class Pip:
-    """Runs pip, which takes the packages of the interpreter for available."""
+    """Runs pip, which considers the packages of the interpreter available."""
 
     def __init__(self, program: Path, options: list[str], directory: Path) -> None:
         self._options = options
