@@ -19,7 +19,7 @@ fn the_pages_for_three_owners_work() {
     fs::write(user.at("data/polity/config.toml"), config).unwrap();
     fs::write(user.at("variables"), format!("export GATEWAY={gateway}\n")).unwrap();
     // The file that `age-keygen` writes.
-    let key = age::x25519::Identity::generate();
+    let key = age::pq::Identity::generate();
     let file = format!("# public key: {}\n{}\n", key.to_public(), key.to_string().expose_secret());
     fs::write(user.at("work/key.txt"), file).unwrap();
 
