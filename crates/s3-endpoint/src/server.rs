@@ -123,7 +123,7 @@ async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<Ht
     Ok(response)
 }
 
-/// `s3s` has no message for the commonest mistake.
+/// `s3s` has no message for these common mistakes, and clients then print "Unknown".
 fn explain(response: HttpResponse) -> s3s::S3Result<HttpResponse> {
     match response.body().bytes() {
         Some(xml) if xml.ends_with(b"<Code>SignatureDoesNotMatch</Code></Error>") => {
@@ -132,6 +132,35 @@ fn explain(response: HttpResponse) -> s3s::S3Result<HttpResponse> {
                 "check the secret key, and that no proxy changes the path or the Host header"
             ))
         }
+        Some(xml) if xml.ends_with(b"<Code>InvalidBucketName</Code></Error>") => Err(s3_error!(
+            InvalidBucketName,
+            "use 3 to 63 lower-case letters and digits, with dots or hyphens between them; an IP \
+             address or a name that begins with xn-- is not allowed"
+        )),
+        Some(xml) if xml.ends_with(b"<Code>KeyTooLongError</Code></Error>") => {
+            Err(s3_error!(KeyTooLongError, "a key has at most 1,024 bytes"))
+        }
+        Some(xml) if xml.ends_with(b"<Code>InvalidURI</Code></Error>") => {
+            Err(s3_error!(InvalidURI, "the path must be /BUCKET/KEY, in percent-encoded UTF-8"))
+        }
         _ => Ok(response),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_path_is_answered_with_the_rule() {
+        for (bare, rule) in [
+            (s3_error!(InvalidBucketName), "3 to 63 lower-case"),
+            (s3_error!(KeyTooLongError), "1,024 bytes"),
+            (s3_error!(InvalidURI), "/BUCKET/KEY"),
+        ] {
+            let code = bare.code().clone();
+            let error = explain(bare.to_http_response().unwrap()).unwrap_err();
+            assert!(*error.code() == code && error.message().unwrap().contains(rule), "{error:?}");
+        }
     }
 }
