@@ -33,6 +33,8 @@ fn a_name_reaches_other_owners_and_stands_for_its_content() {
     );
     assert_eq!(network.polity(1, &["ls", "owner 1/weather/2013", "-q"]).ok().out, "march.csv\n");
     network.polity(1, &["pin", "owner 1/weather/2013"]).ok();
+    let by_word = network.polity(1, &["name", "search", "weather"]).ok();
+    assert!(by_word.out.contains("owner 1/weather/2013"), "{by_word:?}");
     let found = network.polity(1, &["name", "search", "type=dataset size<1K", "tag=raw"]).ok();
     assert!(
         found.out.contains("owner 1/weather/2013") && found.out.lines().count() == 2,

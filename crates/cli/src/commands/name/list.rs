@@ -9,11 +9,13 @@ const AFTER_SEARCH: &str = "\
 All conditions must hold. Put values with spaces in double quotes.
   type=dataset  tag=raw  tag!=old  owner=ana  prefix=weather/  name=fit
   version=^1.2  version>=1.4
+A plain word finds the names that begin with it, like prefix=WORD.
 Any other field is one of the metadata, with = != < <= > >=. Numbers may end in
 K, M, G or T. Other values are compared as text, which orders dates, too. In a
 list, one value must meet both ends of a range.
 
 Examples:
+  polity name search thesis
   polity name search 'type=dataset size>1G'
   polity name search type=model 'accuracy>=0.9'
   polity name search 'type=snapshot created>2027-01'";
@@ -51,11 +53,25 @@ pub(super) async fn list(args: ListArgs, context: &Context<'_>) -> Result<Exit, 
 
 pub(super) async fn search(args: SearchArgs, context: &Context<'_>) -> Result<Exit, Failure> {
     print(
-        SearchNames { query: args.conditions.join(" "), ..SearchNames::default() },
+        SearchNames { query: query(&args.conditions.join(" ")), ..SearchNames::default() },
         args.limit,
         context,
     )
     .await
+}
+
+/// The node takes only conditions, so each plain word becomes one.
+fn query(typed: &str) -> String {
+    let mut is_quoted = false;
+    let words = typed.split(|character: char| {
+        is_quoted ^= character == '"';
+        character.is_whitespace() && !is_quoted
+    });
+    let condition = |word: &str| match word.contains(['=', '<', '>']) {
+        true => word.to_string(),
+        false => format!("prefix={word}"),
+    };
+    words.filter(|word| !word.is_empty()).map(condition).collect::<Vec<_>>().join(" ")
 }
 
 async fn print(
@@ -90,4 +106,16 @@ async fn print(
         context.out.print_advice("No name matches. Set one with: polity name set NAME PATH");
     }
     Ok(Exit::Success)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plain_words_become_prefixes() {
+        assert_eq!(query(""), "");
+        assert_eq!(query("thesis  size>1G"), "prefix=thesis size>1G");
+        assert_eq!(query(r#"note="a b c" fit"#), r#"note="a b c" prefix=fit"#);
+    }
 }
