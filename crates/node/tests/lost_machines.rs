@@ -139,6 +139,7 @@ fn a_member_needs_no_new_invitation_after_losing_its_ledger_or_after_the_expiry(
     let line = nodes[0].polity(&["invite"]).ok().out;
     let mut guest = Node::up(&new_machine(dir, "guest"), &["--join", "-"], Some(&line));
     guest.ready(1);
+    commands_say_that_the_network_has_one_founder(dir, &nodes[0]);
     let data = guest.stop();
     fs::remove_dir_all(data.join("chain")).unwrap();
     let mut back = Node::up(&data, &[], None);
@@ -162,5 +163,25 @@ fn a_member_needs_no_new_invitation_after_losing_its_ledger_or_after_the_expiry(
     until("the node to report that it is not admitted", || {
         assert!(!stranger.is_over(), "{}", stranger.log());
         stranger.log().contains("ask a member for a line").then_some(())
+    });
+}
+
+/// `founder` has invited another owner.
+fn commands_say_that_the_network_has_one_founder(dir: &Path, founder: &Node) {
+    let says = |line: &str, code: i32, part: &str| {
+        let output = founder.run(line);
+        let words = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.code == Some(code) && words.contains(part), "{line}: {output:?}");
+    };
+    program(dir);
+    inputs(dir, 1);
+    let run = "run copy.wasm --each in/*.txt --arg {} -o out";
+    let refusal = "--verify 2of2 is not possible: this network has one founder";
+    says("invite", 0, "Note: this network has one founder");
+    says(&format!("{run} --dry-run"), 0, "compared with nothing (the network has one founder)");
+    says(&format!("{run} --verify 2of2 --dry-run"), 0, &format!("would be refused: {refusal}"));
+    says(&format!("{run} --verify 2of2"), 121, refusal);
+    until("the doctor's warning", || {
+        founder.run("doctor --json").out.contains("This network has one founder").then_some(())
     });
 }

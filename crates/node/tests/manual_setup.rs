@@ -32,6 +32,9 @@ fn two_owners_found_a_network_a_third_joins_and_receipts_verify_offline() {
     let lines = [founding_line(dir, "one", "One"), founding_line(dir, "two", "Two")];
     let result = polity(dir, &["found", &lines[0], &lines[1], "-o", "net.polity"]).ok();
     assert!(result.err.contains("no fault") || result.out.contains("no fault"), "{result:?}");
+    assert!(!result.err.contains("has one founder"), "{result:?}");
+    let alone = polity(dir, &["found", &lines[0], "-o", "alone.polity"]).ok();
+    assert!(alone.err.contains("this network has one founder"), "{alone:?}");
 
     let genesis = dir.join("net.polity");
     let genesis = genesis.to_string_lossy().into_owned();

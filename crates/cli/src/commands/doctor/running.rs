@@ -3,6 +3,7 @@
 use super::{Check, NodeAnswers, NodeFacts};
 use crate::{
     job::explain::capitalized,
+    parties::{ONE_FOUNDER, has_one_founder},
     reachability::{self, Reached},
 };
 use api::{ClusterInfo, LedgerSync, NodeInfo};
@@ -24,6 +25,7 @@ pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
     if parties.len() > 1 && node.status.distinct == Distinct::Owners {
         checks.push(peers(node));
     }
+    checks.extend(one_founder(facts, node));
     checks.extend(router(node));
     checks.push(validators(node));
     checks.push(ledger(node));
@@ -80,6 +82,15 @@ fn owner_key(data: &DataDir, node: &NodeAnswers) -> Option<Check> {
             let lines = text::plural(lines, "recovery line");
             Check::good("owner key", format!("{lines} can replace owner.key."))
         }
+    })
+}
+
+/// A warning if several owners may believe that they check each other.
+fn one_founder(facts: &NodeFacts<'_>, node: &NodeAnswers) -> Option<Check> {
+    let owners: BTreeSet<_> = node.nodes.iter().map(|info| info.owner).collect();
+    (owners.len() > 1 && facts.genesis.as_ref().is_some_and(has_one_founder)).then(|| {
+        Check::warn("owners", format!("{}.", capitalized(ONE_FOUNDER)))
+            .next("to check each other, found a new network together; see: polity found --help")
     })
 }
 

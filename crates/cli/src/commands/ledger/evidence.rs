@@ -57,7 +57,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let shown = text::path(&path);
     context.out.data(&report, || shown.to_string())?;
     context.out.print_advice(format!(
-        "Check it any time, anywhere:\n  polity verify{}",
+        "Check it {}:\n  polity verify{}",
+        crate::advice::VERIFY_ANY_TIME,
         text::shell_args(&[crate::advice::path_arg(&path)])
     ));
     Ok(Exit::Success)
