@@ -17,6 +17,14 @@ fn a_job_waits_for_trusted_owners_and_takes_no_known_results() {
         home.polity(&[&run[..], more].concat())
     };
     run(&["-o", "known"]).ok();
+
+    // The home does not know of another owner's cordon, so the cordoned node must decline.
+    nodes[2].run("node cordon").ok();
+    run(&["--fresh", "-o", "cordoned"]).ok();
+    let report = polity(dir, &["verify", "cordoned", "--genesis", "genesis.polity"]).ok().out;
+    assert!(report.contains("2 nodes of 2 owners"), "{report}");
+    nodes[2].run("node uncordon").ok();
+
     assert!(run(&["--min-trust", "4"]).err.contains("3 (fully trusted)"));
     let job = run(&["--min-trust", "2", "--detach"]).ok().out;
     let explain = |reason: &str| {

@@ -71,6 +71,7 @@ impl LoginNode {
         let genesis = self.dir.join("genesis.polity").display().to_string();
         // A user's filter for squeue must not hide the allocations.
         let prefix = self.prefix.with("SQUEUE_PARTITION", "other");
+        let prefix = prefix.with("POLITY_TOKEN", "hidden-value").with("SITE", "exported-value");
         let mut node = Node::up_with(&prefix, data, &["--genesis", &genesis], None);
         node.ready(1);
         node
@@ -178,6 +179,9 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     let script = login.run("scontrol", &format!("write batch_script {first} -")).ok().out;
     let shown = script + &login.run("scontrol", "show job").ok().out;
     assert!(shown.contains("--join") && !shown.contains(&invitation), "{shown}");
+    let is_stored = |value: &str| login.run("grep", &format!("-rqa {value} slurm")).code == Some(0);
+    until("Slurm to store the job's environment", || is_stored("exported-value").then_some(()));
+    assert!(!is_stored("hidden-value"), "POLITY_TOKEN is in the job's environment");
     node.kill();
     let _node = login.up(&data);
     login.allocator_when("the same allocation", |it| says(&it["reason"], "queued or starting"));
