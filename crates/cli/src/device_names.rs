@@ -41,8 +41,23 @@ impl DeviceNames {
         self.find_among(text, &DEVICES, devices)
     }
 
+    /// Also accepts the name of an owner that has one node, which `node list` shows as NAME.
     pub(crate) fn find_node(&self, text: &str, nodes: &[NodeInfo]) -> Result<PublicKey, Failure> {
-        self.find_among(text, &NODES, nodes.iter().map(|info| info.node))
+        let found = self.find_among(text, &NODES, nodes.iter().map(|info| info.node));
+        let is_device = nodes.iter().any(|info| self.get(&info.node) == Some(text));
+        if found.is_ok() || is_device || text.is_empty() || text.parse::<PublicKey>().is_ok() {
+            return found;
+        }
+        let owned: Vec<_> = nodes.iter().filter(|info| info.owner_name == text).collect();
+        match owned.as_slice() {
+            [] => found,
+            [only] => Ok(only.node),
+            several => {
+                let (name, count) = (text::escape(text), several.len());
+                Err(Failure::usage(format!("{count} nodes have an owner called '{name}'"))
+                    .next("give the key of one of them; see NODE in: polity node list"))
+            }
+        }
     }
 
     /// The one of `keys` that has this name, or that begins or ends like this.
@@ -81,6 +96,22 @@ impl DeviceNames {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::tests::world::World;
+    use futures::FutureExt;
+
+    #[test]
+    fn the_name_of_an_owner_stands_for_its_only_node() {
+        let world = World::new();
+        let mut nodes = world.polity.nodes().now_or_never().unwrap().unwrap();
+        let names = DeviceNames::default();
+        nodes[0].owner_name = "Lab Z".into();
+        assert_eq!(names.find_node("Lab Z", &nodes), Ok(nodes[0].node));
+        nodes[1].owner_name = "Lab Z".into();
+        let refusal = names.find_node("Lab Z", &nodes).unwrap_err();
+        assert_eq!(refusal.message, "2 nodes have an owner called 'Lab Z'");
+        nodes[1].owner_name = nodes[0].node.short();
+        assert_eq!(names.find_node(&nodes[0].node.short(), &nodes), Ok(nodes[0].node));
+    }
 
     #[test]
     fn a_name_stands_neither_for_two_devices_nor_for_the_key_of_another() {

@@ -317,8 +317,8 @@ impl Context<'_> {
     fn data(&self) -> Result<DataDir, Failure> {
         match &self.data {
             Some(data) => Ok(DataDir::at(data)),
-            None if self.is_for_guests => Ok(DataDir::select()?),
-            None => Ok(DataDir::select_local()?),
+            None if self.is_for_guests => crate::first_start::select(DataDir::select),
+            None => crate::first_start::select(DataDir::select_local),
         }
     }
 

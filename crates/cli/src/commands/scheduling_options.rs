@@ -3,7 +3,7 @@
 
 use crate::{
     device_names::DeviceNames,
-    id_lookup::{ItemNames, find_id},
+    owner_lookup::{self, OnClash},
 };
 use api::NodeInfo;
 use client::{
@@ -175,30 +175,9 @@ impl SchedulingOptions {
     }
 }
 
-/// Finds an owner by name or key. Owners choose their names, so a name never wins over a key.
+/// Finds the owner of one of `nodes` by name or key.
 pub(super) fn owner(text: &str, nodes: &[NodeInfo]) -> Result<PublicKey, Failure> {
-    find_owner(text, nodes.iter().map(|info| (info.owner, info.owner_name.as_str())))
-}
-
-fn find_owner<'a>(
-    text: &str,
-    owners: impl Iterator<Item = (PublicKey, &'a str)> + Clone,
-) -> Result<PublicKey, Failure> {
-    const OWNERS: ItemNames =
-        ItemNames { singular: "owner", plural: "owners", list_command: "polity node list" };
-    if let Ok(key) = text.parse() {
-        return Ok(key);
-    }
-    let fits =
-        |(key, name): &(PublicKey, &str)| *name == text || find_id(text, &OWNERS, [key]).is_ok();
-    let is_name = owners.clone().any(|(_, name)| name == text);
-    let found: BTreeSet<_> = owners.filter(fits).map(|(key, _)| key).collect();
-    match found.first() {
-        Some(only) if found.len() == 1 => Ok(*only),
-        _ if is_name => Err(Failure::usage(format!("several owners are called '{text}'"))
-            .next("give the owner's key instead; list the keys with: polity node list --json")),
-        _ => find_id(text, &OWNERS, found),
-    }
+    owner_lookup::find(text, &owner_lookup::names(nodes), OnClash::Name)
 }
 
 /// Finds a node by name or key. A complete key is accepted even if no node has it.
@@ -228,16 +207,5 @@ mod tests {
         assert_eq!(selection(&[], &["remote"]), NodeSelection::ByGroup);
         assert_eq!(selection(&["a"], &["remote"]), NodeSelection::ByNameOrGroup);
         assert_eq!(selection(&[], &[]), NodeSelection::Inherited);
-    }
-
-    #[test]
-    fn a_name_never_stands_for_the_key_of_another_owner() {
-        let [lab, impostor] = [1, 2].map(|n| identity::SecretKey::from_seed([n; 32]).public());
-        let find = |text: &str, name: &str| {
-            find_owner(text, [(lab, "Lab B"), (impostor, name)].into_iter()).ok()
-        };
-        assert_eq!(find(&lab.to_string(), &lab.to_string()), Some(lab));
-        assert_eq!(find(&lab.short(), &lab.short()), None);
-        assert_eq!([find("Lab B", "other"), find(&lab.short(), "other")], [Some(lab); 2]);
     }
 }

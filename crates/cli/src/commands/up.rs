@@ -2,7 +2,7 @@
 
 use super::Context;
 use crate::{
-    background,
+    background, first_start,
     launch::{PermanentFailure, UpOptions},
     pasted, secret_line,
 };
@@ -115,6 +115,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         context.out.print_message(note);
     }
     data.create()?;
+    let _first_start = first_start::announce(&data)?;
     if let Some(key) = &args.owner_key {
         data.keep_owner_key(key)?;
     }

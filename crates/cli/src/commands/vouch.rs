@@ -1,13 +1,13 @@
 //! `polity vouch`: vouches for an owner that another owner invited.
 
-use super::{Context, scheduling_options};
+use super::Context;
 use crate::{
     connect,
-    id_lookup::{ItemNames, find_id},
+    owner_lookup::{self, OnClash},
     parties,
 };
 use api::NodeApi;
-use client::{exit::Exit, failure::Failure, text};
+use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;
 
 const AFTER: &str = "\
@@ -38,11 +38,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if data.genesis()?.as_ref().is_some_and(parties::has_one_founder) {
         return Err(parties::needs_second_founder("vouching"));
     }
-    let nodes = client::nodes::admitted(&node).await?;
-    let who = match nodes.iter().find(|info| info.owner == owner) {
-        Some(info) => format!("{} (…{})", text::escape(&info.owner_name), owner.short()),
-        None => format!("…{}", owner.short()),
-    };
+    let who = owner_lookup::describe(owner, &client::nodes::admitted(&node).await?);
     let tx = node.endorse(owner).await?;
     let whole = serde_json::json!({ "owner": owner, "tx": tx });
     context.out.data(&whole, || tx.to_string())?;
@@ -51,13 +47,5 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 pub(super) async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
-    const OWNERS: ItemNames =
-        ItemNames { singular: "owner", plural: "owners", list_command: "polity node list --json" };
-    if let Ok(owner) = text.parse() {
-        return Ok(owner);
-    }
-    let nodes = node.nodes().await?;
-    // Owners choose their names, so a name must never stand in for a part of another owner's key.
-    find_id(text, &OWNERS, nodes.iter().map(|node| node.owner))
-        .or_else(|_| scheduling_options::owner(text, &nodes))
+    owner_lookup::find(text, &owner_lookup::names(&node.nodes().await?), OnClash::Key)
 }

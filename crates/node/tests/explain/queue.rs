@@ -136,7 +136,8 @@ fn an_owner_is_told_its_own_quota_and_refused_beyond_it() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = start_two_default(dir.path());
     let owner = owner_of(&nodes[0]);
-    nodes[0].polity(&["cluster", "quota", &owner, "--jobs", "1", "--replicas", "1"]).ok();
+    let set = nodes[0].polity(&["cluster", "quota", "owner 1", "--jobs", "1", "--replicas", "1"]);
+    assert!(set.ok().err.contains("owner 1 (…"));
     let order = Order { tasks: 20, ..Order::of(&counting(3_000), "single") };
     let job = order.submit(&nodes[0]);
     until_explained(&nodes[0], job, &["Its owner has 1 replica", "may have 1"], "");
@@ -161,7 +162,8 @@ fn reserved_cores_are_not_used_until_the_reservation_ends(nodes: &[Node]) {
     let keys: Vec<_> = nodes.iter().map(key).collect();
     let reserved = ["--owner", &other, "--node", &keys[0], "--node", &keys[1], "--cpus", "4096"];
     let reserve = ["cluster", "reserve", "nightly", "--for", "1h"];
-    nodes[0].polity(&[&reserve[..], &reserved].concat()).ok();
+    let set = nodes[0].polity(&[&reserve[..], &reserved].concat()).ok();
+    assert!(set.err.contains("for the jobs of owner 2 (…"), "{set:?}");
     let shown = nodes[0].polity(&["cluster", "reserve"]).ok().out;
     assert!(shown.contains("nightly") && shown.contains("4,096 cores"), "{shown}");
     let job =

@@ -1,6 +1,9 @@
 //! Finds the other owner of an account by its name or key.
 
-use crate::{commands::trust::find_owner_among, pasted};
+use crate::{
+    owner_lookup::{self, OnClash},
+    pasted,
+};
 use api::{
     NodeApi,
     request::{RequestHandler, call, list::ListAccounts},
@@ -22,5 +25,5 @@ pub(super) async fn find(
         .await?
         .into_iter()
         .map(|it| (it.account.owner, it.name));
-    find_owner_among(&known.chain(members).collect(), text)
+    owner_lookup::find(text, &known.chain(members).collect(), OnClash::Refuse)
 }

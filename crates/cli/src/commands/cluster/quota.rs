@@ -1,7 +1,7 @@
 //! `polity cluster quota`: shows or sets the limits for an owner's unfinished jobs.
 
 use super::super::{Context, scheduling_options};
-use crate::{connect, out};
+use crate::{connect, out, owner_lookup};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Quota, QuotaInfo};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 
@@ -44,11 +44,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.data(&cluster.quotas, || table(&cluster, &names))?;
         return Ok(Exit::Success);
     };
-    let owner = scheduling_options::owner(wanted, &api.nodes().await?)?;
-    let owner_id = text::short_id(owner);
+    let nodes = api.nodes().await?;
+    let owner = scheduling_options::owner(wanted, &nodes)?;
+    let who = owner_lookup::describe(owner, &nodes);
     if args.default {
         api.manage(ClusterChange::Quota { owner, quota: None }).await?;
-        context.out.print_message(format!("{owner_id} has the default limits."));
+        context.out.print_message(format!("{who} has the default limits."));
         return Ok(Exit::Success);
     }
     let cluster = api.cluster_current().await?;
@@ -69,7 +70,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     }
     api.manage(ClusterChange::Quota { owner, quota: Some(quota) }).await?;
-    context.out.print_message(format!("{owner_id} may have {} at a time.", quota_text(quota)));
+    context.out.print_message(format!("{who} may have {} at a time.", quota_text(quota)));
     Ok(Exit::Success)
 }
 

@@ -1,7 +1,7 @@
 //! `polity cluster reserve`: reserves cores, memory or GPUs for the jobs of an owner for some time.
 
 use super::super::{Context, scheduling_options};
-use crate::{connect, device_names::DeviceNames, out};
+use crate::{connect, device_names::DeviceNames, out, owner_lookup};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Reservation};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 use std::{collections::BTreeSet, time::Duration};
@@ -72,7 +72,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .next("add --for 2h, or --remove to end it")
     })?;
     let reservation = reservation(&args, lasts, &api).await?;
-    let summary = reservation_text(&name, &reservation);
+    let who = owner_lookup::describe(reservation.owner, &api.nodes().await?);
+    let summary = reservation_text(&name, &reservation, &who);
     let reservation = Some(reservation);
     api.manage(ClusterChange::Reserve { name, reservation }).await?;
     context.out.print_message(summary);
@@ -116,14 +117,13 @@ async fn reservation(
     })
 }
 
-fn reservation_text(name: &str, reserved: &Reservation) -> String {
+fn reservation_text(name: &str, reserved: &Reservation, who: &str) -> String {
     format!(
-        "{} on {}, from {} until {}, for the jobs of {}: '{}'.",
+        "{} on {}, from {} until {}, for the jobs of {who}: '{}'.",
         capacity_text(reserved),
         text::plural(reserved.nodes.len(), "node"),
         text::format_time(reserved.from),
         text::format_time(reserved.until),
-        text::short_id(reserved.owner),
         text::escape(name)
     )
 }

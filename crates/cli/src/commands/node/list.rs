@@ -24,7 +24,7 @@ COUNTS AS  the owner itself, or the owner who invited it, until another owner
 VOTES      whether the node is a validator, which votes on the ledger
 TASKS      whether the node may get tasks of other owners
 LABELS     what the node's owner set as labels in config.toml
-NAME       the name of the owner
+NAME       the name of the owner, which also stands for its node if it has one
 
 Examples:
   polity node list --label zone=north --label gpu=yes

@@ -6,7 +6,6 @@ mod report;
 mod subject;
 
 pub(super) use report::{reason, service_reputation};
-pub(super) use subject::find_owner_among;
 
 use super::{Context, service::Node};
 use crate::connect;

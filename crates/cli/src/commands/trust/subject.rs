@@ -3,7 +3,8 @@
 use super::super::service::{self, Node};
 use crate::{
     device_names::DeviceNames,
-    id_lookup::{ItemNames, NODES, find_id},
+    id_lookup::{NODES, find_id},
+    owner_lookup::{self, OnClash},
     pasted,
 };
 use api::{NodeApi, TrustInfo};
@@ -12,15 +13,12 @@ use identity::PublicKey;
 use protocol::trust::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 
-const OWNERS: ItemNames =
-    ItemNames { singular: "owner", plural: "owners", list_command: "polity trust list" };
-
 /// Others choose their names, so a text that matches several subjects is refused.
 pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Subject, Failure> {
     let text = pasted::visible(text);
     let text = text.trim();
-    let mut found: BTreeSet<_> =
-        matching_owners(&owner_names(info), text).into_iter().map(Subject::Owner).collect();
+    let owners = owner_lookup::matching(text, &owner_names(info), OnClash::Refuse);
+    let mut found: BTreeSet<_> = owners.into_iter().map(Subject::Owner).collect();
     let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
     let keys = nodes.iter().map(|it| it.node);
     found.extend(find_id(text, &NODES, keys.clone()).ok().map(Subject::Node));
@@ -42,25 +40,12 @@ pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Su
 }
 
 pub(super) fn find_owner(info: &TrustInfo, text: &str) -> Result<PublicKey, Failure> {
-    find_owner_among(&owner_names(info), text)
-}
-
-pub(in crate::commands) fn find_owner_among(
-    names: &BTreeMap<PublicKey, String>,
-    text: &str,
-) -> Result<PublicKey, Failure> {
-    only(matching_owners(names, pasted::visible(text).trim()), text, "owner", ToString::to_string)
+    let owners = owner_lookup::matching(text, &owner_names(info), OnClash::Refuse);
+    only(owners.into_iter().collect(), text, "owner", PublicKey::to_string)
 }
 
 fn owner_names(info: &TrustInfo) -> BTreeMap<PublicKey, String> {
     info.owners.iter().map(|it| (it.owner, it.name.clone())).collect()
-}
-
-fn matching_owners(names: &BTreeMap<PublicKey, String>, text: &str) -> BTreeSet<PublicKey> {
-    let by_key = find_id(text, &OWNERS, names.keys().copied()).ok();
-    let is_key = text.parse::<PublicKey>().is_ok();
-    let named = names.iter().filter(|(_, name)| !is_key && *name == text);
-    named.map(|(owner, _)| *owner).chain(by_key).collect()
 }
 
 fn only<T: Ord>(
