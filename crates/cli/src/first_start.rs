@@ -14,8 +14,6 @@ use std::{
 };
 
 const LOCK: &str = "start.lock";
-/// In `polity up … & polity node list`, the second command may run before the first.
-const HEAD_START: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(25);
 
@@ -41,15 +39,7 @@ pub(crate) fn select(
     if selected.origin() == DirOrigin::Named {
         return Ok(selected);
     }
-    let own = DataDir::own()?;
-    // A founder has a node key before its first start.
-    if selected.origin() == DirOrigin::Embedded
-        && own.root().join("node.key").exists()
-        && matches!(selected.api(), Ok(None))
-    {
-        thread::sleep(HEAD_START);
-    }
-    wait(&own, TIMEOUT)?;
+    wait(&DataDir::own()?, TIMEOUT)?;
     Ok(select()?)
 }
 

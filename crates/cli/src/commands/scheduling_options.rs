@@ -1,10 +1,7 @@
 //! Options for when and where a job runs: its priority and deadline, and the requirements for
 //! nodes. `run`, `rerun` and job files share them.
 
-use crate::{
-    device_names::DeviceNames,
-    owner_lookup::{self, OnClash},
-};
+use crate::{device_names::DeviceNames, owner_lookup};
 use api::NodeInfo;
 use client::{
     failure::Failure,
@@ -177,7 +174,7 @@ impl SchedulingOptions {
 
 /// Finds the owner of one of `nodes` by name or key.
 pub(super) fn owner(text: &str, nodes: &[NodeInfo]) -> Result<PublicKey, Failure> {
-    owner_lookup::find(text, &owner_lookup::names(nodes), OnClash::Name)
+    owner_lookup::find(text, &owner_lookup::names(nodes))
 }
 
 /// Finds a node by name or key. A complete key is accepted even if no node has it.

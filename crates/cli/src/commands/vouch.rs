@@ -1,11 +1,7 @@
 //! `polity vouch`: vouches for an owner that another owner invited.
 
 use super::Context;
-use crate::{
-    connect,
-    owner_lookup::{self, OnClash},
-    parties,
-};
+use crate::{connect, owner_lookup, parties};
 use api::NodeApi;
 use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;
@@ -47,5 +43,5 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 pub(super) async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
-    owner_lookup::find(text, &owner_lookup::names(&node.nodes().await?), OnClash::Key)
+    owner_lookup::find(text, &owner_lookup::names(&node.nodes().await?))
 }

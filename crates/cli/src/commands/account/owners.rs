@@ -1,9 +1,6 @@
 //! Finds the other owner of an account by its name or key.
 
-use crate::{
-    owner_lookup::{self, OnClash},
-    pasted,
-};
+use crate::{owner_lookup, pasted};
 use api::{
     NodeApi,
     request::{RequestHandler, call, list::ListAccounts},
@@ -25,5 +22,5 @@ pub(super) async fn find(
         .await?
         .into_iter()
         .map(|it| (it.account.owner, it.name));
-    owner_lookup::find(text, &known.chain(members).collect(), OnClash::Refuse)
+    owner_lookup::find(text, &known.chain(members).collect())
 }

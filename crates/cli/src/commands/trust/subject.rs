@@ -4,8 +4,7 @@ use super::super::service::{self, Node};
 use crate::{
     device_names::DeviceNames,
     id_lookup::{NODES, find_id},
-    owner_lookup::{self, OnClash},
-    pasted,
+    owner_lookup, pasted,
 };
 use api::{NodeApi, TrustInfo};
 use client::{failure::Failure, text};
@@ -17,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Subject, Failure> {
     let text = pasted::visible(text);
     let text = text.trim();
-    let owners = owner_lookup::matching(text, &owner_names(info), OnClash::Refuse);
+    let owners = owner_lookup::matching(text, &owner_names(info));
     let mut found: BTreeSet<_> = owners.into_iter().map(Subject::Owner).collect();
     let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&**node).await?);
     let keys = nodes.iter().map(|it| it.node);
@@ -40,7 +39,7 @@ pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Su
 }
 
 pub(super) fn find_owner(info: &TrustInfo, text: &str) -> Result<PublicKey, Failure> {
-    let owners = owner_lookup::matching(text, &owner_names(info), OnClash::Refuse);
+    let owners = owner_lookup::matching(text, &owner_names(info));
     only(owners.into_iter().collect(), text, "owner", PublicKey::to_string)
 }
 
