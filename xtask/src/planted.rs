@@ -152,8 +152,8 @@ const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a home takes commitments to other tasks than those that it added",
         file: "work/src/handle/committed.rs",
-        original: "if batch.leaves.iter().any(|leaf| record.statement_id(leaf.task) != id) {",
-        replacement: "if batch.leaves.is_empty() {",
+        original: "|| replicas.clone().any(|(task, _)| record.statement_id(task) != id)",
+        replacement: "|| replicas.clone().any(|_| false)",
     },
     PlantedBug {
         effect: "a sealed job is drawn with any beacon",

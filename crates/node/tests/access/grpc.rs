@@ -4,7 +4,7 @@
 use super::tokens::{Holder, token_of};
 use crate::{
     storage::TestNetwork,
-    test_network::{CommandOutput, Node, api_client::ApiClient, free_port, grpc_tools, program},
+    test_network::{CommandOutput, api_client::ApiClient, free_port, grpc_tools, program},
 };
 use api::request::list::{OrderJob, RevokeGrant};
 use std::{
@@ -60,30 +60,34 @@ fn grpcio_runs_a_job_to_its_receipt_and_every_call_has_the_rights_of_its_token()
     curl.args(["-o", "/dev/null", "-w", "%{http_version} %{http_code}"]);
     assert_eq!(run(curl.arg(format!("https://{tls}/v1/docs"))).ok().out, "1.1 200");
     assert!(run(curl.arg("--http1.0")).ok().out.ends_with(" 200"));
-
-    grpcurl_lists_the_services_over_tls_and_loses_its_stream_with_its_grant(node, &tls);
 }
 
-fn grpcurl_lists_the_services_over_tls_and_loses_its_stream_with_its_grant(node: &Node, tls: &str) {
-    let (dir, plain) = (node.data.parent().unwrap(), node.api_addr().to_string());
+#[test]
+fn grpcurl_lists_the_services_over_tls_and_loses_its_stream_with_its_grant() {
+    let tls = format!("127.0.0.1:{}", free_port());
+    let mut network = TestNetwork::up(1, |_| format!("[gateway.tls]\naddr = '{tls}'\n"));
+    let dir = network.path("");
+    let node = &*network.node(0);
+    let plain = node.api_addr().to_string();
+    fs::write(dir.join("owner.pem"), node.polity(&["key", "authority"]).ok().out).unwrap();
     let owner = Holder::owner_of(node);
     let reader = owner.grant("read");
-    let stored = node.polity(&["put", program(dir).to_str().unwrap(), "--json"]).ok().json();
+    let stored = node.polity(&["put", program(&dir).to_str().unwrap(), "--json"]).ok().json();
     let order = serde_json::json!({"program": stored["root"], "kind": "standing"});
     let order = OrderJob { order: serde_json::from_value(order).unwrap() };
     let standing = ApiClient::of(&node.data).call(order).unwrap().job;
 
     let grpcurl = |args: &[&str]| {
         let mut grpcurl = Command::new(grpc_tools::grpcurl());
-        grpcurl.current_dir(dir).env("TOKEN", reader.token());
+        grpcurl.current_dir(&dir).env("TOKEN", reader.token());
         grpcurl.args(["-expand-headers", "-H", "authorization: Bearer ${TOKEN}"]).args(args);
         grpcurl
     };
-    let services = run(&mut grpcurl(&["-cacert", "owner.pem", tls, "list"])).ok().out;
+    let services = run(&mut grpcurl(&["-cacert", "owner.pem", &tls, "list"])).ok().out;
     for service in ["polity.v1.Keys", "grpc.reflection.v1alpha.ServerReflection"] {
         assert!(services.contains(service), "{services}");
     }
-    let untrusted = run(&mut grpcurl(&[tls, "list"]));
+    let untrusted = run(&mut grpcurl(&[&tls, "list"]));
     assert!(untrusted.err.contains("certificate"), "{}", untrusted.err);
 
     let job = format!("{{\"job\": \"{standing}\"}}");

@@ -119,7 +119,7 @@ fn bad_requests_get_their_status_and_change_nothing() {
         ("POST /catalog/images", r#"{"id":"a"}"#.into(), 409, "exists already"),
         ("GET /catalog/images/a", String::new(), 404, "no image a"),
         ("DELETE /catalog/snapshots/b", String::new(), 404, "no snapshot b"),
-        ("GET /catalog/query?type=things", String::new(), 400, "none of snapshot"),
+        ("GET /catalog/query?type=things", String::new(), 400, "not one of snapshot"),
         ("GET /catalog/query?limit=0", String::new(), 400, "at least 1"),
         ("POST /gossip/deltas", delta(json!({ "timestamp": u64::MAX })), 422, "future"),
         (
@@ -135,7 +135,7 @@ fn bad_requests_get_their_status_and_change_nothing() {
             "not signed by",
         ),
         ("POST /gossip/deltas", delta(json!({ "type": "counter" })), 400, "`orset` or `lww`"),
-        ("POST /gossip/deltas", delta(json!({ "key": "things:b" })), 400, "none of snapshot"),
+        ("POST /gossip/deltas", delta(json!({ "key": "things:b" })), 400, "not one of snapshot"),
         (
             "POST /consensus/transactions",
             tx("transfer", json!({})),

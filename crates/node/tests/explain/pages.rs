@@ -63,7 +63,10 @@ fn a_job_description_fits_a_terminal_and_logs_are_complete_during_and_after_the_
     }
     let all = home.polity(&["job", "describe", "--tasks"]).ok().out;
     assert_eq!(all.lines().filter(|line| line.contains(".txt ")).count(), 30, "{all}");
+    // A suggested command repeats the user's directory, and stays on one line for pasting.
+    let data = format!(" --data {}", home.data.display());
+    assert!(page.contains(&format!("polity{data} job get ")), "{page}");
     for line in page.lines().chain(all.lines()) {
-        assert!(line.chars().count() <= 80, "{line}");
+        assert!(line.replace(&data, "").chars().count() <= 80, "{line}");
     }
 }
