@@ -89,6 +89,8 @@ const PHRASES: &[(&str, &str)] = &[
     ("its oaths", "its commitments"),
     ("letters to a node", "messages to a node"),
     ("the lot of block", "the random draw of block"),
+    ("by lot", "at random"),
+    ("at most so many", "at most this many"),
     ("type 'cargo", "run 'cargo"),
     ("type `cargo", "run `cargo"),
     ("type 'polity", "run 'polity"),
