@@ -13,7 +13,7 @@ pub(super) use run_context::RunContext;
 
 use super::model::rerun_files;
 use crate::{
-    advice::{VERIFY_ANY_TIME, command_line, path_arg},
+    advice::{ON_ANOTHER_MACHINE, command_line, path_arg},
     job::{cost, progress_display::ProgressDisplay},
     out::{self, Out, Tone},
 };
@@ -311,7 +311,7 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
                 _ => (format!("{of} final{failed}; results and receipt are"), "them"),
             };
             out.print_message(format!(
-                "{what} in {dir}\nCheck {them} {VERIFY_ANY_TIME}:\n  {verify}"
+                "{what} in {dir}\nCheck {them} {ON_ANOTHER_MACHINE}:\n  {verify}"
             ));
         }
         (Some(_), ..) | (None, _, None) => {
@@ -324,7 +324,7 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
             let receipts = if run.receipt.is_some() { "receipt" } else { "receipts" };
             out.print_message(format!(
                 "{of} final, {before}{failed}; results and {receipts} are in {dir}\n\
-                 Check them {VERIFY_ANY_TIME}:\n  {}",
+                 Check them {ON_ANOTHER_MACHINE}:\n  {}",
                 with_path("verify", run.results.dir())
             ));
         }

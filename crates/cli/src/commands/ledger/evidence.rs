@@ -58,7 +58,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&report, || shown.to_string())?;
     context.out.print_advice(format!(
         "Check it {}:\n  polity verify{}",
-        crate::advice::VERIFY_ANY_TIME,
+        crate::advice::ON_ANOTHER_MACHINE,
         text::shell_args(&[crate::advice::path_arg(&path)])
     ));
     Ok(Exit::Success)
