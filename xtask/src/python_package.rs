@@ -173,24 +173,25 @@ fn copy_sources(root: &Path, into: &Path) -> anyhow::Result<()> {
 
 /// The wheel's platform tag, which names the oldest glibc that the binary runs on.
 fn platform(binary: &Path) -> anyhow::Result<String> {
-    let objdump = |flag| {
-        let output = Command::new("objdump").arg(flag).arg(binary).output();
-        let output = output.context("objdump cannot be run; install binutils")?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        anyhow::Ok(String::from_utf8(output.stdout)?)
-    };
-    let headers = objdump("-p")?;
+    let output = Command::new("objdump").arg("-p").arg(binary).output();
+    let output = output.context("objdump cannot be run; install binutils")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let headers = String::from_utf8(output.stdout)?;
     let needed = headers.lines().filter_map(|line| line.trim().strip_prefix("NEEDED"));
     let others: Vec<_> = needed.map(str::trim).filter(|name| !LIBRARIES.contains(name)).collect();
     ensure!(others.is_empty(), "the binary needs libraries that a wheel lacks: {others:?}");
-    let minor = glibc(&objdump("-T")?).context("the binary does not use glibc")?;
+    let minor = glibc(&headers).context("the binary does not use glibc")?;
     Ok(format!("manylinux_2_{minor}_{}", std::env::consts::ARCH))
 }
 
-/// The minor version of the latest glibc among the symbols that `objdump -T` lists.
-fn glibc(symbols: &str) -> Option<u32> {
-    let minor = |version: &str| version.split(['.', ')']).next()?.parse().ok();
-    symbols.split("GLIBC_2.").skip(1).filter_map(minor).max()
+/// The minor version of the latest glibc among the versions that `objdump -p` lists as required.
+fn glibc(headers: &str) -> Option<u32> {
+    let minor = |word: &str| match word {
+        // Packed relocations, for which no symbol shows the version.
+        "GLIBC_ABI_DT_RELR" => Some(36),
+        _ => word.strip_prefix("GLIBC_2.")?.split('.').next()?.parse().ok(),
+    };
+    headers.split_whitespace().filter_map(minor).max()
 }
 
 /// Installs the package's tools into a virtual environment, and returns the directory with them.
@@ -258,10 +259,11 @@ mod tests {
 
     #[test]
     fn the_latest_glibc_is_found_by_number() {
-        let symbols = "0000 DF *UND* 0000 (GLIBC_2.9) read\n0000 DF *UND* 0000 (GLIBC_2.34) stat\n\
-                       0000 DF *UND* 0000 (GLIBC_2.2.5) open\n";
-        assert_eq!(glibc(symbols), Some(34));
-        assert_eq!(glibc("0000 DF *UND* 0000 read\n"), None);
+        let headers = "  required from libc.so.6:\n    0x0d696919 0x00 19 GLIBC_2.9\n    \
+                       0x069691b4 0x00 02 GLIBC_2.34\n    0x09691a75 0x00 03 GLIBC_2.2.5\n";
+        assert_eq!(glibc(headers), Some(34));
+        assert_eq!(glibc(&format!("{headers}    0x00fd0e42 0x00 34 GLIBC_ABI_DT_RELR")), Some(36));
+        assert_eq!(glibc("  required from libgcc_s.so.1:\n    0x0b792650 0x00 05 GCC_3.0"), None);
     }
 
     #[test]
