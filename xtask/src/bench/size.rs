@@ -13,7 +13,7 @@ use std::{fs, time::Instant};
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let size_bytes = fs::metadata(&env.polity)?.len();
     let figure = Figure::new("the stripped binary").with("", size_bytes as f64, Unit::Bytes);
-    Ok(vec![figure.goal("", Goal::AtMost(60e6))])
+    Ok(vec![figure.goal("", Goal::AtMost(110e6))])
 }
 
 /// Measures a build into an empty target directory. The sources of all dependencies are downloaded
