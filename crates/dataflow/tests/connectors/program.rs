@@ -5,6 +5,7 @@ use dataflow::{Sink, open_sink};
 use protocol::flow::{Format, SinkAddress, SourceAddress};
 use rustix::{
     event::{PollFd, PollFlags, poll},
+    io::retry_on_intr,
     process::{Pid, PidfdFlags, pidfd_open},
 };
 use std::fs;
@@ -61,7 +62,9 @@ async fn a_source_that_is_dropped_ends_the_children_of_its_program() {
     let child = pidfd_open(Pid::from_raw(child).unwrap(), PidfdFlags::empty()).unwrap();
     feed.close();
     let deadline = DEADLINE.try_into().unwrap();
-    assert_eq!(poll(&mut [PollFd::new(&child, PollFlags::IN)], Some(&deadline)), Ok(1));
+    // The end of any child of this process interrupts the call.
+    let ended = retry_on_intr(|| poll(&mut [PollFd::new(&child, PollFlags::IN)], Some(&deadline)));
+    assert_eq!(ended, Ok(1));
 }
 
 #[tokio::test]
