@@ -20,6 +20,17 @@ const MAX_BUFFERS: usize = 256;
 #[derive(Clone, Copy, Debug)]
 pub struct RealDisk;
 
+/// A locked file. Closing it is not enough to release the lock: a child that another thread is
+/// starting shares all open files until it runs its program.
+struct Locked(File);
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when the last process closes the file.
+        let _ = self.0.unlock();
+    }
+}
+
 /// Opens a file. If it creates the file, only its owner may access it.
 fn open(path: &Path, mode: OpenMode) -> io::Result<File> {
     let mut options = OpenOptions::new();
@@ -82,7 +93,7 @@ impl Disk for RealDisk {
     fn lock(&self, path: &Path) -> Result<FileLock, TryLockError> {
         let file = open(path, OpenMode::Any).map_err(TryLockError::Error)?;
         file.try_lock()?;
-        Ok(Box::new(file))
+        Ok(Box::new(Locked(file)))
     }
 
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
@@ -176,6 +187,17 @@ mod tests {
         let refused = RealDisk.make_dir(&path.join("file")).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
         assert!(RealDisk.make_dir(&path.join("file/d")).is_err());
+    }
+
+    #[test]
+    fn a_dropped_lock_is_released_although_a_child_shares_its_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("lock");
+        let lock = RealDisk.lock(&path).unwrap();
+        let _shared = lock.downcast_ref::<Locked>().unwrap().0.try_clone().unwrap();
+        assert!(matches!(RealDisk.lock(&path), Err(TryLockError::WouldBlock)));
+        drop(lock);
+        assert!(RealDisk.lock(&path).is_ok());
     }
 
     #[test]
