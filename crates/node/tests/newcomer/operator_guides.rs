@@ -108,6 +108,12 @@ impl Machines {
         self.run(machine, "polity down --force --data ~/.local/share/polity", &["…".into()]);
     }
 
+    fn height(&mut self, machine: &str) -> u64 {
+        let output = self.shell(machine, "polity status --json 2>/dev/null").output().unwrap();
+        let status: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        status["height"].as_u64().unwrap()
+    }
+
     fn shell(&mut self, machine: &str, command: &str) -> Command {
         let home = self.dir.path().join(machine);
         fs::create_dir_all(&home).unwrap();
@@ -223,6 +229,10 @@ fn the_guides_on_founding_trust_members_and_recovery_work() {
     machines.join("lab-a", "lab-f", "Lab F");
     let recover = guide("recover");
     let (replacing, recovering) = recover.split_once("## Recover the ledger\n").unwrap();
+    let (starting, replacing) = replacing.split_once("Wait until it has fetched").unwrap();
+    machines.follow(starting);
+    let height = machines.height("lab-a");
+    until("the new node has the ledger", || (machines.height("new") >= height).then_some(()));
     machines.follow(replacing);
     for (machine, name) in [("lab-c", "Lab C"), ("lab-f", "Lab F")] {
         machines.stop(machine);
