@@ -70,6 +70,8 @@ impl TestFleet {
 
     fn launch(&mut self, n: usize, args: &[&str], stdin: Option<&str>) {
         let prefix = CommandPrefix::default().with("STATE", &self.state(n).to_string_lossy());
+        // A node that is killed leaves the working directory of its native program there.
+        let prefix = prefix.with("TMPDIR", &self.dir.path().to_string_lossy());
         self.nodes[n] = Some(Node::up_with(&prefix, &self.homes[n], args, stdin));
     }
 
