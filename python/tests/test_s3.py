@@ -132,6 +132,28 @@ def test_an_object_keeps_its_content_and_metadata(s3, at):
     assert head == head | stored | {"ETag": etag, "ChecksumCRC32": crc32(b"0123456789")}
 
 
+def test_a_bucket_in_the_host_name_never_reaches_another_bucket(s3, at, bucket):
+    other = f"other.{bucket}"
+    key = f"{bucket}/object"
+    s3.create_bucket(Bucket=other)
+    s3.put_object(**at, Body=b"kept")
+    with serving("--domain", "store.example") as settings:
+
+        def request(method, host, body=None):
+            url = f"{settings['url']}/{key}"
+            return send(method, url, body, signed(settings, method, url, {"Host": host}))
+
+        for domain in ["localhost:9000", "127.0.0.1", "Store.Example"]:
+            assert request("PUT", f"{other}.{domain}", b"new") == ""
+            assert read(s3, Bucket=other, Key=key) == b"new"
+            assert request("DELETE", f"{other}.{domain}") == ""
+            assert request("DELETE", f"absent.{domain}") == "NoSuchBucket"
+            assert request("DELETE", f"b.{domain}") == "InvalidBucketName"
+            assert request("GET", domain) == "kept"
+        assert request("DELETE", f"{other}.unknown.example") == "InvalidRequest"
+    assert read(s3, **at) == b"kept"
+
+
 def test_every_key_is_listed_once_and_can_be_deleted(s3, bucket):
     keys = [" a ", "/", "../x", "a//b", "a/", "a", "a+b%20&<c>?#", "line\r\n", "é" * 512, "😀"]
     for key in keys:

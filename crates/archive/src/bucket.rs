@@ -1,6 +1,6 @@
 //! An archive in an S3 bucket. Credentials come from the address and its secret alone.
 
-use crate::{MAX_OBJECTS, check_name, excerpt, http, offload, select_names};
+use crate::{MAX_OBJECTS, bundle_store::MARKER, check_name, excerpt, http, offload, select_names};
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use protocol::{
@@ -12,7 +12,7 @@ use rusty_s3::{Credentials, S3Action, UrlStyle, actions::ListObjectsV2};
 use std::{
     ops::Range,
     sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +28,7 @@ const REFUSAL_BYTES: usize = 4 << 10;
 const LIST_ROOT: &str = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
 const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
 
-pub(crate) struct Bucket {
+pub struct Bucket {
     client: Client,
     bucket: rusty_s3::Bucket,
     credentials: Option<Credentials>,
@@ -39,16 +39,22 @@ pub(crate) struct Bucket {
     demands_md5: AtomicBool,
 }
 
+/// What a server says about the marker of a tier.
+pub struct MarkerInfo {
+    pub etag: String,
+    pub modified_seconds: Option<u64>,
+    pub is_from_polity: bool,
+}
+
 struct Reply {
     status: StatusCode,
     body: Bytes,
 }
 
 impl Bucket {
-    pub(crate) async fn open(
-        address: &S3Address,
-        secret: Option<&str>,
-    ) -> Result<Self, ArchiveError> {
+    /// # Errors
+    /// If the address is malformed.
+    pub async fn open(address: &S3Address, secret: Option<&str>) -> Result<Self, ArchiveError> {
         let refused = |text: &str| ArchiveError::Refused(text.into());
         let (name, prefix) = address.bucket_and_prefix().map_err(refused)?;
         let style =
@@ -65,6 +71,25 @@ impl Bucket {
             prefix: parts.flat_map(|part| [part, "/"]).collect(),
             demands_md5: false.into(),
         })
+    }
+
+    /// The bucket and the key.
+    pub fn marker_location(&self) -> (String, String) {
+        (self.bucket.name().into(), format!("{}{MARKER}", self.prefix))
+    }
+
+    /// Reads no content, for which the server might need this very tier.
+    pub async fn describe_marker(&self) -> Result<MarkerInfo, ArchiveError> {
+        let key = self.key(MARKER)?;
+        let url = self.bucket.head_object(self.credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
+        let response = http::send(self.client.head(url), 0).await?;
+        Reply { status: response.status(), body: Bytes::new() }.success()?;
+        let header = |name: &str| response.headers().get(name)?.to_str().ok();
+        let modified_seconds = header("last-modified").and_then(|date| {
+            Some(httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+        });
+        let etag = header("etag").unwrap_or_default().into();
+        Ok(MarkerInfo { etag, modified_seconds, is_from_polity: header("polity-cid").is_some() })
     }
 
     fn key(&self, name: &str) -> Result<String, ArchiveError> {

@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use futures::{StreamExt, TryStreamExt, stream};
-use objects::{Block, Checked};
+use objects::{Block, Checked, Cid, Codec};
 use protocol::port::{Archive, ArchiveError};
 use std::{fmt, ops::Range, sync::Arc};
 
@@ -18,7 +18,7 @@ pub const BUNDLE_BLOCKS: usize = 1 << 16;
 const BUNDLE_PREFIX: &str = "bundle-";
 const RECORD_PREFIX: &str = "record-";
 /// An empty record that ties a location to its key. It also tells a tier from an empty mount point.
-const MARKER: &str = "polity-tier";
+pub(crate) const MARKER: &str = "polity-tier";
 /// The first read of an index, which is enough for 1,400 blocks.
 const INDEX_GUESS_BYTES: u64 = 64 << 10;
 /// Reading this many unwanted bytes is quicker than another request.
@@ -96,6 +96,16 @@ impl BundleStore {
         }
         self.put_verified(MARKER, codec.encode_record(&[])?).await?;
         Ok(!bundles.is_empty())
+    }
+
+    /// Undoes the claim of a location that was not in use before.
+    pub async fn release(&self) -> Result<(), ArchiveError> {
+        self.archive.delete(MARKER).await
+    }
+
+    /// The CID that the marker would have in a store.
+    pub async fn marker_cid(&self) -> Result<Cid, ArchiveError> {
+        Ok(Cid::of(Codec::Raw, &self.confirm_loss(self.archive.get(MARKER).await).await?))
     }
 
     /// Stores the blocks, which must match their CIDs, and reads every byte back.

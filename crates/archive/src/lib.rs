@@ -13,6 +13,7 @@ mod process;
 mod program;
 mod retrieval;
 
+pub use bucket::{Bucket, MarkerInfo};
 pub use bundle_store::{BUNDLE_BLOCKS, Bundle, BundleId, BundleStore};
 pub use format::Entry;
 pub use key::TierKey;
@@ -39,7 +40,7 @@ pub async fn open(
 ) -> Result<Arc<dyn Archive>, ArchiveError> {
     Ok(match address {
         ArchiveAddress::Directory(path) => Arc::new(directory::Directory::new(path)?),
-        ArchiveAddress::Bucket(address) => Arc::new(bucket::Bucket::open(address, secret).await?),
+        ArchiveAddress::Bucket(address) => Arc::new(Bucket::open(address, secret).await?),
         ArchiveAddress::Program { command, .. } => {
             Arc::new(program::Program::new(command, secret, scratch)?)
         }

@@ -114,7 +114,7 @@ impl Tiers {
     /// sends new blocks to the archive, unless the node has no other tier.
     async fn evict_to(&self, holder: Option<Tier>, mut blocks: Vec<BlockState>) -> Result<()> {
         let (mut others, mut result) = (self.tiers(), Ok(()));
-        let has_choice = others.len() > 1;
+        let has_choice = self.writable_tiers().len() > 1;
         others.retain(|tier| Some(*tier) != holder && !(has_choice && *tier == Tier::Archive));
         for tier in holder.into_iter().chain(others) {
             result = self.transfer(blocks.clone(), tier, Transfer::Evict).await;

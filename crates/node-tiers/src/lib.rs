@@ -13,6 +13,7 @@ mod in_use;
 mod jobs;
 mod metrics;
 mod mover;
+mod nesting;
 mod policies;
 mod recall;
 mod requests;

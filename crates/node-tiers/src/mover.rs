@@ -97,6 +97,9 @@ impl Tiers {
         tier: Tier,
         transfer: Transfer,
     ) -> Result<()> {
+        if !blocks.is_empty() {
+            self.check_writable(tier).await?;
+        }
         let frees_space = matches!(transfer, Transfer::Move | Transfer::Evict)
             && blocks.iter().any(BlockState::is_hot);
         let start =

@@ -87,6 +87,10 @@ impl Tiers {
         if is_restoring || self.tiers().is_empty() {
             return Ok(MAX_PAUSE_MS);
         }
+        let mut checked = Ok(());
+        for tier in self.tiers() {
+            checked = checked.and(self.is_nested(tier).await.map(drop));
+        }
         self.store.save_uses().await.map_err(blob_error)?;
         match self.buckets.update_names().await {
             Ok(diverged) => {
@@ -101,7 +105,7 @@ impl Tiers {
         let hot_roots = self.hot_roots(&names).await?;
         let pause_ms = self.apply_policies(&names, hot_roots.clone()).await;
         let (mut result, mut dead) = (self.recall_below(hot_roots).await.map(drop), Vec::new());
-        for tier in self.tiers() {
+        for tier in self.writable_tiers() {
             result = result.and(self.tidy_bundles(tier).await);
             dead.extend(self.dead_bundles(tier).await?);
         }
@@ -113,11 +117,12 @@ impl Tiers {
                 self.delete_bundle(key).await?;
             }
         }
-        result.and(recorded).and(pause_ms)
+        checked.and(result).and(recorded).and(pause_ms)
     }
 
     async fn apply_policies(&self, names: &[EntryInfo], hot_roots: Vec<Cid>) -> Result<u64> {
-        let (policies, tiers) = (self.settings.borrow().policies.clone(), self.tiers());
+        let policies = self.settings.borrow().policies.clone();
+        let tiers = self.writable_tiers();
         let mut roots_by_steps = BTreeMap::<Steps, Vec<Cid>>::new();
         for policy in policies {
             let (roots, mut steps) = (self.roots_of(&policy.content, names).await?, steps(&policy));

@@ -5,6 +5,7 @@ use crate::{
     bundles::bundle_id,
     content::MAX_LISTED,
     mover::cids_of,
+    nesting,
     policies::steps,
     restore::{INVENTORY_PREFIX, new_inventory_name},
     settings::{TierSettings, tier_error},
@@ -63,9 +64,9 @@ impl Tiers {
                 bytes: bundles().map(|it| it.live_bytes).sum(),
                 stored_bytes: bundles().map(|it| it.stored_bytes).sum(),
                 recalled_bytes: connection.recalled_bytes,
-                problem: connection
-                    .problem
-                    .clone()
+                problem: (connection.is_nested == Some(true))
+                    .then(|| nesting::problem(tier))
+                    .or_else(|| connection.problem.clone())
                     .or_else(|| settings.is_restoring.then(unfinished)),
             });
         }
@@ -107,6 +108,8 @@ impl Tiers {
                     tier,
                     self.bundle_store(tier).await?.list_records(INVENTORY_PREFIX).await,
                 )?;
+                self.connection(tier).is_nested = None;
+                self.check_writable(tier).await?;
                 // The tier may have lost bundles or the inventory since the last pass.
                 self.connection(tier).listed_ms = 0;
                 self.connection(tier).inventory = None;
@@ -162,7 +165,18 @@ impl Tiers {
             }
             (new.inventory, new.is_restoring) = (old.inventory.clone(), old.is_restoring);
         }
+        // Only a directory can be checked before it has a marker.
+        let is_directory = matches!(new.address, ArchiveAddress::Directory(_));
+        if is_directory && self.lies_in_store(tier, &new.address, &bundles).boxed().await? {
+            return Err(nesting::refusal());
+        }
         let was_in_use = bundles.claim().await.map_err(|error| tier_error(tier, &error))?;
+        if !is_directory && self.lies_in_store(tier, &new.address, &bundles).boxed().await? {
+            if !was_in_use {
+                bundles.release().await.map_err(|error| tier_error(tier, &error))?;
+            }
+            return Err(nesting::refusal());
+        }
         // A bundle that went to the old location after this check would be lost.
         let _no_eviction = self.pressure.round.lock().await;
         if all.get(&tier).is_none_or(|old| old.address != new.address) {
@@ -184,6 +198,10 @@ impl Tiers {
     async fn remove(&self, tier: Tier, force: bool) -> Result<()> {
         if self.bundles_in(tier).await?.is_empty() {
             self.settings_of(tier)?;
+        }
+        // A tier that does not answer can still be removed, unless it has the only copy of something.
+        if !force && self.is_nested(tier).await == Ok(true) {
+            self.recall_nested(tier).boxed().await?;
         }
         let _no_eviction = self.pressure.round.lock().await;
         if let Some(bytes) = self.store.forget_tier(tier as u8, force).await.map_err(blob_error)? {

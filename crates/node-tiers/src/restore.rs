@@ -74,7 +74,9 @@ impl Tiers {
         if everything.is_none() && self.store.bundles().await.map_err(blob_error)?.is_empty() {
             return Ok(0);
         }
-        let (pins, names, tiers) = (self.user_pins().await?, self.names().await?, self.tiers());
+        let pins = self.user_pins().await?;
+        let names = self.names().await?;
+        let tiers = self.writable_tiers();
         let roots: BTreeSet<_> =
             pins.iter().map(|pin| pin.root).chain(names.iter().filter_map(|it| it.cid)).collect();
         let (mut held, mut incomplete) = <([BTreeSet<Cid>; 3], [Vec<Cid>; 3])>::default();

@@ -16,7 +16,7 @@ use protocol::{
     printable,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{collections::BTreeMap, path::Path, sync::MutexGuard};
+use std::{collections::BTreeMap, ops::Deref, path::Path, sync::MutexGuard};
 
 /// Holds the keys, so only its owner can read it.
 pub(crate) const FILE: &str = "tiers.json";
@@ -49,6 +49,8 @@ pub(crate) struct Connection {
     pub(crate) inventory: Option<Digest>,
     /// When the tier's list of bundles was last compared with the index.
     pub(crate) listed_ms: u64,
+    /// Whether the tier lies in this node's own store, once that was checked.
+    pub(crate) is_nested: Option<bool>,
 }
 
 pub(crate) fn read_json<T: DeserializeOwned + Default>(
@@ -119,16 +121,25 @@ impl Tiers {
         }
     }
 
-    pub(crate) async fn connect(&self, tier: Tier, settings: &TierSettings) -> Result<BundleStore> {
-        let (data, failed) = (&self.context.data, |error| tier_error(tier, &error));
-        let secret = settings.address.secret().map(|name| {
-            data.secret(name).map_err(refused)?.ok_or_else(|| {
+    pub(crate) fn secret_of(
+        &self,
+        tier: Tier,
+        address: &ArchiveAddress,
+    ) -> Result<Option<impl Deref<Target = String> + Send + Sync + use<>>> {
+        let secret = address.secret().map(|name| {
+            self.context.data.secret(name).map_err(refused)?.ok_or_else(|| {
                 let name = printable(name, 80);
                 refused(format!("the {tier} tier needs the secret '{name}', which this node lacks"))
                     .next(format!("set it with: polity secret set {name}"))
             })
         });
-        let secret = secret.transpose()?;
+        secret.transpose()
+    }
+
+    pub(crate) async fn connect(&self, tier: Tier, settings: &TierSettings) -> Result<BundleStore> {
+        let data = &self.context.data;
+        let failed = |error| tier_error(tier, &error);
+        let secret = self.secret_of(tier, &settings.address)?;
         let secret = secret.as_deref().map(String::as_str);
         let key = TierKey::parse(&settings.key.0).map_err(failed)?;
         let archive =

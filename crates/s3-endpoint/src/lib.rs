@@ -14,6 +14,7 @@ mod checksum;
 mod chunk_splitter;
 mod conditions;
 mod error;
+mod host_names;
 mod listing;
 mod multipart;
 mod node;

@@ -1,7 +1,8 @@
 //! Accepts connections, and limits their number and their idle time.
 
 use crate::{
-    ServerConfig, access::Access, body::BodyMeter, operations::Operations, request_checks, xml,
+    ServerConfig, access::Access, body::BodyMeter, host_names::HostNames, operations::Operations,
+    request_checks, xml,
 };
 use client::{DataDir, connect::Tcp};
 use hyper::{
@@ -41,16 +42,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// Answers clients that have an access key of `data`, until the future is dropped.
+/// Answers clients that have an access key of `data`, until the future is dropped. `domains` are
+/// names of the endpoint, in front of which a client may put a bucket.
 pub async fn serve(
     listener: TcpListener,
-    tls: Option<ServerConfig>,
+    mut tls: Option<ServerConfig>,
+    domains: &[String],
     data: DataDir,
     node: Tcp,
 ) -> Infallible {
     let (access, mut builder) = (Access::new(data, node), S3ServiceBuilder::new(Operations));
     builder.set_auth(access.clone());
     builder.set_access(access);
+    builder.set_host(HostNames::new(domains, tls.as_mut()));
     let (service, tls) = (builder.build(), tls.map(|tls| TlsAcceptor::from(Arc::new(tls))));
     let (mut connections, mut clients) = (JoinSet::new(), HashMap::<_, IpAddr>::new());
     loop {

@@ -43,9 +43,11 @@ fn the_pages_for_one_owner_work() {
 #[test]
 fn the_pages_on_tiers_work() {
     let user = Newcomer::new();
-    // The spare node is in another network, and also serves the bucket of the cold tier.
+    // The spare node and the server of the cold tier each have their own network.
     let _spare = found(&user, &[("work/spare", "Spare")]);
-    let _endpoint = S3Endpoint::serve(&user, &["--data", "spare"]);
+    fs::remove_file(user.at("work/genesis")).unwrap();
+    let _server = found(&user, &[("work/server", "Server")]);
+    let _endpoint = S3Endpoint::serve(&user, &["--data", "server"]);
     let create_bucket = ". ../variables && curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 \
         -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD \
         -X PUT $AWS_ENDPOINT_URL/archive";

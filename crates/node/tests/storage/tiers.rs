@@ -5,11 +5,18 @@ use crate::test_network::{
     CommandOutput, api_client::ApiClient, fast_blocks, polity, program, until,
 };
 use api::{
-    request::list::{GetTiers, LocateContent},
+    buckets::{BucketChange, NewObject},
+    request::list::{ChangeBucket, GetTiers, LocateContent},
     tiers::{ContentLocation, TiersInfo},
 };
-use protocol::Params;
-use std::{fs, path::PathBuf, process::Stdio};
+use protocol::{Params, flow::S3Address, port::ArchiveAddress};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    path::PathBuf,
+    process::{Child, Stdio},
+};
 
 const QUOTA_BYTES: u64 = 4 << 20;
 const SWEEP: &str = "run copy.wasm --fresh --each weather/*.bin --arg {}";
@@ -165,6 +172,117 @@ fn a_node_that_lost_its_store_and_went_on_working_still_restores_everything() {
     new.ok("storage tier sync cold");
     new.assert_reads(0, "weather", "later");
     new.assert_reads(0, &old, "weather");
+}
+
+/// A running `polity s3`.
+struct S3Endpoint(Child);
+
+impl Drop for S3Endpoint {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
+
+impl TestNetwork {
+    /// Serves the new bucket `archive` of a node, and gives its secret to the first node.
+    fn serve_archive(&mut self, at: usize) -> (S3Endpoint, S3Address) {
+        self.change_archive(at, BucketChange::Create, Vec::new());
+        let mut command = self.node(at).command(&["s3", "--listen", "0", "--json"]);
+        let mut endpoint = S3Endpoint(command.stdout(Stdio::piped()).spawn().unwrap());
+        let mut line = String::new();
+        BufReader::new(endpoint.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        let settings: Value = serde_json::from_str(&line).unwrap();
+        let setting = |name: &str| settings[name].as_str().unwrap().to_owned();
+        client::DataDir::at(&self.homes[0])
+            .set_secret("s3", &setting("secret_access_key"))
+            .unwrap();
+        let address = S3Address {
+            url: "s3://archive".into(),
+            endpoint: setting("url"),
+            region: setting("region"),
+            access_key: Some(setting("access_key_id")),
+            secret_key: Some("s3".into()),
+        };
+        (endpoint, address)
+    }
+
+    fn change_archive(&self, at: usize, change: BucketChange, data: Vec<u8>) {
+        let request = ChangeBucket { bucket: "archive".into(), change, data: data.into() };
+        ApiClient::of(&self.homes[at]).call(request).unwrap();
+    }
+
+    fn put_in_archive(&self, key: &str, data: Vec<u8>) {
+        let objects =
+            vec![NewObject { key: key.into(), etag: "tag".into(), ..NewObject::default() }];
+        self.change_archive(0, BucketChange::Put { objects, condition: None }, data);
+    }
+
+    fn copy_tier_to_archive(&self) {
+        for path in self.bundles("cold").into_iter().chain([self.path("cold/polity-tier")]) {
+            self.put_in_archive(
+                path.file_name().unwrap().to_str().unwrap(),
+                fs::read(&path).unwrap(),
+            );
+        }
+    }
+}
+
+#[test]
+fn a_tier_in_the_nodes_own_store_is_refused() {
+    let mut network = TestNetwork::up(2, |_| String::new());
+    let inner = network.homes[0].join("inner");
+    fs::create_dir(&inner).unwrap();
+    std::os::unix::fs::symlink(&inner, network.path("link")).unwrap();
+    network.fails("storage tier add warm ./link", "own store");
+    assert_eq!(fs::read_dir(inner).unwrap().count(), 0);
+
+    network.add_program();
+    network.ok("put cold/polity-tier");
+    network.fails("storage tier sync cold", "own store");
+
+    let add = |S3Address { url, endpoint, access_key, .. }| {
+        let id = access_key.unwrap();
+        format!("storage tier add warm {url} --secret s3 --endpoint {endpoint} --access-key {id}")
+    };
+    let (_own, address) = network.serve_archive(0);
+    network.fails(&add(address), "own store");
+    assert_ne!(network.run(0, "get s3://archive/polity-tier -o -").code, Some(0));
+
+    // Another cluster's bucket may have the same name and keys.
+    network.put_in_archive("polity-tier", b"another marker".to_vec());
+    let (_other, address) = network.serve_archive(1);
+    network.ok(&add(address));
+    network.ok("storage tier sync warm");
+}
+
+#[test]
+fn an_existing_tier_in_an_own_bucket_stops_growing_and_gives_everything_back() {
+    let mut network = TestNetwork::up(1, |_| String::new());
+    let (_endpoint, address) = network.serve_archive(0);
+    network.add_directory("cold");
+    network.store("weather", 2, 20_000);
+    // The bundles end up within each other.
+    for content in ["weather", "archive", "archive"] {
+        network.ok(&format!("storage move {content} --to cold"));
+        network.copy_tier_to_archive();
+    }
+    network.kill(0);
+    let path = network.homes[0].join("tiers.json");
+    let mut settings: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    settings["tiers"]["cold"]["address"] = serde_json::json!(ArchiveAddress::Bucket(address));
+    fs::write(path, settings.to_string()).unwrap();
+    network.restart(0);
+
+    let stored_bytes = network.tiers().tiers[0].stored_bytes;
+    network.store("later", 1, 20_000);
+    network.fails("storage move later --to cold", "own store");
+    network.fails("storage tier sync cold", "own store");
+    let tier = network.tiers().tiers.remove(0);
+    assert_eq!(tier.stored_bytes, stored_bytes);
+    assert!(tier.problem.unwrap().contains("polity storage tier remove cold"));
+    network.ok("storage tier remove cold");
+    network.assert_reads(0, "weather", "weather");
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub(super) struct Args {
     /// Use TLS even on loopback
     #[arg(long)]
     tls: bool,
+    /// A DNS name of the endpoint or its proxy; clients may also use BUCKET.NAME. Repeatable
+    #[arg(long, value_name = "NAME", value_parser = domain)]
+    domain: Vec<String>,
     #[command(subcommand)]
     command: Option<Command>,
 }
@@ -62,20 +65,31 @@ fn address(text: &str) -> Result<SocketAddr, &'static str> {
     address.map_err(|_| "write it as 9000, or as 0.0.0.0:9000")
 }
 
+fn domain(text: &str) -> Result<String, &'static str> {
+    let is_name = text.starts_with(|letter: char| letter.is_ascii_alphanumeric())
+        && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter));
+    is_name.then(|| text.into()).ok_or("write only the name, such as store.example.org")
+}
+
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         None => {
             let listen = args.listen.unwrap_or((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
-            serve(listen, args.tls || !listen.ip().is_loopback(), context).await
+            serve(listen, args.tls || !listen.ip().is_loopback(), &args.domain, context).await
         }
-        Some(_) if args.tls || args.listen.is_some() => {
-            Err(Failure::usage("--listen and --tls cannot be used with a subcommand"))
+        Some(_) if args.tls || args.listen.is_some() || !args.domain.is_empty() => {
+            Err(Failure::usage("--domain, --listen and --tls cannot be used with a subcommand"))
         }
         Some(Command::Key(command)) => key::run(command, context).await.map(|()| Exit::Success),
     }
 }
 
-async fn serve(listen: SocketAddr, has_tls: bool, context: &Context<'_>) -> Result<Exit, Failure> {
+async fn serve(
+    listen: SocketAddr,
+    has_tls: bool,
+    domains: &[String],
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
     let (data, out) = (context.data()?, context.out);
     let node = connect::connector(&data)?;
     let tls = has_tls.then(|| context.launch.tls(&data, listen)).transpose();
@@ -100,7 +114,7 @@ async fn serve(listen: SocketAddr, has_tls: bool, context: &Context<'_>) -> Resu
         "Serving S3 at {bound} until Ctrl-C. Paste the settings into another shell."
     ));
     tokio::select! {
-        never = s3_endpoint::serve(listener, tls, data.clone(), node) => match never {},
+        never = s3_endpoint::serve(listener, tls, domains, data.clone(), node) => match never {},
         never = hold(Some(data)) => match never {},
         () = interruption.wait() => Ok(Exit::Success),
     }
