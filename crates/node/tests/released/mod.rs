@@ -1,20 +1,25 @@
 //! Compatibility with released versions: their data directories, results, receipts, evidence files,
 //! saved jobs, and the JSON that scripts read. `d399c3e/` holds data that the release of that
 //! commit wrote.
-//! `f90a517/` holds the data of the next release, and its tests.
+//! `f90a517/` and `v74de154/` hold the data of the next releases, and their tests.
 
 use crate::test_network;
 
 mod background;
 mod f90a517;
 mod owners;
+mod shapes;
+mod v74de154;
 
 use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 use tempfile::TempDir;
-use test_network::{CommandOutput, POLITY, crate_dir};
+use test_network::{CommandOutput, POLITY, crate_dir, namespace::Namespace};
+
+/// Where the releases wrote their data. Flows, tiers and datasets have stored this path.
+const ORIGINAL_DIR: &str = "/tmp/released";
 
 /// The directory of the archives.
 fn archives_dir() -> PathBuf {
@@ -37,12 +42,22 @@ fn unpacked(archives: &[&str]) -> TempDir {
 
 /// A user whose node in the background was of the released version.
 struct User {
+    namespace: Option<Namespace>,
     home: TempDir,
 }
 
 impl User {
     fn new() -> Self {
-        Self { home: unpacked(&["background", "results"]) }
+        Self::at(unpacked(&["background", "results"]))
+    }
+
+    fn at(home: TempDir) -> Self {
+        Self { namespace: None, home }
+    }
+
+    /// A user whose commands all run in [`ORIGINAL_DIR`], which shows the home.
+    fn in_original_dir(home: TempDir) -> Self {
+        Self { namespace: Some(Namespace::with_alias(home.path(), ORIGINAL_DIR)), home }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -50,16 +65,27 @@ impl User {
     }
 
     fn polity(&self, args: &[&str]) -> CommandOutput {
-        self.polity_in("", args)
+        self.command(args).output().unwrap().into()
+    }
+
+    /// As [`Self::polity`], with arguments that are separated by spaces.
+    fn run(&self, line: &str) -> CommandOutput {
+        self.polity(&line.split(' ').collect::<Vec<_>>())
     }
 
     /// As [`Self::polity`], in this directory below the home.
     fn polity_in(&self, directory: &str, args: &[&str]) -> CommandOutput {
-        let home = self.home.path();
-        let mut command = Command::new(POLITY);
-        command.args(args).current_dir(home.join(directory)).stdin(Stdio::null());
-        command.env("HOME", home).env("XDG_DATA_HOME", home).env("XDG_CONFIG_HOME", home);
-        command.env_remove("POLITY_DATA").output().unwrap().into()
+        self.command(args).current_dir(self.path(directory)).output().unwrap().into()
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
+        let mut command = match &self.namespace {
+            Some(namespace) => namespace.prefix().command(POLITY),
+            None => Command::new(POLITY),
+        };
+        command.args(args).current_dir(self.home.path());
+        set_home(&mut command, self.home.path());
+        command
     }
 }
 
@@ -67,6 +93,12 @@ impl Drop for User {
     fn drop(&mut self) {
         let _stopped = self.polity(&["down", "--force"]);
     }
+}
+
+/// Makes a command use only the data and the settings in `home`.
+fn set_home<'a>(command: &'a mut Command, home: &Path) -> &'a mut Command {
+    command.env("HOME", home).env("XDG_DATA_HOME", home).env("XDG_CONFIG_HOME", home);
+    command.env_remove("POLITY_DATA").stdin(Stdio::null())
 }
 
 /// All files below `root`, with their relative paths.

@@ -2,6 +2,7 @@
 
 use super::POLITY;
 use std::{
+    collections::BTreeSet,
     io::{BufRead, BufReader, Read},
     path::Path,
     process::{Child, ChildStdin, Command, Stdio},
@@ -91,17 +92,36 @@ impl Namespace {
         disk
     }
 
-    /// A namespace with the network of the test, in which `dir` is `/tmp`. That may hide the
-    /// program under test, so it is also at `/tmp/program`.
-    pub(crate) fn with_tmp(dir: &Path) -> Self {
-        let at = dir.display();
-        let setup = format!(
-            "touch '{at}/program'; mount --bind '{POLITY}' '{at}/program'; mount --rbind '{at}' /tmp"
-        );
-        let kinds = ["--user", "--map-root-user", "--mount"];
-        let mut tmp = Self::new(&CommandPrefix::default(), &kinds, &setup);
-        tmp.prefix = CommandPrefix(enter(tmp.pid, &["--user", "--mount"]));
-        tmp
+    /// A namespace with the network of the test, in which `dir` is also at `alias`, a path in
+    /// `/tmp`. Commands run there.
+    pub(crate) fn with_alias(dir: &Path, alias: &str) -> Self {
+        Self::aliasing(dir, alias, &["--user", "--mount"])
+    }
+
+    /// As [`Self::with_alias`], with only its own loopback.
+    pub(crate) fn network_with_alias(dir: &Path, alias: &str) -> Self {
+        let namespace = Self::aliasing(dir, alias, &["--user", "--mount", "--net"]);
+        namespace.prefix.shell("ip link set lo up");
+        namespace
+    }
+
+    fn aliasing(dir: &Path, alias: &str, kinds: &[&str]) -> Self {
+        // A new /tmp keeps the mount point out of the real one. It may hide `dir` and the program
+        // under test, so the shell binds them again from its working directory, the real /tmp.
+        let mut setup = vec!["cd /tmp; mount -t tmpfs polity /tmp".to_string()];
+        let hidden: BTreeSet<_> = [dir, Path::new(POLITY)]
+            .into_iter()
+            .filter_map(|path| path.strip_prefix("/tmp").ok()?.iter().next()?.to_str())
+            .collect();
+        setup.extend(hidden.iter().map(|name| {
+            format!("mkdir '/tmp/{name}'; mount --no-canonicalize --rbind './{name}' '/tmp/{name}'")
+        }));
+        setup.push(format!("mkdir '{alias}'; mount --bind '{}' '{alias}'", dir.display()));
+        let options = [kinds, &["--map-root-user"]].concat();
+        let mut namespace = Self::new(&CommandPrefix::default(), &options, &setup.join("; "));
+        namespace.prefix =
+            CommandPrefix(enter(namespace.pid, kinds)).followed_by(&format!("env --chdir={alias}"));
+        namespace
     }
 
     /// `kinds` are the arguments of `unshare`.

@@ -6,8 +6,11 @@ use clap::{Arg, Command, CommandFactory};
 use std::collections::BTreeSet;
 
 /// One line for each command, argument, option and value of each release, as its help showed them.
-const RELEASED: &str =
-    concat!(include_str!("released_d399c3e.txt"), include_str!("released_f90a517.txt"));
+const RELEASED: &str = concat!(
+    include_str!("released_d399c3e.txt"),
+    include_str!("released_f90a517.txt"),
+    include_str!("released_74de154.txt")
+);
 
 #[test]
 fn every_released_command_option_and_value_is_still_there() {

@@ -7,6 +7,7 @@ use crate::{
     released::files,
     test_network::{Node, namespace::Namespace},
 };
+use std::path::Path;
 
 /// The job of owner 0, whose results are in `out`.
 const JOB: &str = "bafyreidg3vn7uzjjjdz6n55ylbjmrarbosc3uvwwcenrznzzli76wz6h2q";
@@ -17,15 +18,23 @@ fn old_validators_continue_with_their_names_grants_keys_and_snapshots() {
     let dir = dir.path();
     // The addresses of the nodes are in the genesis, so the test needs a loopback of its own.
     let namespace = Namespace::network();
+    check_and_stop(start(&namespace, dir), dir, JOB);
+}
+
+pub(in crate::released) fn start(namespace: &Namespace, dir: &Path) -> Vec<Node> {
     let homes = (0..4).map(|n| dir.join(format!("owner-{n}")));
     let mut nodes: Vec<_> =
         homes.map(|home| Node::up_with(namespace.prefix(), &home, &[], None)).collect();
     nodes.iter_mut().for_each(|node| node.ready(4));
+    nodes
+}
 
+/// Uses the names, grants, keys and snapshots. The results of `old_job` are in `out`.
+pub(in crate::released) fn check_and_stop(mut nodes: Vec<Node>, dir: &Path, old_job: &str) {
     for (node, results) in nodes.iter().zip(["out", "fleet", "rotated"]) {
         node.polity(&["verify", results]).ok();
     }
-    nodes[0].polity(&["job", "get", JOB, "-o", "again"]).ok();
+    nodes[0].polity(&["job", "get", old_job, "-o", "again"]).ok();
     assert_eq!(files(&dir.join("again")), files(&dir.join("out")));
 
     // Owner 2 signs with its rotated key, and finds the program by a name of owner 1.
