@@ -8,7 +8,7 @@ use std::sync::Arc;
 use storage::Store;
 
 /// A liar lies about one of this many tasks.
-const ONE_IN: u8 = 3;
+const ONE_IN: u32 = 3;
 
 /// Makes wrong outcomes, and stores their outputs so that other nodes can fetch them.
 pub(super) struct Liar {
@@ -47,9 +47,9 @@ impl Liar {
     }
 }
 
-/// Whether a liar lies about this task. The same `seed` chooses the same tasks.
-pub(super) fn is_chosen(job: &JobId, task: TaskIndex, seed: &[u8]) -> bool {
-    digest_of(job, task, seed).as_bytes()[0].is_multiple_of(ONE_IN)
+/// Whether a liar lies about this task. A random choice could leave out a whole job.
+pub(super) fn is_chosen(task: TaskIndex) -> bool {
+    task.0.is_multiple_of(ONE_IN)
 }
 
 /// A plausible wrong outcome, and the text that the program printed according to it.
@@ -100,9 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_lies_about_a_third_of_the_tasks() {
-        let job = honest(0).job;
-        let chosen = (0..3000).filter(|task| is_chosen(&job, TaskIndex(*task), b"one")).count();
-        assert!((800..1200).contains(&chosen), "{chosen}");
+    fn a_liar_lies_about_every_third_task() {
+        let chosen: Vec<_> = (0..9).filter(|task| is_chosen(TaskIndex(*task))).collect();
+        assert_eq!(chosen, [0, 3, 6]);
     }
 }

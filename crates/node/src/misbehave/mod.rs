@@ -43,8 +43,8 @@ use wrong_result::WrongResult;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Misbehaviour {
-    /// Claims a wrong outcome for about a third of its replicas, and rules on disputes in the same
-    /// way.
+    /// Claims a wrong outcome for its first replica and for every third task, and rules wrongly on
+    /// every third task.
     WrongResult,
     /// Claims for some tasks the same wrong outcome as all colluding nodes, and rules on disputes
     /// in the same way.
@@ -110,8 +110,8 @@ pub(crate) fn fault_injection(
     tracing::warn!(?misbehaviour, "this node misbehaves on purpose");
     let liar = Liar::new(key.public(), store.clone(), unrevealed.clone());
     match misbehaviour {
-        Misbehaviour::WrongResult => Arc::new(WrongResult { seed: liar.own_seed().to_vec(), liar }),
-        Misbehaviour::Colluding => Arc::new(WrongResult { seed: b"colluding".to_vec(), liar }),
+        Misbehaviour::WrongResult => Arc::new(WrongResult::alone(liar)),
+        Misbehaviour::Colluding => Arc::new(WrongResult::colluding(liar)),
         Misbehaviour::Selective => Arc::new(selective::Selective(liar)),
         Misbehaviour::Copied => Arc::new(copied::Copied::default()),
         Misbehaviour::CheaperModel => Arc::new(cheaper_model::CheaperModel),

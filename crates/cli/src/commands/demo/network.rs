@@ -10,6 +10,7 @@ use protocol::{Founder, Genesis, Params, RULES};
 use std::{
     fs::{self, File},
     net::{Ipv4Addr, TcpListener, UdpSocket},
+    ops::Range,
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
@@ -25,10 +26,13 @@ const NAMES: [&str; 16] = [
 ];
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the nodes may take to connect, and to stop.
-const START_TIMEOUT: Duration = Duration::from_secs(40);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of bytes that are shown from the end of a log.
 const TAIL_BYTES: u64 = 2_000;
+/// These lie below the ports that the system assigns, so no socket gets one by chance while its
+/// node is starting.
+const PORTS: Range<u16> = 20_000..32_000;
 
 /// A founded network whose nodes do not run yet.
 pub(super) struct DemoNetwork {
@@ -97,20 +101,14 @@ fn misbehave(data: &DataDir, lie: &str) -> Result<(), Failure> {
 
 /// Distinct ports that are free for both UDP and TCP.
 fn free_ports(count: u8) -> Result<Vec<u16>, Failure> {
-    // All sockets stay open until the last port is found, so that no port is found twice.
-    let mut sockets = Vec::new();
-    let mut ports = Vec::new();
-    for _ in 0..usize::from(count) * 8 {
-        if ports.len() == usize::from(count) {
-            break;
-        }
-        let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(Failure::internal)?;
-        let port = udp.local_addr().map_err(Failure::internal)?.port();
-        if let Ok(tcp) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            ports.push(port);
-            sockets.push((udp, tcp));
-        }
-    }
+    let is_free = |port: &u16| {
+        let address = (Ipv4Addr::LOCALHOST, *port);
+        UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok()
+    };
+    // Demos that start at the same time begin at different ports.
+    let offset = std::process::id() as usize * NAMES.len() % PORTS.len();
+    let candidates = PORTS.cycle().skip(offset).take(PORTS.len());
+    let ports: Vec<_> = candidates.filter(is_free).take(count.into()).collect();
     if ports.len() < usize::from(count) {
         return Err(Failure::internal("too few free ports on this machine")
             .next("try again with fewer: polity demo --nodes 4"));
