@@ -172,12 +172,18 @@ def test_what_cannot_travel_is_refused_before_anything_is_sent(node):
     assert node.requests["tasks"] == 1
 
 
-def test_ctrl_c_does_not_wait_for_the_calls(node, capsys):
+def test_ctrl_c_does_not_wait_for_the_calls(node, capsys, tmp_path):
+    def wait_for(file):
+        while not file.exists():
+            time.sleep(0.01)
+
     with pytest.raises(KeyboardInterrupt), polity.Executor() as pool:  # noqa: PT012
         pool.submit(abs, -1).result()
-        future = pool.submit(time.sleep, 3)
+        future = pool.submit(wait_for, tmp_path / "go-on")
         raise KeyboardInterrupt
-    assert future.cancelled() or not future.done()
+    is_unfinished = future.cancelled() or not future.done()
+    (tmp_path / "go-on").touch()
+    assert is_unfinished
     assert "polity.job('job0')" in capsys.readouterr().err
     assert not node.jobs["job0"]["open"]
 

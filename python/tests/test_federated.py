@@ -93,6 +93,23 @@ class Site:
             time.sleep(0.1)
 
 
+def reserve_port(stack):
+    """A free UDP port, reserved as `free_port` of the Rust tests does, until the stack closes."""
+    for port in range(10_000, 15_000):
+        with (
+            socket.socket(type=socket.SOCK_DGRAM) as reservation,
+            socket.socket(type=socket.SOCK_DGRAM) as probe,
+        ):
+            try:
+                reservation.bind(("127.0.0.1", port + 5_000))
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+            stack.enter_context(reservation.dup())
+            return port
+    raise AssertionError("no port is free")
+
+
 @pytest.fixture(scope="module")
 def cancer():
     table = load_breast_cancer(as_frame=True).frame
@@ -114,14 +131,9 @@ def sites(tmp_path_factory, pooled):
     home = tmp_path_factory.mktemp("sites")
     sites = [Site(f"Lab{n}", home / f"node-{n}", home / f"{n}.csv") for n in range(5)]
     with contextlib.ExitStack() as stack:
-        probes = [stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in sites]
-        lines = []
-        for site, probe in zip(sites, probes, strict=True):
-            probe.bind(("127.0.0.1", 0))
-            lines.append(site.founding_line(probe.getsockname()[1]))
-    (home / "lines").write_text("\n".join(lines))
-    sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
-    with contextlib.ExitStack() as stack:
+        lines = [site.founding_line(reserve_port(stack)) for site in sites]
+        (home / "lines").write_text("\n".join(lines))
+        sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
         for site in sites:
             (site.data / "captured-messages").mkdir()
             up = site.command("up", "--exit-with-stdin", "--genesis", home / "genesis")

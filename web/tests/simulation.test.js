@@ -65,8 +65,11 @@ test("the page says when too few validators are left", async () => {
 
 test("a liar is caught, and the receipt of its job names it", async () => {
   const caught = page.getByRole("listitem").filter({ hasText: "Caught:" }).last();
-  const liar = await caught.locator("bdi").first().innerText();
-  const jobUrl = await caught.getByRole("link", { name: /^task/ }).getAttribute("href");
+  // The list moves on, so both must come from one look at it.
+  const [liar, jobUrl] = await caught.evaluate((item) => [
+    item.querySelector("bdi").innerText,
+    [...item.querySelectorAll("a")].find((link) => link.innerText.startsWith("task")).href,
+  ]);
   await page.getByRole("link", { name: new RegExp(`^${liar} \\S+: .*barred`) }).waitFor();
   await inspect(page, "simulation");
   await page.getByRole("link", { name: "Disputes" }).click();

@@ -4,7 +4,8 @@ use crate::test_network;
 
 use client::data::{DataDir, Process};
 use identity::{NetworkId, Signed};
-use protocol::{Distinct, Founder, Genesis, Params, Time};
+use protocol::{Distinct, Founder, Genesis, JobId, Params, Time};
+use rustix::process::{Pid, Signal, kill_process};
 use std::{
     env, fs,
     os::unix::fs::PermissionsExt,
@@ -12,7 +13,10 @@ use std::{
     process::{Child, Command, Stdio},
     time::SystemTime,
 };
-use test_network::{CommandOutput, POLITY, crate_dir, found, inputs, program, until};
+use test_network::{
+    CommandOutput, POLITY, api_client::ApiClient, crate_dir, found, inputs, program, signal, until,
+    watch,
+};
 
 const LABEL: &str = "3 replicas, 1 owner: shows determinism, not honesty";
 
@@ -73,9 +77,10 @@ impl Machine {
     }
 
     pub(crate) fn kill(&self) {
-        let pid = self.pid().expect("the node runs").to_string();
-        assert!(Command::new("kill").args(["-9", &pid]).status().unwrap().success());
-        until("the node to be gone", || self.pid().is_none().then_some(()));
+        let process = self.process().expect("the node runs");
+        signal(process.pid.unsigned_abs(), Signal::KILL);
+        // A waiting command may start the next node at once.
+        until("the node to be gone", || (!process.is_running()).then_some(()));
     }
 
     /// Writes a program that computes for a while, so that the test can see it run.
@@ -88,24 +93,46 @@ impl Machine {
         fs::write(self.path("project").join(name), wat::parse_str(text).unwrap()).unwrap();
     }
 
-    /// Starts a job that takes a while and has no known result, and waits until it runs.
-    fn start_slow_job(&self, out: &str) -> Child {
-        self.write_slow_program("slow.wasm", 600_000_000);
-        let mut run = self.command(&["run", "slow.wasm", "--arg", out, "-o", out]);
-        let run = run.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        until("the job to run", || {
-            let output = self.pid().map(|_| self.polity(&["job", "list", "--json"]))?;
-            let jobs = (output.code == Some(0)).then(|| output.json())?;
-            (jobs[0]["state"] == "running").then_some(())
-        });
+    /// Cordons one of the three executors, so that no job ends before [`Self::release_jobs`].
+    fn hold_jobs(&self) {
+        self.polity(&["node", "cordon"]).ok();
+    }
+
+    fn release_jobs(&self) {
+        self.polity(&["node", "uncordon"]).ok();
+    }
+
+    /// Starts a job that needs all three executors, and waits until its command follows it.
+    fn start_job(&self, out: &str) -> Child {
+        let run = spawn(self.sweep(out).args(["--fresh", "--verify", "3of3"]));
+        self.job_of(&run, out);
         run
+    }
+
+    /// Waits until a command has noted its job in the directory of its results.
+    fn job_of(&self, command: &Child, out: &str) -> JobId {
+        let _watched = watch(command, "polity run");
+        let file = self.path(&format!("project/{out}/.polity/job"));
+        let job: JobId =
+            until("the job's id", || fs::read_to_string(&file).ok()?.trim().parse().ok());
+        let client = ApiClient::of(&self.embedded());
+        until("the job to run", || client.jobs().into_iter().find(|summary| summary.job == job));
+        job
+    }
+
+    fn until_started_by(&self, command: &Child) {
+        let _watched = watch(command, "the command");
+        until("the node to start", || self.pid());
     }
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if let Ok(Some(pid)) = std::panic::catch_unwind(|| self.pid()) {
-            let _over = Command::new("kill").args(["-9", &pid.to_string()]).status();
+        if let Ok(Some(pid)) = std::panic::catch_unwind(|| self.pid())
+            && let Some(pid) = Pid::from_raw(pid)
+        {
+            // The node may have ended meanwhile.
+            let _ended = kill_process(pid, Signal::KILL);
         }
     }
 }
@@ -118,6 +145,10 @@ fn found_own(machine: &Machine) -> PathBuf {
     fs::rename(&homes[0], &own_dir).unwrap();
     fs::copy(machine.path("project/genesis.polity"), own_dir.join("genesis.polity")).unwrap();
     own_dir
+}
+
+fn spawn(command: &mut Command) -> Child {
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 fn wait(child: Child) -> CommandOutput {
@@ -302,10 +333,7 @@ fn the_node_keeps_no_descriptor_of_the_command_that_started_it() {
 #[test]
 fn two_commands_at_once_start_one_node() {
     let machine = Machine::new();
-    let start = |out| {
-        let mut sweep = machine.sweep(out);
-        sweep.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
-    };
+    let start = |out| spawn(&mut machine.sweep(out));
     let both: Vec<_> = ["one", "two", "three"].map(start).into_iter().map(wait).collect();
     let started = both.iter().filter(|output| output.err.contains("started a node")).count();
     assert!(both.iter().all(|output| output.code == Some(0)), "{both:?}");
@@ -315,7 +343,8 @@ fn two_commands_at_once_start_one_node() {
 #[test]
 fn a_killed_node_is_started_again_and_its_job_continues() {
     let machine = Machine::new();
-    let mut waiting = machine.start_slow_job("out");
+    machine.hold_jobs();
+    let mut waiting = machine.start_job("out");
     // The client and the node are both gone: the next command finds the job in the directory of the
     // node.
     waiting.kill().unwrap();
@@ -323,7 +352,10 @@ fn a_killed_node_is_started_again_and_its_job_continues() {
     let before = machine.pid();
     machine.kill();
     fs::remove_dir_all(machine.path("project/out")).unwrap();
-    let output = machine.polity(&["job", "get", "last", "-o", "out"]).ok();
+    let getting = spawn(&mut machine.command(&["job", "get", "last", "-o", "out"]));
+    machine.until_started_by(&getting);
+    machine.release_jobs();
+    let output = wait(getting).ok();
     assert!(output.err.contains("started a node in the background"), "{}", output.err);
     assert_ne!(machine.pid(), before);
     machine.polity(&["verify", "out"]).ok();
@@ -335,16 +367,14 @@ fn an_interrupted_grid_whose_node_is_killed_completes_and_its_results_are_reused
     machine.write_slow_program("grid.wasm", 3_000_000);
     let grid = |out| {
         let params = ["--param", "x=1..40,y=1..10", "--arg", "{x}", "--arg", "{y}", "-o", out];
-        machine.command(&[&["run", "grid.wasm"][..], &params].concat())
+        machine.command(&[&["run", "grid.wasm", "--verify", "3of3"][..], &params].concat())
     };
-    let first = grid("out").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    until("a part of it to be final", || {
-        let result = machine.pid().map(|_| machine.polity(&["job", "list", "--json"]))?;
-        let jobs = (result.code == Some(0)).then(|| result.json())?;
-        (jobs[0]["settled"].as_u64()? > 0).then_some(())
-    });
-    let pid = first.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    machine.hold_jobs();
+    let first = spawn(&mut grid("out"));
+    let job = machine.job_of(&first, "out");
+    machine.release_jobs();
+    ApiClient::of(&machine.embedded()).until_final(job, 1);
+    signal(first.id(), Signal::INT);
     let interrupted = wait(first);
     assert_eq!(interrupted.code, Some(130), "{interrupted:?}");
     machine.kill();
@@ -361,12 +391,17 @@ fn an_interrupted_grid_whose_node_is_killed_completes_and_its_results_are_reused
 #[test]
 fn a_waiting_command_restarts_a_killed_node_but_not_a_stopped_one() {
     let machine = Machine::new();
-    let waiting = machine.start_slow_job("out");
+    machine.hold_jobs();
+    machine.polity(&["down"]).ok();
+    let waiting = machine.start_job("out");
     machine.kill();
+    machine.until_started_by(&waiting);
+    machine.release_jobs();
     let output = wait(waiting).ok();
     assert_eq!(output.err.matches("started a node").count(), 2, "{}", output.err);
 
-    let mut waiting = machine.start_slow_job("more");
+    machine.hold_jobs();
+    let mut waiting = machine.start_job("more");
     let refused = machine.polity(&["down"]);
     assert_eq!(refused.code, Some(121), "{refused:?}");
     assert!(refused.err.contains("1 job"), "{}", refused.err);
@@ -499,7 +534,8 @@ fn a_node_that_cannot_start_says_why() {
 #[test]
 fn a_node_of_another_version_is_replaced_once_it_is_idle() {
     let machine = Machine::new();
-    let waiting = machine.start_slow_job("out");
+    machine.hold_jobs();
+    let waiting = machine.start_job("out");
     let api = machine.embedded().join("api.json");
     let version = format!("\"version\":\"{}\"", env!("CARGO_PKG_VERSION"));
     let text = fs::read_to_string(&api).unwrap().replace(&version, "\"version\":\"0.0.0\"");
@@ -509,6 +545,7 @@ fn a_node_of_another_version_is_replaced_once_it_is_idle() {
     let output = machine.polity(&["job", "list"]).ok();
     assert!(output.err.contains("wait until its jobs have ended"), "{}", output.err);
     assert_eq!(machine.pid(), before);
+    machine.release_jobs();
     wait(waiting).ok();
     let output = machine.polity(&["job", "list"]).ok();
     assert!(output.err.contains("from version 0.0.0"), "{}", output.err);

@@ -2,7 +2,7 @@
 
 use crate::{
     streams::mosquitto::Mosquitto,
-    test_network::{self, Node, api_client::ApiClient, crate_dir, until},
+    test_network::{self, Node, Watched, api_client::ApiClient, crate_dir, signal, until, watch},
 };
 use api::request::list::{AddEdgeDevices, GetCommand, ListDevices, OrderCommand};
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use protocol::{
     End, Input, Job, JobId, Kind, Limits, Placement, Scheduling, TaskSpec, TaskTable, Verification,
     fleet::{self, DeviceEnd, DeviceRecord, Launch},
 };
+use rustix::process::Signal;
 use std::{
     fs::{self, File},
     io::{self, BufRead, BufReader, Write},
@@ -19,6 +20,7 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    sync::Arc,
 };
 use tempfile::TempDir;
 
@@ -52,6 +54,7 @@ struct Device {
     key: PublicKey,
     dir: PathBuf,
     child: Child,
+    _watched: Arc<Watched>,
 }
 
 impl Drop for Device {
@@ -69,7 +72,7 @@ fn client(action: &str, dir: &Path) -> Command {
     } else {
         "/usr/bin/python3".into()
     };
-    assert!(python.exists(), "the tools for Python are missing; run: cargo xtask test");
+    assert!(python.exists(), "the tools for Python are missing; run: cargo xtask test --systems");
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]).arg(python);
     command.arg(crate_dir().join("../../examples/edge/device.py")).args([action, "--dir"]).arg(dir);
@@ -107,7 +110,8 @@ impl Site {
         run.args(["--broker", &self.broker.url("polity"), "--node", &status.node.to_string()]);
         run.args(["--network", &status.network.to_string()]).args(args);
         run.stdout(File::create(dir.with_extension("log")).unwrap());
-        Device { key, dir, child: run.spawn().unwrap() }
+        let child = run.spawn().unwrap();
+        Device { key, dir, _watched: watch(&child, &format!("the client of {name}")), child }
     }
 
     fn add_device(&self, name: &str, args: &[&str]) -> Device {
@@ -304,6 +308,7 @@ fn a_killed_client_runs_nothing_twice_with_its_journal_or_without() {
         let job = site.order(&device, GATED, |_| {});
         site.await_runs(runs);
         device.child.kill().unwrap();
+        device.child.wait().unwrap();
         site.await_presence(&device, false);
         if loses_journal {
             fs::remove_file(device.dir.join(job.to_string())).unwrap();
@@ -415,24 +420,20 @@ fn no_process_of_a_script_outlives_its_time_limit_or_the_client() {
         site.await_runs(before + 1);
         let runs = fs::read_to_string(site.runs_file()).unwrap();
         let mut pids = runs.lines().last().unwrap().split(' ').map(String::from);
-        (job, pids.next().unwrap(), pids.collect::<Vec<_>>())
+        (job, pids.next().unwrap().parse::<u32>().unwrap(), pids.collect::<Vec<_>>())
     };
     let have_ended = |pids: &[String]| {
         let runs = |pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|it| !it.is_empty());
         !pids.iter().any(runs)
     };
-    let kill = |args: &str| {
-        let line = format!("kill {args}");
-        assert!(Command::new("sh").args(["-c", &line]).status().unwrap().success());
-    };
     let (job, _, pids) = start(&device, 3_000);
     assert_eq!(site.record(job).end, DeviceEnd::TimedOut);
     assert!(have_ended(&pids));
 
-    for (signal, hits_guard) in [("TERM", true), ("KILL", true), ("KILL", false)] {
+    for (sent, hits_guard) in [(Signal::TERM, true), (Signal::KILL, true), (Signal::KILL, false)] {
         let (job, worker, pids) = start(&device, 300_000);
-        let target = if hits_guard { device.child.id().to_string() } else { worker };
-        kill(&format!("-{signal} {target}"));
+        let target = if hits_guard { device.child.id() } else { worker };
+        signal(target, sent);
         device.child.wait().unwrap();
         until("the script's processes to end", || have_ended(&pids).then_some(()));
         device = site.start_device("device", &[]);
@@ -440,8 +441,8 @@ fn no_process_of_a_script_outlives_its_time_limit_or_the_client() {
     }
 
     let (job, worker, pids) = start(&device, 300_000);
-    kill(&format!("-STOP {}", device.child.id()));
-    kill(&format!("-KILL {worker}"));
+    signal(device.child.id(), Signal::STOP);
+    signal(worker, Signal::KILL);
     drop(device);
     assert!(!have_ended(&pids), "both processes are killed, so neither cleans up");
     let _device = site.start_device("device", &[]);

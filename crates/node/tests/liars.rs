@@ -14,7 +14,10 @@ use test_network::{
 };
 
 /// Jobs after which every liar must have met an honest node.
-const JOBS: usize = 8;
+const JOBS: usize = 16;
+/// Networks after which the draws have given one task to both colluding nodes, in all but one of a
+/// billion runs. The first one is nearly always enough.
+const NETWORKS: usize = 12;
 /// Placement weights of zero: all replicas are drawn at random. Otherwise the speed of a node,
 /// which depends on the others that start beside it, would decide whether it gets tasks.
 const DRAWN: &str =
@@ -173,6 +176,12 @@ fn two_commitments_or_a_false_reveal_are_evidence_by_themselves() {
 
 #[test]
 fn two_colluding_nodes_are_refuted_and_the_honest_one_is_not() {
+    let have_met = (0..NETWORKS).any(|_| refute_colluding_nodes() > 0);
+    assert!(have_met, "the colluding nodes never had the same task");
+}
+
+/// Returns the number of disputes in which both took part.
+fn refute_colluding_nodes() -> usize {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     program(dir);
@@ -194,7 +203,7 @@ fn two_colluding_nodes_are_refuted_and_the_honest_one_is_not() {
         assert!(refuted.is_superset(&guilty) && refuted.is_subset(&both), "{dispute:?}");
         outvoted += usize::from(guilty == both);
     }
-    assert!(outvoted > 0, "{:?}", disputes(&nodes[0]));
+    outvoted
 }
 
 #[test]
@@ -214,7 +223,8 @@ fn a_false_accuser_loses_its_right_to_dispute_and_a_silent_node_is_only_skipped(
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     program(dir);
-    inputs(dir, 40);
+    // With this many tasks, the draws miss an owner less than once in a billion runs.
+    inputs(dir, 42);
     let homes = found(dir, 5, 4, demonstration());
     misbehave(&homes[3], "false-accuser");
     misbehave(&homes[4], "silent");
@@ -243,7 +253,7 @@ fn a_false_accuser_loses_its_right_to_dispute_and_a_silent_node_is_only_skipped(
         (job.state == api::JobState::Finished).then_some(())
     });
     nodes[0].polity(&["job", "get", &id.to_string(), "-o", "fetched"]).ok();
-    for n in 0..40 {
+    for n in 0..42 {
         let input = fs::read(dir.join(format!("in/{n}.txt"))).unwrap();
         assert_eq!(fs::read(dir.join(format!("fetched/{n}.txt"))).unwrap(), input, "{n}");
     }

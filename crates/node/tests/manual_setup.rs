@@ -90,7 +90,9 @@ fn two_owners_found_a_network_a_third_joins_and_receipts_verify_offline() {
     polity(dir, &args).ok();
 
     // An invitation that was used is refused.
-    let again = Node::up(&dir.join("four"), &["--join", &at, "--name", "Four"], None);
+    let port = free_port().to_string();
+    let again =
+        Node::up(&dir.join("four"), &["--join", &at, "--name", "Four", "--listen", &port], None);
     let result = again.expect_start_failure();
     assert!(result.contains("spent"), "{result}");
 

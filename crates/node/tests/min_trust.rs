@@ -8,7 +8,8 @@ fn a_job_waits_for_trusted_owners_and_takes_no_known_results() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     program(dir);
-    inputs(dir, 24);
+    // With this many tasks, the draws miss an owner less than once in a billion runs.
+    inputs(dir, 32);
     let mut nodes = up_all(dir, &found(dir, 3, 1, Params { rules: RULES, ..fast_blocks() }));
     nodes.iter_mut().for_each(|node| node.ready(3));
     let home = &nodes[0];

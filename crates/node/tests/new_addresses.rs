@@ -35,7 +35,8 @@ fn nodes_that_all_get_new_addresses_find_each_other_while_they_run_and_after_a_r
     until_parties(&mut nodes, 2);
 
     address(&machines, 2);
-    until_parties(&mut nodes, 1);
+    // Only a new connection can bring a later block of the validator to the other node.
+    nodes[1].until_height(nodes[0].height() + 2);
     until_parties(&mut nodes, 2);
 
     nodes.into_iter().for_each(|node| drop(node.stop()));

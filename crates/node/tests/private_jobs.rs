@@ -5,7 +5,7 @@ use crate::test_network::{
     api_client::ApiClient,
     fast_blocks, found, inputs,
     planted::{Planted, recording},
-    polity, probe_config, program, until,
+    polity, probe_config, program, until, until_in_job,
 };
 use api::{
     DisputeState,
@@ -161,7 +161,7 @@ fn nothing_of_a_private_job_or_a_dataset_reaches_other_owners() {
         .cid(body.table.with_private(None).cid());
 
     // Differing replicas leave no result, and no dispute.
-    let differing = run(&home, &["--owner", "owner 4", "--array", "40", "-o", "differing"]);
+    let differing = run(&home, &["--owner", "owner 4", "--array", "6", "-o", "differing"]);
     let unsettled = api.receipt(api.jobs()[0].job).body.unsettled;
     assert!(!unsettled.is_empty() && unsettled.iter().all(|(_, why)| *why == NotAgreed::Dissent));
     assert_ne!(differing.code, Some(0));
@@ -283,9 +283,9 @@ fn refuses_bad_options(home: &Node) {
 fn cancels_a_job_whose_results_never_arrive(home: &Node) {
     let (api, liar) = (ApiClient::of(&home.data), node_key(4).public().to_string());
     let alone =
-        ["--owner", "owner 4", "--node", &liar, "--verify", "single", "--array", "40", "--detach"];
+        ["--owner", "owner 4", "--node", &liar, "--verify", "single", "--array", "6", "--detach"];
     let job = run(home, &alone).ok().out.trim().parse().unwrap();
-    until("the receipt to wait", || {
+    until_in_job(&api, job, "the receipt to wait", || {
         api.job(job).troubles.into_iter().find(|it| it.reason.contains("has not arrived"))
     });
     home.polity(&["job", "cancel", "last"]).ok();

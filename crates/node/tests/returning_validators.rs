@@ -32,7 +32,8 @@ fn found_with_few_kept_blocks(dir: &Path, count: u8, params: Params) -> Vec<Path
 /// Waits until a node has this many new blocks; returns the height.
 fn grow(node: &Node, blocks: u64) -> u64 {
     let height = node.height() + blocks;
-    until("more blocks", || (node.height() >= height).then_some(height))
+    node.until_height(height);
+    height
 }
 
 /// Waits until the last node has the blocks of the others, and checks that it votes: one of the

@@ -141,7 +141,8 @@ fn a_liar_is_quarantined_observed_released_and_banned_and_each_step_is_explained
         let all = home.polity(&["node", "list", "--json"]).ok().json();
         all.as_array().unwrap().iter().all(|it| it["barred_until"].is_null()).then_some(())
     });
-    inputs(dir, 24);
+    // With this many tasks, the draws miss an owner less than once in a billion runs.
+    inputs(dir, 32);
     assert!(sweep(dir, &home).iter().any(|skip| skip.node == key(104)));
     assert_eq!(assess(&home, 4).strikes, 3);
 
@@ -156,7 +157,8 @@ fn a_liar_is_quarantined_observed_released_and_banned_and_each_step_is_explained
 fn opinions_travel_and_a_blocked_owner_gets_no_work_from_any_of_my_machines() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    inputs(dir, 32);
+    // With this many tasks, the draws miss an owner less than once in a billion runs.
+    inputs(dir, 40);
     let nodes = start(dir, "");
     let (home, blocked) = (&nodes[0], &nodes[3]);
     check_opinions(&nodes);

@@ -3,7 +3,7 @@
 use crate::test_network;
 
 use std::{fs, path::Path};
-use test_network::{Node, fast_blocks, found, inputs, polity, program, until, up_all};
+use test_network::{Node, found, inputs, nonstop_blocks, polity, program, until, up_all, watch};
 
 fn run(dir: &Path, home: &str, out: &str) {
     let args = [
@@ -30,7 +30,7 @@ fn one_of_four_validators_is_killed_and_returns_and_a_follower_has_the_same_chai
     program(dir);
     inputs(dir, 6);
     // The node of the fifth founder does not vote.
-    let homes = found(dir, 5, 4, fast_blocks());
+    let homes = found(dir, 5, 4, nonstop_blocks());
     let mut nodes = up_all(dir, &homes);
     nodes.iter_mut().for_each(|node| node.ready(5));
     run(dir, "owner-1", "before");
@@ -39,7 +39,7 @@ fn one_of_four_validators_is_killed_and_returns_and_a_follower_has_the_same_chai
     let dead = nodes.remove(3).kill();
     run(dir, "owner-1", "without");
     run(dir, "owner-5", "by-follower");
-    until("200 blocks", || (nodes[0].height() >= behind + 200).then_some(()));
+    nodes[0].until_height(behind + 200);
 
     let mut back = Node::up(&dead, &[], None);
     back.ready(5);
@@ -50,6 +50,7 @@ fn one_of_four_validators_is_killed_and_returns_and_a_follower_has_the_same_chai
     // The follower and the validators have the same blocks. (Each node has a certificate of a
     // quorum, but not of the same one.)
     let follower = &nodes[3];
+    follower.until_height(target);
     for height in [1, behind, target] {
         let text = height.to_string();
         let block_of = |node: &Node| {
@@ -67,7 +68,7 @@ fn a_killed_home_finishes_its_jobs_and_a_validator_without_its_votes_stays_out()
     let dir = dir.path();
     program(dir);
     inputs(dir, 40);
-    let homes = found(dir, 4, 4, fast_blocks());
+    let homes = found(dir, 4, 4, nonstop_blocks());
     let mut nodes = up_all(dir, &homes);
     nodes.iter_mut().for_each(|node| node.ready(4));
     let args = [
@@ -89,11 +90,13 @@ fn a_killed_home_finishes_its_jobs_and_a_validator_without_its_votes_stays_out()
         .stderr(fs::File::create(dir.join("client.log")).unwrap())
         .spawn();
     let mut client = client.unwrap();
+    let watched = watch(&client, "polity run");
     let job = until("the job to be admitted", || {
         let output = nodes[0].polity(&["job", "list", "--json"]);
         let list: serde_json::Value = serde_json::from_str(&output.out).ok()?;
         Some(list.as_array()?.first()?["job"].as_str()?.to_string())
     });
+    drop(watched);
     let home = nodes.remove(0).kill();
     let mut back = Node::up(&home, &[], None);
     back.ready(4);

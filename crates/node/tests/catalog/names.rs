@@ -23,6 +23,8 @@ fn a_name_reaches_other_owners_and_stands_for_its_content() {
     network.kill(0);
     network.restart(0);
     network.node(1).ready(2);
+    known(network.node(1), "owner 1/weather/2013");
+    known(network.node(1), "owner 1/copy@1.2.0");
     assert_eq!(
         known(network.node(1), "owner 1/copy@2")["entry"]["reference"],
         "owner 1/copy@2.0.0"

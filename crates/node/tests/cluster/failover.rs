@@ -39,10 +39,11 @@ fn a_job_of_ten_thousand_tasks_survives_its_leader_and_a_partition() {
     let before = cluster.settled(1, &job);
     cluster.wait_for_settled(1, &job, (before + 500).min(u64::from(TASKS)));
     cluster.start(0, &dead);
-    let term = cluster.status(1)["term"].clone();
+    let term = cluster.status(1)["term"].as_u64().unwrap();
     until("the dead machine to be current", || {
         let status = cluster.status(0);
-        (status["term"] == term && status["leader"].is_string()).then_some(())
+        // A busy machine can cause another election.
+        (status["term"].as_u64()? >= term && status["leader"].is_string()).then_some(())
     });
 
     // Another machine is disconnected; its decisions alone have no effect.

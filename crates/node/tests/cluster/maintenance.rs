@@ -1,6 +1,9 @@
 //! Machines are drained, restarted, added and removed while jobs run.
 
-use super::test_cluster::{Location, TestCluster};
+use super::{
+    test_cluster::{Location, TestCluster},
+    test_network::until,
+};
 
 #[test]
 fn no_task_is_lost_or_repeated_in_a_rolling_restart_or_when_members_change() {
@@ -11,13 +14,12 @@ fn no_task_is_lost_or_repeated_in_a_rolling_restart_or_when_members_change() {
         let other = (n + 1) % 3;
         jobs.push((cluster.submit(other, 200), 200));
         cluster.node(n).polity(&["node", "drain", "--reason", "a newer version"]).ok();
-        let status = cluster.status(other);
-        let cordons = status["members"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|member| member["cordon"] == "a newer version");
-        assert_eq!(cordons.count(), 1);
+        until("another machine to know of exactly this cordon", || {
+            let status = cluster.status(other);
+            let members = status["members"].as_array().unwrap();
+            let cordons = members.iter().filter(|member| member["cordon"] == "a newer version");
+            (cordons.count() == 1).then_some(())
+        });
         let data = cluster.machines[n].take().unwrap().stop();
         cluster.leader();
         cluster.start(n, &data);

@@ -3,8 +3,9 @@
 
 use super::{
     test_cluster::{Location, TestCluster},
-    test_network::{Node, polity, until},
+    test_network::{Node, api_client::ApiClient, polity, until},
 };
+use api::request::list::PauseJob;
 use std::path::Path;
 
 /// Number of tasks of the running job.
@@ -82,8 +83,11 @@ fn a_new_machine_continues_from_a_backup_when_all_others_are_lost() {
         cluster.node(n).polity(&["node", "cordon", "--reason", "only the other owner works"]).ok();
     }
     let job = cluster.submit(0, TASKS);
-    cluster.wait_for_settled(0, &job, 100);
-    cluster.node(0).polity(&["job", "pause", &job]).ok();
+    // Polling and starting a command could take longer than the rest of the job.
+    let client = ApiClient::of(&cluster.node(0).data);
+    let id = job.parse().unwrap();
+    client.until_final(id, 100);
+    client.call(PauseJob { job: id }).unwrap();
     let backup = text(&dir.path().join("home.backup"));
     cluster.node(1).polity(&["cluster", "backup", "-o", &backup]).ok();
     // The job continues after the backup.

@@ -2,8 +2,9 @@
 
 use super::test_network::{
     NOTHING, Node, POLITY, fast_blocks, found_at, free_address, free_port,
-    namespace::CommandPrefix, polity, until,
+    namespace::CommandPrefix, polity, signal, until,
 };
+use rustix::process::Signal;
 use serde_json::Value;
 use std::{
     fs,
@@ -66,7 +67,7 @@ impl TestCluster {
 
     /// Kills the validator, as a power failure would, and starts it again.
     pub(crate) fn kill_and_start_validator(&mut self, prefix: &CommandPrefix) {
-        CommandPrefix::default().shell(&format!("kill -9 {}", self.validator.pid()));
+        signal(self.validator.pid(), Signal::KILL);
         until("the validator to end", || self.validator.is_over().then_some(()));
         self.validator = Node::up_with(prefix, &self.validator.data, &[], None);
         self.validator.ready(2);
@@ -208,7 +209,7 @@ impl TestCluster {
     pub(crate) fn make_leader(&mut self, n: usize) {
         let key = self.key(n);
         self.node(n).polity(&["cluster", "transfer", &key]).ok();
-        assert_eq!(self.leader(), n);
+        until(&format!("machine {n} to lead"), || (self.leader() == n).then_some(()));
     }
 
     /// Submits a job without waiting for its end; returns the job.
@@ -221,16 +222,22 @@ impl TestCluster {
 
     /// The number of final tasks of a job, as a machine reports it.
     pub(crate) fn settled(&mut self, n: usize, job: &str) -> u64 {
+        self.summary(n, job).map_or(0, |summary| summary["settled"].as_u64().unwrap())
+    }
+
+    fn summary(&mut self, n: usize, job: &str) -> Option<Value> {
         let list = self.node(n).polity(&["job", "list", "--json"]).ok().json();
         let all = list.as_array().expect("a list");
-        let of_job = all.iter().find(|summary| summary["job"] == job);
-        of_job.and_then(|summary| summary["settled"].as_u64()).unwrap_or(0)
+        all.iter().find(|summary| summary["job"] == job).cloned()
     }
 
     /// Waits until a job has at least this many final tasks.
     pub(crate) fn wait_for_settled(&mut self, n: usize, job: &str, tasks: u64) {
         until(&format!("{tasks} final tasks of {job}"), || {
-            (self.settled(n, job) >= tasks).then_some(())
+            let summary = self.summary(n, job)?;
+            let is_enough = summary["settled"].as_u64()? >= tasks;
+            assert!(is_enough || summary["state"] != "finished", "the job has ended: {summary}");
+            is_enough.then_some(())
         });
     }
 

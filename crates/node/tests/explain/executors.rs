@@ -9,6 +9,11 @@ use identity::Digest;
 use protocol::Params;
 use std::{fs, path::Path};
 
+/// With these settings a home keeps a job open after its executors have given no result.
+pub(crate) const RETRY_LATE: &str = "work.retry_ms = 600000";
+/// With these it ends such a job at once.
+const RETRY_SOON: &str = "work.retry_ms = 10";
+
 /// Starts the nodes of two owners; the first one is the validator.
 pub(crate) fn start_two(dir: &Path, params: Params, settings: [&str; 2]) -> Vec<Node> {
     let homes = found(dir, 2, 1, params);
@@ -81,34 +86,36 @@ fn an_executor_that_is_busy_with_other_jobs_is_named() {
 #[test]
 fn an_invalid_program_is_reported_during_and_after_the_job() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two(dir.path(), fast_blocks(), ["", ""]);
-    let program = b"#!/bin/sh".to_vec();
-    let job = Order { program, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
+    let nodes = start_two(dir.path(), fast_blocks(), [RETRY_LATE, RETRY_SOON]);
+    let order = || Order { program: b"#!/bin/sh".to_vec(), ..Order::of(NOTHING, "2of2") };
+    let job = order().submit(&nodes[0]);
     let facts = ["(owner owner 1)", "(owner owner 2)", "it cannot run this kind of program"];
     until_explained(&nodes[0], job, &facts, "wasm32-wasip1");
     let final_facts =
         ["Finished: 0 of 1 task final, 1 not agreed.", facts[2], "too few nodes could"];
-    until_explained(&nodes[0], job, &final_facts, "wasm32-wasip1");
+    let job = order().submit(&nodes[1]);
+    until_explained(&nodes[1], job, &final_facts, "wasm32-wasip1");
 }
 
 #[test]
 fn an_order_for_another_engine_names_the_engine_and_the_nodes_that_have_it() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = start_two(dir.path(), fast_blocks(), ["", ""]);
-    let engine = Digest([9; 32]);
-    let job = Order { engine, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
+    let nodes = start_two(dir.path(), fast_blocks(), [RETRY_LATE, RETRY_SOON]);
+    let order = || Order { engine: Digest([9; 32]), ..Order::of(NOTHING, "2of2") };
+    let job = order().submit(&nodes[0]);
     let facts =
         ["another version of Polity's engine (…", "Of 1 other node whose version is known, 0 can"];
     until_explained(&nodes[0], job, &facts, "submit it again with this version");
     let final_facts =
         ["it has another version of the engine than the job needs", "too few nodes could run it"];
-    until_explained(&nodes[0], job, &final_facts, "polity doctor");
+    let job = order().submit(&nodes[1]);
+    until_explained(&nodes[1], job, &final_facts, "polity doctor");
 }
 
 #[test]
 fn a_home_names_its_lost_objects_and_the_receipt_that_it_cannot_write() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_two(dir.path(), fast_blocks(), ["", ""]);
+    let mut nodes = start_two(dir.path(), fast_blocks(), [RETRY_LATE, ""]);
     let other = nodes.remove(1).kill();
     let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
     until_explained(&nodes[0], job, &["Not connected: owner 2."], "polity up");
@@ -120,6 +127,7 @@ fn a_home_names_its_lost_objects_and_the_receipt_that_it_cannot_write() {
     let facts =
         ["it could not fetch the program or an input", "This node no longer has the program"];
     until_explained(&back, job, &facts, "submit it again with all its files");
+    back.polity(&["job", "cancel", &job.to_string()]).ok();
     let receipt_facts = ["the receipt is being written", " failed: its task table "];
     until_explained(&back, job, &receipt_facts, "polity doctor");
 }

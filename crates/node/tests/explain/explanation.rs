@@ -1,6 +1,6 @@
 //! Reads the output of `polity job explain`.
 
-use super::test_network::{Node, until};
+use super::test_network::{Node, api_client::ApiClient, until_in_job};
 use protocol::JobId;
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ pub(crate) fn explain(home: &Node, job: JobId) -> Explanation {
 #[track_caller]
 pub(crate) fn until_explained(home: &Node, job: JobId, facts: &[&str], next: &str) -> String {
     let mut last = String::new();
-    let found = until(&format!("{facts:?}"), || {
+    let found = until_in_job(&ApiClient::of(&home.data), job, &format!("{facts:?}"), || {
         let Explanation { text, next: advice } = explain(home, job);
         if text != last {
             // The test framework shows this output if the test fails.

@@ -2,15 +2,16 @@
 
 use super::{
     explanation::{explain, until_explained},
-    order::{Order, counting},
-    test_network::{NOTHING, Node, fast_blocks, found, until, until_parties, up_all},
+    order::Order,
+    test_network::{NOTHING, Node, fast_blocks, found, signal, until, until_parties, up_all},
 };
 use protocol::{Params, Placement, RULES};
+use rustix::process::Signal;
 use std::{
     fs,
     io::{BufRead, BufReader},
     path::Path,
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 /// Starts four validators and kills two of them, so that the ledger cannot grow.
@@ -66,11 +67,7 @@ fn commands_that_wait_for_a_stalled_ledger_say_so_and_status_shows_it() {
     nodes[0].polity(&["grant", &holder, "--may", "run"]).ok();
     let stands = || nodes[0].polity(&["status", "--json"]).ok().json()["ledger_stands"] == true;
     // A frozen validator stays connected for a while.
-    let signal = |name: &str| {
-        let line = format!("kill -{name} {}", nodes[1].pid());
-        assert!(Command::new("sh").args(["-c", &line]).status().unwrap().success());
-    };
-    signal("STOP");
+    signal(nodes[1].pid(), Signal::STOP);
     let commands = [
         &["grant", "revoke", &holder][..],
         &["edge", "add", &device],
@@ -85,7 +82,7 @@ fn commands_that_wait_for_a_stalled_ledger_say_so_and_status_shows_it() {
     }
     let status = nodes[0].polity(&["status"]).ok().out;
     assert!(stands() && status.contains("the ledger "), "{status}");
-    signal("CONT");
+    signal(nodes[1].pid(), Signal::CONT);
     for child in waiting {
         let output = child.wait_with_output().unwrap();
         assert!(output.status.success(), "{output:?}");
@@ -96,17 +93,16 @@ fn commands_that_wait_for_a_stalled_ledger_say_so_and_status_shows_it() {
 #[test]
 fn an_open_dispute_tells_the_number_of_rulings_and_the_deadline() {
     let dir = tempfile::tempdir().unwrap();
-    let homes = found(dir.path(), 3, 3, Params { demonstration: true, ..fast_blocks() });
+    let homes = found(dir.path(), 4, 4, Params { demonstration: true, ..fast_blocks() });
     fs::write(homes[2].join("config.toml"), "misbehave = \"wrong-result\"\n").unwrap();
-    let mut nodes = up_all(dir.path(), &homes);
+    // The liar also rules wrongly, so the dispute stays open while the fourth validator is away.
+    let mut nodes = up_all(dir.path(), &homes[..3]);
     nodes.iter_mut().for_each(|node| node.ready(3));
-    // The wrong outcomes are in a third of the tasks, and running one again takes a while.
-    let tasks = 16;
-    let job = Order { tasks, ..Order::of(&counting(30), "3of3") }.submit(&nodes[0]);
+    let job = Order::of(NOTHING, "3of3").submit(&nodes[0]);
     let facts = [
         "Nodes gave different results. The validators have been running the task again since block \
          ",
-        " of 3 have a result, and 3 must get the same one by ",
+        ": 3 of 4 have a result, and 3 must get the same one by ",
         "Z.",
     ];
     until_explained(&nodes[0], job, &facts, "polity ledger disputes");

@@ -1,6 +1,7 @@
 //! Jobs that are stuck because of a machine: a full disk, or a node that is not admitted.
 
 use super::{
+    executors::RETRY_LATE,
     explanation::until_explained,
     order::{Order, RANDOM},
     test_network::{
@@ -20,6 +21,7 @@ fn an_executor_whose_disk_is_full_is_named_and_its_doctor_says_so() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let homes = found(dir, 2, 1, fast_blocks());
+    fs::write(homes[0].join("config.toml"), RETRY_LATE).unwrap();
     fs::write(homes[1].join("config.toml"), SETTINGS).unwrap();
     let namespace = Namespace::disk(&homes[1], DISK_MIB);
     let genesis = dir.join("genesis.polity");

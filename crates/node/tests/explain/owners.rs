@@ -49,8 +49,7 @@ fn a_sanctioned_owner_is_named_with_the_end_of_the_sanction() {
     // lies.
     let waiting_job = Order::of(NOTHING, "3of3").submit(&nodes[0]);
     until_explained(&nodes[0], waiting_job, &["Not connected: owner 2."], "polity up");
-    let tasks = 40;
-    Order { tasks, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
+    Order::of(NOTHING, "2of2").submit(&nodes[0]);
     let facts =
         ["only owner 1 is connected", "Not connected: owner 2.", "owner 3 gets no tasks until "];
     until_explained(&nodes[0], waiting_job, &facts, "polity up");

@@ -1,7 +1,7 @@
 //! The description of a job, and the output of its tasks.
 
 use super::test_network::{
-    POLITY, api_client::metrics, fast_blocks, found, inputs, program, until, up_all,
+    POLITY, api_client::metrics, fast_blocks, found, inputs, program, until, up_all, watch,
 };
 use std::{
     io::{BufRead, BufReader},
@@ -22,6 +22,7 @@ fn a_job_description_fits_a_terminal_and_logs_are_complete_during_and_after_the_
     let mut client = Command::new(POLITY);
     client.args(run).args(["--verify", "2of2"]).arg("--data").arg(&home.data).current_dir(dir);
     let mut client = client.stderr(Stdio::null()).spawn().unwrap();
+    let _watched = watch(&client, "polity run");
     let job = until("the job to be admitted", || {
         let list = home.polity(&["job", "list", "--json"]).ok().json();
         Some(list.as_array()?.first()?["job"].as_str()?.to_string())

@@ -167,13 +167,7 @@ fn a_job_survives_a_kill_of_its_home_and_its_results_are_reused() {
     let next = Sweep::new(&home.data, &echo, 2, 2);
     next.submit(&home.data, &[sweep.id()]).unwrap();
 
-    let mut count = 0;
-    home.api_client().events_until(sweep.id(), |event| {
-        if let JobEvent::Final { tasks, .. } = event {
-            count += tasks.len();
-        }
-        count >= MIDDLE
-    });
+    home.api_client().until_final(sweep.id(), MIDDLE);
     let detail = home.api_client().job(next.id());
     assert_eq!((detail.after, detail.drawn), (vec![sweep.id()], None));
     let held = format!("held until job {} has succeeded", sweep.id());

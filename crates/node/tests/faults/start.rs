@@ -1,6 +1,6 @@
 //! A node that starts slowly executes the tasks that it is given meanwhile.
 
-use super::test_network::{Node, fast_blocks, found, inputs, polity, program, until};
+use super::test_network::{Node, fast_blocks, found, inputs, polity, program, until, watch};
 use std::{
     fs::File,
     process::{Command, Stdio},
@@ -43,6 +43,7 @@ fn a_worker_executes_tasks_that_it_was_given_during_its_start() {
         .stderr(File::create(&log).unwrap())
         .spawn()
         .unwrap();
+    let _watched = watch(&client, "polity run");
     until("both nodes to be asked", || {
         let list = home.polity(&["job", "list", "--json"]).ok().json();
         let job = list.as_array()?.first()?["job"].as_str()?.to_string();

@@ -1,6 +1,8 @@
 //! Uses `polity kv` as scripts do, with a real node: values, commits, watches and locks.
 
 use super::new_user::{Newcomer, POLITY};
+use crate::test_network::signal;
+use rustix::process::Signal;
 use std::{
     fs,
     io::{BufRead, BufReader, Read, Write},
@@ -73,8 +75,7 @@ fn scripts_share_values_and_take_turns() {
     first.wait_with_output().unwrap();
     assert!(next_line(&mut second.stdout).parse::<u64>().unwrap() > first_fence);
     ends_with(4, &user, &format!("set run/job 1 --fence {first_fence}"));
-    let terminate = format!("kill {}", second.id());
-    assert!(user.command("sh").args(["-c", &terminate]).status().unwrap().success());
+    signal(second.id(), Signal::TERM);
     assert_eq!(second.wait_with_output().unwrap().status.code(), Some(7));
 
     // The lock is free again, and a command can read the terminal that `script` creates.

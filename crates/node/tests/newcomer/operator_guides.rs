@@ -14,8 +14,9 @@ use super::{
 };
 use crate::{
     long_lived::measured_boot::software_tpm::SoftwareTpm,
-    test_network::{MAX_WAIT, free_port, until},
+    test_network::{MAX_WAIT, free_port, signal, until},
 };
+use rustix::process::Signal;
 use std::{
     collections::BTreeMap,
     env,
@@ -156,9 +157,7 @@ impl Machines {
             fits.then_some(())
         });
         if expected.last().is_some_and(|line| line == "^C") {
-            let mut interrupt = Command::new("sh");
-            interrupt.arg("-c").arg(format!("kill -INT {}", node.id()));
-            assert!(interrupt.status().unwrap().success());
+            signal(node.id(), Signal::INT);
             node.wait().unwrap();
         }
     }

@@ -3,9 +3,10 @@
 use super::{assert_same, describe_tree, one_node, shell, unlock, write_tree};
 use crate::{
     storage::{TestNetwork, random_bytes},
-    test_network::{CommandOutput, POLITY, namespace::Namespace, until},
+    test_network::{CommandOutput, POLITY, namespace::Namespace, signal, until, watch},
 };
 use age::secrecy::ExposeSecret;
+use rustix::process::Signal;
 use std::{fs, os::unix::fs::FileExt, process::Stdio};
 
 #[test]
@@ -151,8 +152,9 @@ fn the_second_command_runs_whatever_happens_and_a_failure_leaves_no_snapshot() {
         network.node(0).command(&[&after[..], &["--stdin", "--before", "touch began"]].concat());
     let mut waiting = waiting.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let _open = waiting.stdin.take();
+    let _watched = watch(&waiting, "polity snapshot");
     until("the first command", || dir.join("began").exists().then_some(()));
-    shell(&dir, &format!("kill -TERM {}", waiting.id()));
+    signal(waiting.id(), Signal::TERM);
     assert_eq!(waiting.wait().unwrap().code(), Some(130));
     // The signal comes while the first command runs.
     let before = [

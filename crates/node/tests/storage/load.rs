@@ -82,7 +82,12 @@ impl Load {
 
     /// Reads random objects for as long as others are written, and some more times.
     fn read(&self, node: usize) {
-        until("the first object", || (!self.known().is_empty()).then_some(()));
+        until("the first object", || {
+            let is_over = self.is_over.load(Ordering::SeqCst);
+            let object = self.known().pop();
+            assert!(object.is_some() || !is_over, "the writer has failed");
+            object
+        });
         let (mut reads, mut afterwards) = (0, 0);
         while afterwards < READS {
             afterwards += usize::from(self.is_over.load(Ordering::SeqCst));

@@ -1,7 +1,10 @@
 //! Rules and code that change while lines keep coming.
 
 use super::flow_client::{FlowClient, stage, written};
-use crate::{background_node::Machine, test_network::until};
+use crate::{
+    background_node::Machine,
+    test_network::{SetOnDrop, until},
+};
 use serde_json::Value;
 use std::{
     fs,
@@ -39,6 +42,7 @@ fn rules_and_code_change_while_lines_flow_and_trace_names_the_first_line_of_each
     let flow = FlowClient::start(&machine, FILE);
     let is_done = AtomicBool::new(false);
     let sent = thread::scope(|scope| {
+        let sending = SetOnDrop(&is_done);
         let sender = scope.spawn(|| {
             let flow = FlowClient::of(&machine.embedded());
             let numbers = (1..=LINES).take_while(|_| !is_done.load(Ordering::Relaxed));
@@ -61,7 +65,7 @@ fn rules_and_code_change_while_lines_flow_and_trace_names_the_first_line_of_each
         change("stream swap test --stage count");
         has("counts", "third");
         has("alarms", "new");
-        is_done.store(true, Ordering::Relaxed);
+        drop(sending);
         sender.join().unwrap()
     });
     flow.finish();

@@ -2,8 +2,9 @@
 
 use crate::{
     background_node::Machine,
-    test_network::{CommandOutput, POLITY, until},
+    test_network::{CommandOutput, POLITY, signal, until},
 };
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::{
     env, fs,
@@ -69,9 +70,7 @@ fn end_of(mut child: Child) -> CommandOutput {
 }
 
 fn interrupt(child: Child) -> CommandOutput {
-    assert!(
-        Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success()
-    );
+    signal(child.id(), Signal::INT);
     end_of(child)
 }
 

@@ -12,6 +12,10 @@ use std::{collections::BTreeSet, fs};
 
 const SUM: &str = "run = 'aggregate', in = 'in', with = { compute = ['sum(n)'] }";
 
+/// The liar gets a quarter of the tasks and lies about every third one. The draws miss it in this
+/// many steps less than once in a billion runs.
+const MAX_STEPS: u64 = 300;
+
 /// The running sums of these numbers, as the stage `aggregate` prints them.
 fn sums(values: impl IntoIterator<Item = u64>) -> String {
     let sums = values.into_iter().scan(0, |sum, n| {
@@ -73,12 +77,25 @@ fn the_early_result_of_a_liar_reaches_the_sink_and_is_corrected_and_the_liar_is_
     let mut sent = 0;
     let has_lie = || read("log").lines().any(|line| !line.starts_with('{'));
     let mut sanctioned = BTreeSet::new();
-    until("a lie in the sink, and its sanction", || {
-        sent += 1;
-        flow.send(&numbers([sent]));
+    let mut has_sanction = || {
         let sanctions = flow.0.call(ListSanctions {}).unwrap();
         sanctioned.extend(sanctions.iter().map(|info| info.sanction.owner));
-        (has_lie() && !sanctioned.is_empty()).then_some(())
+        !sanctioned.is_empty()
+    };
+    while !has_lie() {
+        sent += 1;
+        assert!(sent <= MAX_STEPS, "no lie has reached the sink");
+        flow.send(&numbers([sent]));
+        until("the step", || {
+            has_sanction();
+            (stream(&flow.info(), "sum").lines >= sent || has_lie()).then_some(())
+        });
+    }
+    // A sanction is short. If the test misses one, more lines cause the next.
+    until("a sanction", || {
+        sent += 1;
+        flow.send(&numbers([sent]));
+        has_sanction().then_some(())
     });
     let info = flow.finish();
     assert!(stream(&info, "sum").corrections > 0);

@@ -77,6 +77,7 @@ fn orders_are_renewed_and_without_the_key_the_flow_halts_and_loses_nothing() {
         sent += 1;
         (orders().len() >= 2).then_some(())
     });
+    flow.until_lines("all", sent);
 
     let (key, away) = (machine.embedded().join("owner.key"), machine.path("owner.key"));
     fs::rename(&key, &away).unwrap();

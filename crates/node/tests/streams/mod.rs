@@ -14,3 +14,5 @@ mod nginx;
 #[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
 pub(crate) mod postgres;
 mod sinks;
+
+use crate::test_network::ports;

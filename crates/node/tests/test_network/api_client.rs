@@ -173,6 +173,18 @@ impl ApiClient {
         })
     }
 
+    /// Returns as soon as a job has at least this many final tasks.
+    pub(crate) fn until_final(&self, job: JobId, wanted: usize) {
+        let mut count = 0;
+        self.events_until(job, |event| {
+            if let JobEvent::Final { tasks, .. } = event {
+                count += tasks.len();
+            }
+            count >= wanted
+        });
+        assert!(count >= wanted, "the job ended with {count} final tasks");
+    }
+
     /// The locations of known results.
     pub(crate) fn known_results(&self, keys: &[TaskKey]) -> Vec<Option<KnownTask>> {
         self.wait_for(self.client.known(keys.to_vec()))

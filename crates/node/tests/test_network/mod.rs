@@ -7,32 +7,40 @@ pub(crate) mod grpc_tools;
 pub(crate) mod namespace;
 pub(crate) mod nat_network;
 pub(crate) mod planted;
+#[path = "../../../dataflow/tests/connectors/servers/ports.rs"]
+pub(crate) mod ports;
 pub(crate) mod split_network;
 pub(crate) mod star_network;
+mod wait;
+
+pub(crate) use ports::free_port;
+pub(crate) use wait::{MAX_WAIT, Watched, until, until_in_job, watch};
 
 use identity::{NetworkId, SecretKey, Signed};
 use namespace::CommandPrefix;
 use protocol::{Founder, Genesis, Params, Time};
+use rustix::process::{Pid, Signal, kill_process};
 use std::{
     env,
     fs::{self, File},
     io::Write,
-    net::{SocketAddr, TcpListener, UdpSocket},
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Output, Stdio},
-    sync::atomic::{AtomicBool, AtomicU32, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 /// The binary under test.
 pub(crate) const POLITY: &str = env!("CARGO_BIN_EXE_polity");
-/// How long a test waits for anything before it fails: a guard, not a measure.
-pub(crate) const MAX_WAIT: Duration = Duration::from_secs(120);
-const MIN_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_millis(300);
 /// Lines of each node's log that a failed test shows.
 const LOG_LINES: usize = 40;
+/// Even a slow machine makes this many blocks within [`MAX_WAIT`].
+const BLOCKS_PER_WAIT: u64 = 20;
 
 /// A program that ends at once with exit code 0.
 pub(crate) const NOTHING: &str =
@@ -107,19 +115,10 @@ pub(crate) fn polity(dir: &Path, args: &[&str]) -> CommandOutput {
     Command::new(POLITY).args(args).current_dir(dir).output().unwrap().into()
 }
 
-/// Waits until `probe` returns a value.
+/// Sends a signal to a process that the test has started.
 #[track_caller]
-pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = probe() {
-            return found;
-        }
-        let waited = start.elapsed();
-        assert!(waited < MAX_WAIT, "waited too long for {what}");
-        // The pause grows with the wait: most probes start a process, which slows the nodes.
-        thread::sleep((waited / 8).clamp(MIN_PAUSE, MAX_PAUSE));
-    }
+pub(crate) fn signal(pid: u32, signal: Signal) {
+    kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal).unwrap();
 }
 
 /// Waits until each node sees exactly this many parties, including its own.
@@ -147,25 +146,13 @@ pub(crate) fn free_address() -> String {
     format!("/ip4/127.0.0.1/udp/{}/quic-v1", free_port())
 }
 
-/// A port that is free for UDP and TCP, outside of the range that the system uses for outgoing
-/// connections: else another program could take the port while its node is down.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    until("a free port", || {
-        // Tests that run at the same time begin with different ports.
-        let at = std::process::id() % 1_000 * 20 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = u16::try_from(10_000 + at % 20_000).unwrap();
-        let udp = UdpSocket::bind(("127.0.0.1", port)).is_ok();
-        (udp && TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(port)
-    })
-}
-
-/// A running node. It ends with the test, because its stdin closes.
+/// A running node. It ends with the test, because its stdin closes. If it exits before, waits fail.
 pub(crate) struct Node {
     pub(crate) data: PathBuf,
     prefix: CommandPrefix,
     child: Child,
     _stdin: Option<ChildStdin>,
+    _watched: Arc<Watched>,
 }
 
 impl Node {
@@ -201,7 +188,8 @@ impl Node {
         if let Some(text) = stdin {
             pipe.write_all(text.as_bytes()).unwrap();
         }
-        Self { data: data.into(), prefix: prefix.clone(), child, _stdin: Some(pipe) }
+        let _watched = watch(&child, &format!("the node in {}", data.display()));
+        Self { data: data.into(), prefix: prefix.clone(), child, _stdin: Some(pipe), _watched }
     }
 
     /// Runs a command for this node.
@@ -255,6 +243,18 @@ impl Node {
         output.json()["height"].as_u64().unwrap_or_else(|| panic!("{}", output.out))
     }
 
+    /// Waits until the node has this block, however long that takes while its ledger grows.
+    #[track_caller]
+    pub(crate) fn until_height(&self, target: u64) {
+        let mut reached = self.height();
+        while reached < target {
+            let next = target.min(reached + BLOCKS_PER_WAIT);
+            reached = until(&format!("block {next}"), || {
+                Some(self.height()).filter(|height| *height >= next)
+            });
+        }
+    }
+
     /// Kills the node, as a power failure would, and returns its directory.
     pub(crate) fn kill(mut self) -> PathBuf {
         self.child.kill().unwrap();
@@ -271,10 +271,8 @@ impl Node {
     }
 
     /// Waits for a start that must fail, and returns the log.
-    pub(crate) fn expect_start_failure(mut self) -> String {
-        let ended = self.child.wait().unwrap();
-        assert!(!ended.success());
-        self.log()
+    pub(crate) fn expect_start_failure(self) -> String {
+        self.expect_failure(0)
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -376,9 +374,15 @@ pub(crate) fn now() -> Time {
     Time(u64::try_from(now).unwrap())
 }
 
-/// Parameters with which blocks come so often that a test can wait for many of them.
+/// Parameters with which a test can wait for the next block of an idle ledger.
 pub(crate) fn fast_blocks() -> Params {
-    Params { leader_timeout_ms: 300, heartbeat_ms: 200, ..Params::default() }
+    Params { leader_timeout_ms: 300, heartbeat_ms: 2_000, ..Params::default() }
+}
+
+/// Parameters for tests that wait for many blocks, or kill validators while they vote. Five idle
+/// nodes then keep a core busy.
+pub(crate) fn nonstop_blocks() -> Params {
+    Params { heartbeat_ms: 200, ..fast_blocks() }
 }
 
 /// Starts the nodes of a founded network.

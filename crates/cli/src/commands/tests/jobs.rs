@@ -88,8 +88,10 @@ fn without_a_running_node_the_command_fails() {
     world.data.remove_api().unwrap();
     assert_eq!(world.sweep(&["a.csv"]), Exit::NoNode);
     // A node that was killed leaves its address behind.
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    world.data.set_api(port, "token").unwrap();
+    // Nothing listens on the port of a client, and no other test can take it.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    world.data.set_api(client.local_addr().unwrap(), "token").unwrap();
     assert_eq!(world.sweep(&["a.csv"]), Exit::NoNode);
     assert!(!world.path("out").exists());
 }

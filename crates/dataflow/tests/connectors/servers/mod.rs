@@ -2,5 +2,6 @@
 
 pub(crate) mod http;
 pub(crate) mod mosquitto;
+mod ports;
 pub(crate) mod postgres;
 pub(crate) mod s3;

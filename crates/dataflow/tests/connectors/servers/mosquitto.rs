@@ -2,11 +2,11 @@
 
 #![allow(dead_code, reason = "several test programs include this file, and each uses a part")]
 
+use super::ports::free_port;
 use std::{
     ffi::OsString,
     fs,
     io::{BufRead, BufReader, Write},
-    net::TcpListener,
     path::Path,
     process::{Child, Command, Stdio},
     sync::mpsc::{self, Receiver},
@@ -52,18 +52,9 @@ impl Mosquitto {
     fn start_after(prefix: Vec<OsString>, settings: &str) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         let mut broker =
-            Self { directory, port: 0, settings: settings.into(), prefix, server: None };
-        let mut log = String::new();
-        // Another test can take a free port before the broker does.
-        for _ in 0..10 {
-            let free = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-            broker.port = free.expect("a free port").port();
-            match broker.launch() {
-                Ok(()) => return broker,
-                Err(lines) => log = lines,
-            }
-        }
-        panic!("mosquitto does not start: {log}");
+            Self { directory, port: free_port(), settings: settings.into(), prefix, server: None };
+        broker.launch().unwrap_or_else(|log| panic!("mosquitto does not start: {log}"));
+        broker
     }
 
     pub(crate) fn port(&self) -> u16 {

@@ -2,10 +2,10 @@
 
 #![allow(dead_code, reason = "several test programs include this file, and each uses a part")]
 
+use super::ports::free_port;
 use std::{
     fs::{self, File},
     io::{BufRead, BufReader, Write},
-    net::TcpListener,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -28,7 +28,7 @@ impl Postgres {
     pub(crate) fn start() -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777)).expect("chmod");
-        let mut postgres = Self { directory, port: 0, server: None };
+        let mut postgres = Self { directory, port: free_port(), server: None };
         let mut initdb = postgres.unprivileged(&program("initdb"));
         initdb.args(["-D", "data", "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync"]);
         let output = initdb.args(["-A", "trust", "--wal-segsize=1"]).output().expect("initdb runs");
@@ -36,15 +36,8 @@ impl Postgres {
         let rules = "local all all trust\nhost all postgres 127.0.0.1/32 trust\n\
                      host all all 127.0.0.1/32 scram-sha-256\n";
         fs::write(postgres.path().join("data/pg_hba.conf"), rules).expect("pg_hba.conf");
-        // Another test can take a free port before the server does.
-        for _ in 0..10 {
-            let free = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-            postgres.port = free.expect("a free port").port();
-            if postgres.launch() {
-                return postgres;
-            }
-        }
-        panic!("PostgreSQL does not start: {}", postgres.log());
+        assert!(postgres.launch(), "PostgreSQL does not start: {}", postgres.log());
+        postgres
     }
 
     pub(crate) fn port(&self) -> u16 {

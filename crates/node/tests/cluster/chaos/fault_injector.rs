@@ -3,10 +3,11 @@
 use super::{
     super::{
         test_cluster::TestCluster,
-        test_network::{POLITY, namespace::CommandPrefix, star_network::StarNetwork, until},
+        test_network::{POLITY, signal, star_network::StarNetwork, until},
     },
     machine_client::MachineClient,
 };
+use rustix::process::Signal;
 use sim::Random;
 use std::{
     collections::BTreeMap,
@@ -125,7 +126,7 @@ impl<'a> FaultInjector<'a> {
     fn begin(&mut self, fault: Fault, victim: usize) {
         match fault {
             Fault::Kill => drop(self.cluster.kill(victim)),
-            Fault::Freeze => self.signal(victim, "STOP"),
+            Fault::Freeze => signal(self.cluster.node(victim).pid(), Signal::STOP),
             Fault::Cut => self.star_network.cut(victim),
             // The request may fail, because other machines may be away.
             Fault::HandOver => drop(self.machines[victim].ask(&["cluster", "transfer"])),
@@ -139,7 +140,7 @@ impl<'a> FaultInjector<'a> {
     fn end(&mut self, fault: Fault, victim: usize) {
         match fault {
             Fault::Kill => self.start(victim),
-            Fault::Freeze => self.signal(victim, "CONT"),
+            Fault::Freeze => signal(self.cluster.node(victim).pid(), Signal::CONT),
             Fault::Cut => self.star_network.heal(victim),
             Fault::HandOver => {}
             Fault::Cordon => drop(self.machines[victim].ask(&["node", "uncordon"])),
@@ -152,10 +153,5 @@ impl<'a> FaultInjector<'a> {
 
     fn start(&mut self, victim: usize) {
         self.cluster.begin(victim, &self.machines[victim].data, &self.binaries[0]);
-    }
-
-    fn signal(&mut self, victim: usize, signal: &str) {
-        let pid = self.cluster.node(victim).pid();
-        CommandPrefix::default().shell(&format!("kill -{signal} {pid}"));
     }
 }
