@@ -108,6 +108,15 @@ impl BundleStore {
         Ok(Cid::of(Codec::Raw, &self.confirm_loss(self.archive.get(MARKER).await).await?))
     }
 
+    /// Writes and deletes a random object. Returns the CID that it would have left in a store.
+    pub async fn probe(&self) -> Result<Cid, ArchiveError> {
+        let name = record_name("probe");
+        let bytes = Bytes::from(BundleId::random().to_string());
+        self.archive.put(&name, bytes.clone()).await?;
+        self.archive.delete(&name).await?;
+        Ok(Cid::of(Codec::Raw, &bytes))
+    }
+
     /// Stores the blocks, which must match their CIDs, and reads every byte back.
     pub async fn write(&self, id: BundleId, blocks: Vec<Block>) -> Result<Bundle, ArchiveError> {
         self.require_marker().await?;

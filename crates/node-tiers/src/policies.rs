@@ -87,9 +87,9 @@ impl Tiers {
         if is_restoring || self.tiers().is_empty() {
             return Ok(MAX_PAUSE_MS);
         }
-        let mut checked = Ok(());
+        // The answers stay, for `writable_tiers` and for `polity doctor`.
         for tier in self.tiers() {
-            checked = checked.and(self.is_nested(tier).await.map(drop));
+            self.is_writable(tier).await;
         }
         self.store.save_uses().await.map_err(blob_error)?;
         match self.buckets.update_names().await {
@@ -117,7 +117,7 @@ impl Tiers {
                 self.delete_bundle(key).await?;
             }
         }
-        checked.and(result).and(recorded).and(pause_ms)
+        result.and(recorded).and(pause_ms)
     }
 
     async fn apply_policies(&self, names: &[EntryInfo], hot_roots: Vec<Cid>) -> Result<u64> {

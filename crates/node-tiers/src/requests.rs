@@ -167,11 +167,11 @@ impl Tiers {
         }
         // Only a directory can be checked before it has a marker.
         let is_directory = matches!(new.address, ArchiveAddress::Directory(_));
-        if is_directory && self.lies_in_store(tier, &new.address, &bundles).boxed().await? {
+        if is_directory && self.lies_in_store(tier, &new.address, &bundles).await? {
             return Err(nesting::refusal());
         }
         let was_in_use = bundles.claim().await.map_err(|error| tier_error(tier, &error))?;
-        if !is_directory && self.lies_in_store(tier, &new.address, &bundles).boxed().await? {
+        if !is_directory && self.lies_in_store(tier, &new.address, &bundles).await? {
             if !was_in_use {
                 bundles.release().await.map_err(|error| tier_error(tier, &error))?;
             }
@@ -200,12 +200,15 @@ impl Tiers {
             self.settings_of(tier)?;
         }
         // A tier that does not answer can still be removed, unless it has the only copy of something.
-        if !force && self.is_nested(tier).await == Ok(true) {
+        let is_nested = if force { Ok(false) } else { self.is_nested(tier).await };
+        if is_nested == Ok(true) {
             self.recall_nested(tier).boxed().await?;
         }
         let _no_eviction = self.pressure.round.lock().await;
         if let Some(bytes) = self.store.forget_tier(tier as u8, force).await.map_err(blob_error)? {
-            return Err(refused(format!("the {tier} tier has this node's only copy of {}", format_size(bytes))).next(
+            let size = format_size(bytes);
+            let cause = is_nested.err().map(|error| format!(" ({error})")).unwrap_or_default();
+            return Err(refused(format!("the {tier} tier has this node's only copy of {size}{cause}")).next(
                 "recall that content or move it to another tier, and collect garbage; or give it up with --force",
             ));
         }

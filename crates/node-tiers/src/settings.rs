@@ -1,6 +1,6 @@
 //! The tiers and policies of this node on disk, and its connections to the tiers.
 
-use crate::{Result, Tiers};
+use crate::{Result, Tiers, nesting::Trace};
 use anyhow::Context;
 use api::{
     ApiError, Code,
@@ -51,6 +51,7 @@ pub(crate) struct Connection {
     pub(crate) listed_ms: u64,
     /// Whether the tier lies in this node's own store, once that was checked.
     pub(crate) is_nested: Option<bool>,
+    pub(crate) awaited_trace: Option<Trace>,
 }
 
 pub(crate) fn read_json<T: DeserializeOwned + Default>(

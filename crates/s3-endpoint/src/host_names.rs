@@ -1,7 +1,7 @@
 //! Decides whether the host name of a request contains a bucket.
 //!
 //! `photos.lab.example/data/a` is either `a` in the bucket `data`, or `data/a` in the bucket
-//! `photos`. Both have the same signature, so only the endpoint's own names tell them apart.
+//! `photos`. Both can have the same signature, so only the endpoint's own names tell them apart.
 
 use crate::ServerConfig;
 use concurrency::lock;
@@ -72,17 +72,20 @@ impl S3Host for HostNames {
         if splits.is_empty() || self.is_domain(&host) {
             return Ok(VirtualHost::new(header));
         }
-        if let Some((bucket, _)) = splits.iter().find(|(_, server)| self.is_domain(server)) {
-            return Ok(VirtualHost::new(header).with_bucket(bucket.to_string()));
-        }
-        if self.is_own(&host) && !splits.iter().any(|(_, server)| self.is_own(server)) {
-            return Ok(VirtualHost::new(header));
+        // The longest name of the endpoint decides, so `data.s3.localhost` is not the bucket `data.s3`.
+        let is_name = |name: &str| self.is_own(name) || name.starts_with("s3.");
+        match splits.iter().find(|(_, server)| self.is_domain(server) || is_name(server)) {
+            Some((bucket, server)) if self.is_domain(server) && !self.is_own(&host) => {
+                return Ok(VirtualHost::new(header).with_bucket(bucket.to_string()));
+            }
+            None if is_name(&host) => return Ok(VirtualHost::new(header)),
+            _ => {}
         }
         Err(s3_error!(
             InvalidRequest,
-            "the host name {host} may begin with a bucket; if it does, use path-style addressing \
-             (forcePathStyle, url_style 'path'); or give the endpoint its name, without a bucket: \
-             polity s3 --domain NAME"
+            "the host name {host} may begin with a bucket; give the endpoint its name, without a \
+             bucket: polity s3 --domain NAME; or keep the bucket out of the name with path-style \
+             addressing (forcePathStyle, url_style 'path')"
         ))
     }
 }
@@ -155,7 +158,7 @@ mod tests {
         let resolver = Arc::new(SingleCertAndKey::from(key));
         let hosts = "10.0.0.1 nas.lab.example nas data.nas";
         HostNames {
-            machine: machine_names("nas", hosts, "search a.example b.example."),
+            machine: machine_names("nas", hosts, "search my-server.example b.example."),
             certificate: Some(Arc::new(ServedCertificate { resolver, latest })),
             ..HostNames::new(&["My-Server.example".into(), "proxy.localhost".into()], None)
         }
@@ -183,7 +186,7 @@ mod tests {
         let names = names();
         let hosts = "localhost:9000 10.0.0.1 [::ffff:10.0.0.1] [::1]:9000 alias NAS.local \
             nas.lab.example nas.b.example tls.lab.example:9000 my-server.example. proxy.localhost \
-            s3.localhost s3.example.org example.org host.docker.internal";
+            s3.localhost s3.example.org example.org host.docker.internal s3.lab.example.org";
         for host in hosts.split(' ') {
             assert_eq!(names.parse_host_header(host).unwrap().bucket(), None, "{host}");
         }
@@ -193,8 +196,8 @@ mod tests {
     fn a_name_that_may_have_a_bucket_is_refused_with_both_settings() {
         let names = names();
         let hosts = "data.alias b.alias data.nas data.nas.lab.example nas.other.example \
-            data.wild.example data.tls.lab.example data.example.org s3.data.example.org \
-            data.not-my-server.example";
+            data.wild.example data.tls.lab.example data.example.org data.s3.localhost \
+            data.not-my-server.example nas.my-server.example data.nas.my-server.example";
         for host in hosts.split(' ') {
             let error = names.parse_host_header(host).unwrap_err();
             let message = error.message().unwrap();

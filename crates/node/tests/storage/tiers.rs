@@ -2,7 +2,7 @@
 
 use super::{TestNetwork, listing, random_bytes};
 use crate::test_network::{
-    CommandOutput, api_client::ApiClient, fast_blocks, polity, program, until,
+    CommandOutput, POLITY, api_client::ApiClient, fast_blocks, polity, program, until,
 };
 use api::{
     buckets::{BucketChange, NewObject},
@@ -238,7 +238,12 @@ fn a_tier_in_the_nodes_own_store_is_refused() {
     assert_eq!(fs::read_dir(inner).unwrap().count(), 0);
 
     network.add_program();
+    // A copy of the marker proves nothing.
     network.ok("put cold/polity-tier");
+    network.ok("storage tier sync cold");
+    let data = network.homes[0].display();
+    let put = format!("[ $1 != put ] || '{POLITY}' put \"$name\" --data '{data}' >&2\n");
+    fs::write(network.path("tier.sh"), [include_str!("tier.sh"), &put].concat()).unwrap();
     network.fails("storage tier sync cold", "own store");
 
     let add = |S3Address { url, endpoint, access_key, .. }| {
