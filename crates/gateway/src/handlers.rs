@@ -1,18 +1,18 @@
-//! REST handlers: one for all requests of the list, and one for each event stream.
+//! The state of the REST handlers, and those that take jobs and send streams of events.
 
 use crate::{
-    body::read_whole,
     error_response::ErrorResponse,
+    listed_request::ListedRequest,
     submit::{self, SubmissionForm},
 };
 use api::{
     ApiError, Code, NodeApi, event_line, path,
-    request::{Caller, HttpRequest, Request, Scope, call_as, encode_answer, list::OrderJob},
+    request::{Caller, Request, Scope, call_as, encode_answer, list::OrderJob},
 };
 use axum::{
     Extension,
-    body::{Body, Bytes},
-    extract::{self, Path, RawPathParams, State, rejection::RawPathParamsRejection},
+    body::Body,
+    extract::{self, Path, State},
     http::header,
     response::{IntoResponse, Response},
 };
@@ -50,39 +50,6 @@ impl ApiState {
 
 pub(crate) type HandlerResult = Result<Response, ErrorResponse>;
 
-/// Answers a request of the list.
-pub(crate) async fn answer<R: Request>(
-    State(state): State<ApiState>,
-    Extension(caller): Extension<Caller>,
-    params: Result<RawPathParams, RawPathParamsRejection>,
-    request: extract::Request,
-) -> HandlerResult {
-    let params = params.map_err(|rejection| malformed(rejection.body_text()))?;
-    let values = params.iter().map(|(name, value)| (name.into(), value.into())).collect();
-    answer_with::<R>(&state, caller, values, request).await
-}
-
-/// Answers a request of the list with these values in its path.
-async fn answer_with<R: Request>(
-    state: &ApiState,
-    caller: Caller,
-    values: Vec<(String, String)>,
-    request: extract::Request,
-) -> HandlerResult {
-    // A caller without the right must not make the node read a large body.
-    caller.check_request::<R>()?;
-    let query = request.uri().query().unwrap_or_default().to_string();
-    let body = match R::METHOD {
-        "POST" => read_whole(request, R::BODY_BYTES, state.idle_timeout).await?,
-        _ => Bytes::new(),
-    };
-    let (body, content) =
-        if R::HAS_ATTACHMENT { api::request::split_attachment(body) } else { (body, Bytes::new()) };
-    let mut request: R = HttpRequest::decode(values, &query, &body)?;
-    request.attach(content);
-    respond(state, caller, request).await
-}
-
 /// Gives a request to the node, and encodes its answer.
 pub(crate) async fn respond<R: Request>(
     state: &ApiState,
@@ -103,7 +70,9 @@ pub(crate) async fn submit_job(
     let state = state.open_to_guests(&caller, Scope::Submit)?;
     let body = match submit::form(request, state.idle_timeout).await? {
         SubmissionForm::Json(request) => {
-            return answer_with::<OrderJob>(&state, caller, Vec::new(), request).await;
+            return ListedRequest::of::<OrderJob>()
+                .answer(&state, caller, Vec::new(), request)
+                .await;
         }
         SubmissionForm::Frames(body) => body,
     };

@@ -24,6 +24,7 @@ mod grpc;
 mod handlers;
 mod http2;
 pub mod ipfs;
+mod listed_request;
 mod openapi;
 mod server;
 mod storage;

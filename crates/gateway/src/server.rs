@@ -8,6 +8,7 @@ use crate::{
     grpc::Grpc,
     handlers::{self, ApiState},
     http2::{self, Peeked},
+    listed_request::ListedRequest,
     openapi, storage, tunnel, upload,
     write_timeout::WriteTimeout,
 };
@@ -21,7 +22,7 @@ use api::{
 };
 use axum::{
     Router, middleware,
-    routing::{MethodRouter, delete, get, post, put},
+    routing::{MethodRouter, get, post},
 };
 use grpc_endpoint::{Endpoint, Timeouts};
 use hyper::service::{Service, service_fn};
@@ -259,13 +260,9 @@ impl RequestVisitor for Routes {
         if (R::METHOD, R::PATH) == (OrderJob::METHOD, OrderJob::PATH) {
             return;
         }
-        let method = match R::METHOD {
-            _ if R::NAME == AppendLines::NAME => post(flow_source::append),
-            "GET" => get(handlers::answer::<R>),
-            "POST" => post(handlers::answer::<R>),
-            "PUT" => put(handlers::answer::<R>),
-            "DELETE" => delete(handlers::answer::<R>),
-            other => unreachable!("the list of requests has no method {other}"),
+        let method = match R::NAME {
+            AppendLines::NAME => post(flow_source::append),
+            _ => ListedRequest::of::<R>().route(),
         };
         self.0 = std::mem::take(&mut self.0).route(&R::PATH.concat(), method);
     }

@@ -26,6 +26,7 @@ use capabilities::Capabilities;
 use client::{data::DataDir, node::NodeOptions};
 use cluster::Cluster;
 use execution::Engine;
+use futures::future::BoxFuture;
 use gateways::Gateways;
 use ledger_role::RunningEngine;
 use network::Network;
@@ -62,6 +63,16 @@ impl Node {
     /// # Errors
     /// One clear sentence that also says what to do.
     pub async fn start(options: NodeOptions) -> anyhow::Result<Self> {
+        Self::start_boxed(options).await
+    }
+
+    /// Without the box, every program that starts a node would compile most of it again.
+    #[inline(never)]
+    fn start_boxed(options: NodeOptions) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(Self::start_parts(options))
+    }
+
+    async fn start_parts(options: NodeOptions) -> anyhow::Result<Self> {
         let startup = StartupContext::load(options)?;
         let (config, data) = (&startup.config, startup.options.data.clone());
 

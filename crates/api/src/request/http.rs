@@ -20,15 +20,16 @@ fn malformed(error: impl ToString) -> ApiError {
 }
 
 /// The fields of the path template, in braces.
-fn path_fields<R: Request>() -> impl Iterator<Item = &'static str> {
-    R::PATH[1].split('{').skip(1).filter_map(|part| part.split_once('}')).map(|(field, _)| field)
+fn path_fields(template: &str) -> impl Iterator<Item = &str> {
+    template.split('{').skip(1).filter_map(|part| part.split_once('}')).map(|(field, _)| field)
 }
 
 /// Moves the fields of the path out of the body of a POST. They are the first fields of the
 /// request. The body stays text, because a JSON value would sort the names of its objects.
-fn split_body<R: Request>(mut path: String, body: String) -> Result<(String, String), ApiError> {
+fn split_body(template: [&str; 2], body: String) -> Result<(String, String), ApiError> {
+    let mut path = template.concat();
     let mut rest = body.as_str();
-    for field in path_fields::<R>() {
+    for field in path_fields(template[1]) {
         let value = rest.get(1..).and_then(|rest| rest.strip_prefix(&format!("\"{field}\":\"")));
         let (value, after) = value.and_then(|value| value.split_once('"')).ok_or_else(|| {
             malformed(format!("{field} is not a string at the start of the request"))
@@ -61,18 +62,48 @@ fn join_body(values: &[(String, String)], body: &[u8]) -> Result<Vec<u8>, ApiErr
     Ok(whole)
 }
 
+/// Joins the values of the path and those of the query into one query.
+fn join_query(
+    (template, fields): (&str, &[&str]),
+    mut values: Vec<(String, String)>,
+    query: &str,
+) -> Result<String, ApiError> {
+    // A request without fields for the query ignores what a program appends there.
+    if fields.iter().any(|field| path_fields(template).all(|name| name != *field)) {
+        let query: Vec<(String, String)> = serde_urlencoded::from_str(query).map_err(malformed)?;
+        values.extend(query);
+    }
+    serde_urlencoded::to_string(values).map_err(malformed)
+}
+
+/// As a constant, it keeps the compiler from building both codecs for each request.
+const fn is_post<R: Request>() -> bool {
+    matches!(R::METHOD.as_bytes(), b"POST")
+}
+
 impl HttpRequest {
     pub fn encode<R: Request>(request: &R) -> Result<Self, ApiError> {
-        let method = R::METHOD;
-        let mut path = R::PATH.concat();
-        if method == "POST" {
+        if const { is_post::<R>() } {
             let body = serde_json::to_string(request).map_err(malformed)?;
-            let (path, body) = split_body::<R>(path, body)?;
-            let body = super::attachment::join(body.into(), request.attachment());
-            return Ok(Self { method, path, body });
+            Self::with_body(R::PATH, body, request.attachment())
+        } else {
+            let query = serde_urlencoded::to_string(request).map_err(malformed)?;
+            Self::with_query(R::METHOD, R::PATH, &query)
         }
-        let text = serde_urlencoded::to_string(request).map_err(malformed)?;
-        let fields: Vec<(String, String)> = serde_urlencoded::from_str(&text).map_err(malformed)?;
+    }
+
+    fn with_body(template: [&str; 2], body: String, attachment: &[u8]) -> Result<Self, ApiError> {
+        let (path, body) = split_body(template, body)?;
+        Ok(Self { method: "POST", path, body: super::attachment::join(body.into(), attachment) })
+    }
+
+    fn with_query(
+        method: &'static str,
+        template: [&str; 2],
+        query: &str,
+    ) -> Result<Self, ApiError> {
+        let mut path = template.concat();
+        let fields: Vec<(String, String)> = serde_urlencoded::from_str(query).map_err(malformed)?;
         for (name, value) in fields {
             let part = format!("{{{name}}}");
             if path.contains(&part) {
@@ -90,25 +121,16 @@ impl HttpRequest {
     /// # Errors
     /// [`Code::Malformed`] with the reason.
     pub fn decode<R: Request>(
-        mut values: Vec<(String, String)>,
+        values: Vec<(String, String)>,
         query: &str,
         body: &[u8],
     ) -> Result<R, ApiError> {
-        if R::METHOD == "POST" && values.is_empty() {
-            return read_json(body);
+        if const { is_post::<R>() } {
+            if values.is_empty() { read_json(body) } else { read_json(&join_body(&values, body)?) }
+        } else {
+            let query = join_query((R::PATH[1], R::FIELDS), values, query)?;
+            serde_urlencoded::from_str(&query).map_err(malformed)
         }
-        if R::METHOD == "POST" {
-            return read_json(&join_body(&values, body)?);
-        }
-        // A request without fields for the query ignores what a program appends there.
-        let has_query = R::FIELDS.iter().any(|field| path_fields::<R>().all(|name| name != *field));
-        if has_query {
-            let query: Vec<(String, String)> =
-                serde_urlencoded::from_str(query).map_err(malformed)?;
-            values.extend(query);
-        }
-        let text = serde_urlencoded::to_string(values).map_err(malformed)?;
-        serde_urlencoded::from_str(&text).map_err(malformed)
     }
 }
 

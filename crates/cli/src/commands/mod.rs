@@ -70,6 +70,7 @@ use client::{
     failure::Failure,
     text,
 };
+use futures::FutureExt as _;
 use std::{
     ffi::OsString,
     io::Write,
@@ -550,15 +551,16 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     }
 }
 
+/// With a boxed future, the scheduler is compiled once instead of once for each command.
 fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(command)
+    runtime.map_err(Failure::internal)?.block_on(command.boxed_local())
 }
 
 /// For commands that verify much content, which happens on further threads.
 fn block_on_several<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(command)
+    runtime.map_err(Failure::internal)?.block_on(command.boxed_local())
 }
 
 /// For commands whose threads may still wait for stdin when they are interrupted.
@@ -567,7 +569,7 @@ fn block_on_and_leave(
 ) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(Failure::internal)?;
-    let result = runtime.block_on(command);
+    let result = runtime.block_on(command.boxed_local());
     runtime.shutdown_background();
     result
 }

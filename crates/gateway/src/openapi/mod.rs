@@ -122,10 +122,22 @@ impl Operations {
 
 impl RequestVisitor for Operations {
     fn visit<R: Request>(&mut self) {
-        let RequestSchemas { request, answer } = R::schemas(&mut self.generator);
-        let request = request.to_value();
-        let path = R::PATH.concat();
+        let schemas = R::schemas(&mut self.generator);
         let media = <R::Format as Format<R::Answer>>::MEDIA;
+        self.add_request(R::NAME, (R::METHOD, R::PATH.concat()), R::FIELDS, media, schemas);
+    }
+}
+
+impl Operations {
+    fn add_request(
+        &mut self,
+        name: &str,
+        (method, path): (&str, String),
+        fields: &[&str],
+        media: &str,
+        RequestSchemas { request, answer }: RequestSchemas,
+    ) {
+        let request = request.to_value();
         let content = match answer {
             // Tools that generate clients stumble over a type whose only value is null.
             Some(schema) if schema.get("type").is_some_and(|name| name == "null") => json!({}),
@@ -133,9 +145,9 @@ impl RequestVisitor for Operations {
             None => json!({ media: {} }),
         };
         let about = request["description"].as_str().unwrap_or_default();
-        let mut operation = streams::operation(R::NAME, about, content);
-        if R::METHOD == "POST" {
-            let in_path = R::FIELDS.iter().filter(|field| path.contains(&format!("{{{field}}}")));
+        let mut operation = streams::operation(name, about, content);
+        if method == "POST" {
+            let in_path = fields.iter().filter(|field| path.contains(&format!("{{{field}}}")));
             let in_path: Vec<_> = in_path.copied().collect();
             if !in_path.is_empty() {
                 let parameters = in_path.iter().map(|field| parameter(&path, field, &request));
@@ -153,10 +165,10 @@ impl RequestVisitor for Operations {
             let content = json!({ path::JSON: { "schema": schema } });
             operation["requestBody"] = json!({ "required": true, "content": content });
         } else {
-            let parameters = R::FIELDS.iter().map(|field| parameter(&path, field, &request));
+            let parameters = fields.iter().map(|field| parameter(&path, field, &request));
             operation["parameters"] = parameters.collect();
         }
-        self.add(R::METHOD, &path, operation);
+        self.add(method, &path, operation);
     }
 }
 
