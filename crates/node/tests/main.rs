@@ -22,6 +22,7 @@ mod kv;
 mod liars;
 mod long_lived;
 mod lost_machines;
+mod main_job;
 mod manual_setup;
 mod min_trust;
 mod nat;

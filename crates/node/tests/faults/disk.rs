@@ -3,7 +3,7 @@
 use super::{
     load::assert_copied,
     test_network::{
-        Node, fast_blocks, found, inputs, namespace::Namespace, polity, program, until,
+        Node, found, inputs, namespace::Namespace, nonstop_blocks, polity, program, until,
     },
 };
 use std::{fs, path::Path};
@@ -50,7 +50,7 @@ fn test_full_disk(full: usize) {
     let dir = dir.path();
     program(dir);
     inputs(dir, 3);
-    let homes = found(dir, 5, 4, fast_blocks());
+    let homes = found(dir, 5, 4, nonstop_blocks());
     fs::write(homes[full].join("config.toml"), SETTINGS).unwrap();
     let namespace = Namespace::disk(&homes[full], DISK_MIB);
     let genesis = dir.join("genesis.polity");

@@ -5,7 +5,7 @@ use super::{
     chain_index::ChainIndex,
     load::{Ended, Load},
     test_network::{
-        MAX_WAIT, Node, api_client::ApiClient, env_number, fast_blocks, found, inputs, polity,
+        MAX_WAIT, Node, api_client::ApiClient, env_number, found, inputs, nonstop_blocks, polity,
         program, until, up_all,
     },
 };
@@ -39,7 +39,7 @@ fn any_node_may_die_at_any_moment_and_every_acknowledged_job_ends_once() {
     let dir = given_dir.as_deref().unwrap_or(temporary.path());
     program(dir);
     inputs(dir, 3);
-    let homes = found(dir, NODES, usize::from(NODES) - 1, fast_blocks());
+    let homes = found(dir, NODES, usize::from(NODES) - 1, nonstop_blocks());
     let mut nodes = up_all(dir, &homes);
     nodes.iter_mut().for_each(|node| node.ready(NODES.into()));
 

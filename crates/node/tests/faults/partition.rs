@@ -1,7 +1,7 @@
 //! A network splits into two halves, neither of which can finalise blocks alone.
 
 use super::test_network::{
-    Node, fast_blocks, found_at, inputs, program,
+    Node, found_at, inputs, nonstop_blocks, program,
     split_network::{LEFT, RIGHT, SplitNetwork},
     until, until_parties,
 };
@@ -44,7 +44,7 @@ fn halves_of_a_split_network_finalise_nothing_and_the_rejoined_network_continues
     program(dir);
     inputs(dir, 3);
     let places = [(LEFT, 4001), (LEFT, 4002), (RIGHT, 4001), (RIGHT, 4002)];
-    let homes = found_at(dir, &places, 4, fast_blocks());
+    let homes = found_at(dir, &places, 4, nonstop_blocks());
     let split_network = SplitNetwork::new();
     let genesis = dir.join("genesis.polity");
     let genesis = genesis.to_string_lossy();

@@ -1,6 +1,6 @@
 //! Exchanges blocks with a real IPFS node (Helia), over TCP and over QUIC.
 //!
-//! `cargo xtask helia` installs Helia; `cargo xtask test` does so before the tests. The two long
+//! `cargo xtask helia` installs Helia; `cargo xtask test --systems` does so before the tests. The two long
 //! exchanges run only with `cargo xtask test --peers`.
 
 mod content;

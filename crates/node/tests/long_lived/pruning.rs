@@ -15,7 +15,7 @@ fn validators_and_newcomers_need_no_deleted_block_and_no_key_votes_from_two_jour
     let params = Params {
         job_lifetime_ms: JOB_LIFETIME_MS,
         checkpoint_blocks: 16,
-        ..crate::test_network::fast_blocks()
+        ..crate::test_network::nonstop_blocks()
     };
     let mut nodes = start(dir.path(), (5, 5), params, CONFIG);
     let leaving = key(&nodes[4]);

@@ -1,6 +1,6 @@
 //! Follows the documentation for new users, on a machine where Polity was never used.
 //!
-//! `cargo xtask guests` installs the compilers that the pages use; `cargo xtask test` does so
+//! `cargo xtask guests` installs the compilers that the pages use; `cargo xtask test --systems` does so
 //! before the tests.
 
 mod data_guides;

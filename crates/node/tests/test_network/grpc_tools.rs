@@ -1,4 +1,4 @@
-//! Finds the gRPC clients that `cargo xtask test` has installed.
+//! Finds the gRPC clients that `cargo xtask` has installed.
 
 use std::path::{Path, PathBuf};
 
