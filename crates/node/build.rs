@@ -1,4 +1,4 @@
-//! Makes the program smaller, where the linker is known to be the lld that Rust brings.
+//! Makes the program smaller or quicker to start, where the linker is known to be Rust's own lld.
 
 use std::env;
 
@@ -8,10 +8,15 @@ fn main() {
     let has_own_linker = !is("RUSTC_LINKER", "")
         || env::var("CARGO_ENCODED_RUSTFLAGS").is_ok_and(|flags| flags.contains("link"));
     let platform = "x86_64-unknown-linux-gnu";
-    if !is("PROFILE", "release") || !is("TARGET", platform) || has_own_linker {
+    if !is("TARGET", platform) || has_own_linker {
         return;
     }
-    // Functions with the same machine code become one. Relocations are not packed: the program would
-    // then need glibc 2.36, and the Debian package would not say so.
-    println!("cargo::rustc-link-arg-bins=-Wl,--icf=all");
+    if is("PROFILE", "release") {
+        // Functions with the same machine code become one. Relocations are not packed: the program
+        // would then need glibc 2.36, and the Debian package would not say so.
+        println!("cargo::rustc-link-arg-bins=-Wl,--icf=all");
+    } else {
+        // The tests start the program thousands of times, each time with a million relocations.
+        println!("cargo::rustc-link-arg=-no-pie");
+    }
 }

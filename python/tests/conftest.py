@@ -1,6 +1,7 @@
 """A node of this test run, in a directory of its own."""
 
 import os
+import signal
 import subprocess
 import threading
 from pathlib import Path
@@ -11,10 +12,22 @@ from stand_in import StandIn
 WEATHER = Path(__file__).parents[2] / "examples/data"
 
 
+def pytest_configure():
+    """A run that is stopped shows where it was, and stops its nodes, as after Ctrl-C."""
+
+    def interrupt(*_):
+        # `timeout` sends the signal twice.
+        signal.signal(signal.SIGTERM, lambda *_: None)
+        raise KeyboardInterrupt
+
+    signal.signal(signal.SIGTERM, interrupt)
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+
+
 def _named(variable):
     path = os.environ.get(variable)
     if not path:
-        pytest.fail(f"set {variable}, or run everything with: cargo xtask test")
+        pytest.fail(f"set {variable}, or run everything with: cargo xtask test --systems")
     return Path(path)
 
 

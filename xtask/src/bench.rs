@@ -51,7 +51,7 @@ mod verdict;
 mod warm;
 mod web;
 
-use crate::{debug_build::PLAIN, project::Project, steps::Steps};
+use crate::{debug_build, project::Project, steps::Steps};
 use anyhow::{Context as _, bail, ensure};
 use bench_env::BenchEnv;
 use figure::Figure;
@@ -200,7 +200,8 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         ];
         let examples = examples.iter().filter(|(name, _)| options.includes(name));
         if options.debug {
-            let mut build = steps.cargo(&format!("build {PLAIN} --bin polity --test rules"));
+            let mut build =
+                debug_build::cargo(steps, "build --workspace --bin polity --test rules");
             build.args(examples.flat_map(|(_, (_, example))| ["--example", *example]));
             steps.run("polity and examples", &mut build)?;
         } else {

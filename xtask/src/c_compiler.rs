@@ -1,12 +1,13 @@
 //! Finds a C compiler for WebAssembly, or installs one, for the guests that are written in C.
 
 use crate::{
+    debian,
     project::Project,
-    setup::{apt, can_install},
     steps::{Steps, succeeds},
 };
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -24,30 +25,23 @@ pub(crate) struct CCompiler {
 const CLANGS: [&str; 6] = ["clang-21", "clang-20", "clang-19", "clang-18", "clang", "clang-14"];
 /// Where Debian's package wasi-libc puts the C library.
 const SYSROOT: &str = "/usr";
-/// Alternative sets of Debian packages. The first set that apt-get can install is used.
-const PACKAGES: [&[&str]; 2] = [
-    &["clang-19", "lld-19", "libclang-rt-19-dev-wasm32", "wasi-libc"],
-    &["clang", "lld", "libclang-rt-dev-wasm32", "wasi-libc"],
-];
+const PACKAGES: [&str; 4] = ["clang-19", "lld-19", "libclang-rt-19-dev-wasm32", "wasi-libc"];
+const NOT_FOUND: &str = "no C compiler for WASI was found. If your system has no clang-19, install \
+    clang, lld, libclang-rt-dev-wasm32 and wasi-libc, or set WASI_SDK_PATH to an unpacked wasi-sdk";
 
 impl CCompiler {
-    /// Looks for a compiler. If there is none, installs Debian's, provided that this user is root
-    /// and the system has apt-get.
     pub(crate) fn find_or_install(project: &Project, steps: &mut Steps) -> anyhow::Result<Self> {
-        if let Some(found) = Self::find(project)? {
-            return Ok(found);
+        debian::install(steps, &Self::missing_packages(project)?)?;
+        Self::find(project)?.context(NOT_FOUND)
+    }
+
+    /// The Debian packages to install; none if the machine has any compiler.
+    pub(crate) fn missing_packages(project: &Project) -> anyhow::Result<BTreeSet<&'static str>> {
+        if Self::find(project)?.is_some() {
+            return Ok(BTreeSet::new());
         }
-        let instructions = format!(
-            "no C compiler for WASI was found. Install one and try again:\n  \
-             Debian, Ubuntu: apt-get install {}\n  \
-             elsewhere: unpack wasi-sdk and set WASI_SDK_PATH to its directory",
-            PACKAGES[0].join(" ")
-        );
-        if !can_install() {
-            bail!(instructions);
-        }
-        install(steps)?;
-        Self::find(project)?.context(instructions)
+        eprintln!("\nnote: {NOT_FOUND}");
+        Ok(PACKAGES.into())
     }
 
     /// The first candidate that can build a small program.
@@ -105,17 +99,4 @@ impl CCompiler {
             .arg(output)
             .arg(source)
     }
-}
-
-fn install(steps: &mut Steps) -> anyhow::Result<()> {
-    let mut update = apt(steps, "update");
-    steps.run("Debian's list of packages", &mut update)?;
-    for packages in PACKAGES {
-        let line = format!("install --no-install-recommends {}", packages.join(" "));
-        let mut install = apt(steps, &line);
-        if steps.status("C compiler for WASI", &mut install)?.success() {
-            return Ok(());
-        }
-    }
-    bail!("apt-get could not install {}; see above", PACKAGES[0].join(" "))
 }

@@ -1,11 +1,18 @@
-//! The command `demo`: builds `polity`, then runs `polity demo`.
+//! The command `demo`: builds `polity`, runs `polity demo`, and shows how to run a script next.
 
-use crate::{debug_build, models, project::Project, steps::Steps};
+use crate::{
+    debug_build, models,
+    project::Project,
+    steps::{Steps, quoted},
+};
 use anyhow::Context as _;
-use std::{convert::Infallible, os::unix::process::CommandExt as _, process::Command};
+use std::{convert::Infallible, fs, os::unix::process::CommandExt as _, process::Command};
 
-/// Replaces this process by the demonstration, which then receives Ctrl-C itself and cleans up.
-/// Returns only if the demonstration cannot be started.
+/// Runs a command, and prints the first argument if it succeeds. After Ctrl-C the shell waits until
+/// the demonstration has cleaned up.
+const RUN_THEN_PRINT: &str = r#"trap : INT; text=$1; shift; "$@" && printf '%s\n' "$text" >&2"#;
+
+/// Replaces this process. Returns only if the demonstration cannot be started.
 pub(crate) fn run(
     project: &Project,
     steps: &mut Steps,
@@ -16,6 +23,55 @@ pub(crate) fn run(
         models::run(project, steps, &[])?;
     }
     eprintln!("\n==> polity demo {}", args.join(" "));
-    let error = Command::new(&polity).arg("demo").args(args).exec();
-    Err(error).with_context(|| format!("{} cannot be run", polity.display()))
+    let demo = steps.command(polity);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", RUN_THEN_PRINT, "sh", &next_commands(project)?]);
+    shell.arg(demo.get_program()).args(demo.get_args()).arg("demo").args(args);
+    Err(shell.exec()).context("sh cannot be run")
+}
+
+/// The commands that run the README's example with the debug build.
+fn next_commands(project: &Project) -> anyhow::Result<String> {
+    let readme = fs::read_to_string(project.root.join("README.md")).context("README.md")?;
+    let example = readme.lines().skip_while(|line| *line != "```console");
+    let example = example.take_while(|line| *line != "```");
+    let typed = example
+        .filter_map(|line| line.strip_prefix("$ ").or(line.starts_with(' ').then_some(line)));
+    let root = quoted(project.root.as_os_str());
+    let programs = quoted(project.target.join("debug").as_os_str());
+    let start = format!(
+        "\n==> To run a Python script with the program that you have just built\n  \
+         cd {root}\n  \
+         export PATH={programs}:\"$PATH\"\n  \
+         polity install python"
+    );
+    Ok(typed.fold(start, |text, line| text + "\n  " + line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Command, Project, fs, next_commands};
+
+    #[test]
+    fn the_next_commands_can_be_pasted_into_a_shell() -> anyhow::Result<()> {
+        let mut project = Project::find()?;
+        let dir = tempfile::tempdir()?;
+        project.target = dir.path().join("Ann's $files");
+        fs::create_dir_all(project.target.join("debug"))?;
+        for (name, program) in [("polity", "/bin/echo"), ("head", "/bin/true")] {
+            std::os::unix::fs::symlink(program, project.target.join("debug").join(name))?;
+        }
+        let text = next_commands(&project)?;
+        let (_heading, commands) = text.trim_start().split_once('\n').expect("several lines");
+        let output = Command::new("sh").args(["-ec", commands]).output()?;
+        assert_eq!(
+            String::from_utf8(output.stdout)?,
+            "install python\n\
+             run examples/warmest.py --each examples/data/JFK-2013-W0*.csv \
+             --collect all.csv=warmest.csv --collect-header -o out\n\
+             verify out\n\
+             verify out --rerun --inputs examples\n"
+        );
+        Ok(())
+    }
 }

@@ -1,8 +1,7 @@
 //! The command `engines`: compares outputs and fuel under two versions of wasmtime.
 
 use crate::{
-    debug_build::PLAIN, guests, included::entries, project::Project, python, small_interpreters,
-    steps::Steps,
+    guests, included::entries, project::Project, python, small_interpreters, steps::Steps,
 };
 use anyhow::{Context as _, bail, ensure};
 use std::{
@@ -27,7 +26,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         "{commit} has wasmtime {old} too; see 'Update wasmtime' in CONTRIBUTING.md"
     );
     guests::run(project, steps)?;
-    python::install_if_outdated(project, steps, PLAIN)?;
+    python::install_if_outdated(project, steps)?;
     let before = outcomes(project, steps, &other)?;
     let after = outcomes(project, steps, &project.root)?;
     for (before, after) in before.lines().zip(after.lines()) {

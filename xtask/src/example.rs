@@ -20,8 +20,9 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         }
         _ => bail!("run: cargo xtask example {} [--polity FILE]", NAMES.join("|")),
     };
-    python_package::find_or_install_python(steps)?;
-    let interpreters = small_interpreters::set_up(project, steps)?;
+    python_package::find_python()?;
+    small_interpreters::fetch(project, steps)?;
+    let interpreters = small_interpreters::variables(project);
     let directory = copy(project, name)?;
     let python = |steps: &mut Steps, title: &str, script: &str| {
         let mut command = steps.command("python3");

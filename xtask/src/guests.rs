@@ -12,12 +12,17 @@ use std::{
 /// The command `guests`: installs the tools, builds the guests, and prints their directory.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
+    build(project, steps)?;
+    println!("{}", project.guests().display());
+    Ok(())
+}
+
+/// Builds all guests, and installs the compilers that the pages in `docs/guests` use.
+pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let compiler = CCompiler::find_or_install(project, steps)?;
     build_rust(project, steps)?;
     build_c(project, steps, &compiler)?;
-    guest_tools::set_up(project, steps, &compiler)?;
-    println!("{}", project.guests().display());
-    Ok(())
+    guest_tools::set_up(project, steps, &compiler)
 }
 
 /// Builds the Rust guests, each as a module and, as `NAME-component`, as a component.
@@ -77,7 +82,7 @@ pub(crate) fn test(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         let title = format!("tests of guest {}", name_of(&source)?);
         let mut test =
             steps.cargo_in(&source, &build_directory(project), "test --quiet --locked --release");
-        steps.run(&title, &mut test)?;
+        steps.check(&title, &mut test);
     }
     // Without optimisation they build faster, and an overflow is a failure.
     let source = project.root.join(STAGES.directory);

@@ -5,6 +5,7 @@ mod background_node;
 mod bench;
 mod c_compiler;
 mod check;
+mod debian;
 mod debug_build;
 mod demo;
 mod durable;
@@ -34,7 +35,7 @@ mod small_interpreters;
 mod soak;
 mod steps;
 mod test;
-mod test_tools;
+mod wasm_compiler;
 mod web;
 mod wheels;
 
@@ -46,9 +47,9 @@ use steps::Steps;
 const HELP: &str = "\
 Every project command.
 
-    cargo xtask test            runs all checks and tests, as CI does
-    cargo xtask test NAME…      builds and runs only the Rust tests whose names contain one of these
-    cargo xtask test --quick    leaves out whole nodes, Python and browsers
+    cargo xtask test            runs the quick tests; installs nothing on the system (also: --quick)
+    cargo xtask test --systems  runs the lints and the other tests; if run as root, installs servers
+    cargo xtask test NAME…      runs some tests: streams::sinks, ledger/, python/tests/test_kv.py
     cargo xtask test --peers    runs the long comparisons with outside programs, such as Helia
     cargo xtask check           checks formatting, lints and project rules; changes nothing
     cargo xtask fix             corrects formatting, and lints that clippy can correct
@@ -132,15 +133,19 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
     }
     let project = Project::find()?;
     let mut steps = Steps::new(&project);
+    let words: Vec<_> = rest.iter().map(String::as_str).collect();
     match command {
-        "test" => test::run(&project, &mut steps, rest)?,
+        "test" => return test::run(&project, &mut steps, &words),
+        "web" => return test::run(&project, &mut steps, &["web/"]),
+        "python" if words == ["--test"] => {
+            return test::run(&project, &mut steps, &["scientific/"]);
+        }
         "check" => check::run(&project, &mut steps)?,
         "fix" => fix::run(&project, &mut steps)?,
         "features" => features::run(&project)?,
         "guests" => guests::run(&project, &mut steps)?,
         "stages" => included::STAGES.build(&project, &mut steps)?,
         "verifier" => included::VERIFIER.build(&project, &mut steps)?,
-        "web" => web::run(&project, &mut steps)?,
         "engines" => engines::run(&project, &mut steps, rest)?,
         "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
@@ -158,6 +163,10 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         unknown => bail!("unknown command {unknown}; for the list, run: cargo xtask"),
     }
     steps.summary();
+    if !steps.failures().is_empty() {
+        return Ok(ExitCode::FAILURE);
+    }
+    eprintln!("all steps succeeded");
     Ok(ExitCode::SUCCESS)
 }
 

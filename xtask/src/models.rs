@@ -2,13 +2,8 @@
 //! them for the builds of `polity` in the target directory.
 
 use crate::{
-    debug_build::PLAIN,
-    included::entries,
-    installation::install_once,
-    project::Project,
-    python::copy,
-    setup,
-    steps::{Steps, succeeds},
+    included::entries, installation::install_once, project::Project, python::copy, setup,
+    steps::Steps, wasm_compiler::WasmCompiler,
 };
 use anyhow::{Context as _, bail, ensure};
 use std::{
@@ -27,16 +22,18 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     };
     setup::targets(project, steps)?;
     if pins {
-        let (built, tool) = (build(project, steps)?, build_tool(project, steps, PLAIN)?);
+        let built = build(project, steps)?;
+        let compiler = WasmCompiler::build(project, steps)?;
         for name in PROGRAMS {
-            let (pin, cid) = (pin_file(project, name), cid_of(steps, &tool, &built, name)?);
+            let pin = pin_file(project, name);
+            let cid = compiler.cid(steps, &wasm(&built, name))?;
             // A new modification time would make cargo rebuild `polity`.
             if !fs::read_to_string(&pin).is_ok_and(|pinned| pinned.trim() == cid) {
                 fs::write(&pin, cid + "\n").with_context(|| pin.display().to_string())?;
             }
         }
     }
-    install(project, steps, PLAIN)
+    install(project, steps)
 }
 
 /// Builds the programs if the content of their sources has changed, and returns their directory.
@@ -52,13 +49,13 @@ pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<Path
     Ok(built)
 }
 
-/// Builds, checks, installs and compiles outdated programs. `options` tell cargo which debug build
-/// compiles.
-pub(crate) fn install(project: &Project, steps: &mut Steps, options: &str) -> anyhow::Result<()> {
-    let (built, tool) = (build(project, steps)?, build_tool(project, steps, options)?);
-    fs::create_dir_all(project.interpreters())?;
+/// Builds, checks, installs and compiles outdated programs.
+pub(crate) fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    let built = build(project, steps)?;
+    let compiler = WasmCompiler::build(project, steps)?;
     for name in PROGRAMS {
-        let (pin, cid) = (pin_file(project, name), cid_of(steps, &tool, &built, name)?);
+        let pin = pin_file(project, name);
+        let cid = compiler.cid(steps, &wasm(&built, name))?;
         let pinned = fs::read_to_string(&pin).with_context(|| pin.display().to_string())?;
         ensure!(
             cid == pinned.trim(),
@@ -68,13 +65,7 @@ pub(crate) fn install(project: &Project, steps: &mut Steps, options: &str) -> an
         );
         let program = wasm(&project.interpreters(), name);
         copy(&wasm(&built, name), &program)?;
-        // The tool finds the installed files from any path beside `polity`.
-        let beside_polity = project.target.join("debug/xtask");
-        if !succeeds(steps.command(&tool).arg("is-packaged").arg(beside_polity).arg(cid)) {
-            let mut package = steps.command(&tool);
-            package.arg("package").arg(&program).arg(program.with_extension("aot"));
-            steps.run(&format!("{name}.wasm, compiled ahead"), &mut package)?;
-        }
+        compiler.compile(steps, &program, name)?;
     }
     Ok(())
 }
@@ -95,18 +86,6 @@ pub(crate) fn copy_installed(project: &Project, into: &Path) -> anyhow::Result<(
     files
         .try_for_each(|file| copy(&project.interpreters().join(&file), &into.join(file)))
         .context("the model programs are missing; run: cargo xtask models")
-}
-
-fn build_tool(project: &Project, steps: &mut Steps, options: &str) -> anyhow::Result<PathBuf> {
-    let mut build = steps.cargo(&format!("build --quiet {options} --example interpreter"));
-    steps.run("the program that compiles ahead", &mut build)?;
-    Ok(project.target.join("debug/examples/interpreter"))
-}
-
-fn cid_of(steps: &mut Steps, tool: &Path, directory: &Path, name: &str) -> anyhow::Result<String> {
-    let mut command = steps.command(tool);
-    command.arg("cid").arg(wasm(directory, name));
-    Ok(steps.output(&format!("the CID of {name}.wasm"), &mut command)?.trim().into())
 }
 
 fn wasm(directory: &Path, name: &str) -> PathBuf {

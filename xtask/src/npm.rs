@@ -1,11 +1,7 @@
 //! Installs npm packages, in exactly the versions of a lock file.
 
-use crate::{
-    installation::install_once,
-    setup::{can_install, install_packages},
-    steps::{Steps, succeeds},
-};
-use anyhow::{Context as _, bail, ensure};
+use crate::{debian, installation::install_once, steps::Steps};
+use anyhow::{Context as _, ensure};
 use std::{
     fs, io,
     os::unix::fs::symlink,
@@ -15,8 +11,6 @@ use std::{
 
 /// The oldest version of Node.js that can install all packages.
 const NODE_MAJOR: u32 = 18;
-/// Debian packages.
-const PACKAGES: &str = "nodejs npm";
 /// The files that list all packages and their versions.
 const FILES: [&str; 2] = ["package.json", "package-lock.json"];
 
@@ -51,19 +45,9 @@ pub(crate) fn find_or_install(
 
 /// Makes sure that Node.js and npm are installed.
 fn find_or_install_node(steps: &mut Steps) -> anyhow::Result<()> {
-    let npm = || succeeds(Command::new("npm").arg("--version"));
-    let instructions = format!(
-        "Node.js {NODE_MAJOR} or later and npm are needed for some tests. Install them and try \
-         again:\n  Debian, Ubuntu: apt-get install {PACKAGES}"
-    );
-    if major().is_none() || !npm() {
-        if !can_install() {
-            bail!(instructions);
-        }
-        install_packages(steps, "Node.js and npm", PACKAGES)?;
-    }
-    let found = major().context(instructions.clone())?;
-    ensure!(found >= NODE_MAJOR && npm(), "found Node.js {found}, but {instructions}");
+    debian::install_missing(steps, debian::NODE)?;
+    let found = major().context("`node --version` fails")?;
+    ensure!(found >= NODE_MAJOR, "Node.js {found} is too old; install {NODE_MAJOR} or later");
     Ok(())
 }
 

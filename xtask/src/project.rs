@@ -19,6 +19,7 @@ pub(crate) struct Project {
 #[derive(Deserialize)]
 pub(crate) struct Member {
     pub(crate) name: String,
+    pub(crate) manifest_path: PathBuf,
     targets: Vec<Target>,
 }
 
@@ -36,6 +37,12 @@ pub(crate) struct Target {
 impl Member {
     pub(crate) fn test_programs(&self) -> impl Iterator<Item = &Target> {
         self.targets.iter().filter(|target| target.test)
+    }
+
+    /// The full name of a test: `CRATE/PROGRAM/TEST`, where unit tests are the program `lib`.
+    pub(crate) fn test_name(&self, program: &Target, test: &str) -> String {
+        let program = if program.option() == "--lib" { "lib" } else { &program.name };
+        format!("{}/{program}/{test}", self.name)
     }
 }
 
@@ -87,6 +94,11 @@ impl Project {
     /// The directory with the models that tests download.
     pub(crate) fn hub_cache(&self) -> PathBuf {
         self.target.join("hub")
+    }
+
+    /// The virtual environment with the packages of `python/requirements.txt`.
+    pub(crate) fn python_tools(&self) -> PathBuf {
+        self.target.join("python-tools")
     }
 
     /// The directory with Helia and the Node.js that runs it.

@@ -2,7 +2,7 @@
 //! and tests it.
 
 use crate::{
-    debug_build::{self, PLAIN},
+    debug_build,
     project::Project,
     python_package,
     small_interpreters::{self, JAVASCRIPT},
@@ -37,25 +37,15 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ensure!(made.cid == RELEASED_CID, "it is {}, so old receipts cannot rerun", made.cid);
             Ok(fs::remove_file(made.path)?)
         }
-        ["--test"] => {
-            debug_build::build(project, steps)?;
-            install_if_outdated(project, steps, PLAIN)?;
-            python_package::test_scientific(project, steps)
-        }
         ["--suites", ..] => compare_suites(project, steps, &args[1..]),
         _ => bail!(USAGE),
     }
 }
 
 /// Builds the interpreter for the debug build of `polity`, unless the target directory has one that
-/// this engine runs. `options` tell cargo which build that is.
-pub(crate) fn install_if_outdated(
-    project: &Project,
-    steps: &mut Steps,
-    options: &str,
-) -> anyhow::Result<()> {
-    let line = format!("build --quiet {options} --example interpreter --example script");
-    steps.run("the programs that make and run the interpreter", &mut steps.cargo(&line))?;
+/// this engine runs.
+pub(crate) fn install_if_outdated(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    debug_build::example(project, steps, "script")?;
     let [runner, arguments @ ..] = script_runner(project);
     let (inputs, bytes_and_fuel) = (project.root.join("python/suites"), (1 << 30).to_string());
     let mut trial = steps.command(runner);
@@ -64,7 +54,8 @@ pub(crate) fn install_if_outdated(
     {
         return Ok(());
     }
-    install(project, steps, &project.target.join("debug/examples/interpreter"))
+    let maker = debug_build::example(project, steps, "interpreter")?;
+    install(project, steps, &maker)
 }
 
 /// The command that runs a script without a node. The caller appends the limits.
@@ -103,7 +94,6 @@ struct Made {
 }
 
 fn make(project: &Project, steps: &mut Steps, maker: &Path, verb: &str) -> anyhow::Result<Made> {
-    python_package::find_or_install_python(steps)?;
     let parts = project.target.join("python");
     let files = ["python.wasm", "python-stdlib.zip"];
     wheels::fetch_once(project, steps, &parts, "python.txt", &files)?;
@@ -117,7 +107,7 @@ fn make(project: &Project, steps: &mut Steps, maker: &Path, verb: &str) -> anyho
 
 /// Runs the libraries' own tests in this interpreter and in the published one.
 fn compare_suites(project: &Project, steps: &mut Steps, options: &[String]) -> anyhow::Result<()> {
-    install_if_outdated(project, steps, PLAIN)?;
+    install_if_outdated(project, steps)?;
     let directory = project.target.join("python-suites");
     let package = include_str!("../../python/interpreter/python.txt").split(' ').next();
     let requirements = format!("{}\n{WASMTIME}\n", package.unwrap_or_default());

@@ -1,10 +1,10 @@
-//! The Python package in `python/`: its checks and tests, and the wheel that carries the program.
+//! The Python package in `python/`: its tools and lints, and the wheel that carries the program.
 
 use crate::{
+    debian,
     installation::install_once,
     models,
     project::Project,
-    setup::{can_install, install_packages},
     steps::{Steps, succeeds},
 };
 use anyhow::{Context as _, bail, ensure};
@@ -16,8 +16,6 @@ use std::{
 
 /// The oldest Python that the package supports, as `(major, minor)`.
 const PYTHON: (u32, u32) = (3, 10);
-/// Debian packages pip and `venv` separately from Python.
-const PACKAGES: &str = "python3 python3-pip python3-venv";
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
@@ -53,50 +51,31 @@ const TIME: &str = "946684800";
 /// Not in `requirements.txt`, because it demands older versions of numpy and pandas than it needs.
 const PYCANON: &str = "pycanon==1.3.6";
 
-/// Checks and tests the package with the program that the Rust tests built.
-pub(crate) fn test(
-    project: &Project,
-    steps: &mut Steps,
-    environment: &[(&str, PathBuf)],
-) -> anyhow::Result<()> {
-    let tools = install(project, steps)?;
-    let run = |steps: &mut Steps, title: &str, tool: &str, args: &[&str]| {
-        let mut command = steps.command(tools.join(tool));
-        command.args(args).current_dir(project.root.join("python"));
-        command.env("POLITY", project.debug_polity());
-        command.envs(environment.iter().cloned()).env("PYTHONDONTWRITEBYTECODE", "1");
-        steps.run(title, &mut command)
+/// Checks formatting, lints and types of the package and of other scripts.
+pub(crate) fn lint(project: &Project, steps: &mut Steps) {
+    let cache = project.target.join("mypy");
+    let mut check = |title: &str, tool: &str, args: &[&str]| {
+        let mut command = steps.command(project.python_tools().join("bin").join(tool));
+        command.args(args).current_dir(project.root.join("python")).env("MYPY_CACHE_DIR", &cache);
+        steps.check(title, &mut command);
     };
-    run(steps, "formatting of Python", "ruff", &["format", "--no-cache", "--check"])?;
-    run(steps, "lints of Python", "ruff", &["check", "--no-cache"])?;
-    run(steps, "types of Python", "mypy", &["--cache-dir=/dev/null"])?;
+    check("formatting of Python", "ruff", &["format", "--no-cache", "--check"]);
+    check("lints of Python", "ruff", &["check", "--no-cache"]);
+    check("types of Python", "mypy", &[]);
     let lint = [&["--no-cache", "--config=pyproject.toml"], &SCRIPTS[..]].concat();
-    run(steps, "formatting of scripts", "ruff", &[&["format", "--check"], &lint[..]].concat())?;
-    run(steps, "lints of scripts", "ruff", &[&["check"], &lint[..]].concat())?;
-    for scripts in SCRIPTS {
-        // Only the bench installs the packages that its scripts import.
-        let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", scripts];
-        run(steps, &format!("types of {scripts}"), "mypy", &args)?;
+    check("formatting of scripts", "ruff", &[&["format", "--check"], &lint[..]].concat());
+    check("lints of scripts", "ruff", &[&["check"], &lint[..]].concat());
+    // They import packages that only a bench, the interpreter or the libraries' own tests have.
+    for scripts in SCRIPTS.into_iter().chain(["interpreter/start.py", "suites"]) {
+        check(&format!("types of {scripts}"), "mypy", &["--ignore-missing-imports", scripts]);
     }
-    // Both import packages that only the interpreter, or the environment of the suites, has.
-    for sources in ["interpreter/start.py", "suites"] {
-        let args = ["--cache-dir=/dev/null", "--ignore-missing-imports", sources];
-        run(steps, &format!("types of {sources}"), "mypy", &args)?;
-    }
-    let args = ["install", "--quiet", "--disable-pip-version-check", "--no-deps", PYCANON];
-    run(steps, "a checker of k-anonymity", "pip", &args)?;
-    run(steps, "tests of Python", "pytest", &["-p", "no:cacheprovider"])
 }
 
-/// Runs the tests that need the users' interpreter, which the program must find by itself.
-pub(crate) fn test_scientific(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+pub(crate) fn install_for_tests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = install(project, steps)?;
-    let mut tests = steps.command(tools.join("pytest"));
-    tests.args(["-p", "no:cacheprovider", "-m", "scientific"]);
-    tests.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
-    tests.env("POLITY", project.debug_polity()).env_remove("POLITY_PYTHON");
-    tests.env("HF_HUB_CACHE", project.hub_cache());
-    steps.run("tests with numpy and pandas", &mut tests)
+    let mut pip = steps.command(tools.join("pip"));
+    pip.args(["install", "--quiet", "--disable-pip-version-check", "--no-deps", PYCANON]);
+    steps.run("a checker of k-anonymity", &mut pip)
 }
 
 /// Builds the wheel with a release binary, and returns its path.
@@ -199,7 +178,7 @@ pub(crate) fn install(project: &Project, steps: &mut Steps) -> anyhow::Result<Pa
     let requirements = project.root.join("python/requirements.txt");
     let versions =
         fs::read_to_string(&requirements).with_context(|| requirements.display().to_string())?;
-    environment(steps, &project.target.join("python-tools"), &versions)
+    environment(steps, &project.python_tools(), &versions)
 }
 
 /// Creates a virtual environment with the packages that `versions` lists, and returns its `bin`.
@@ -209,8 +188,9 @@ pub(crate) fn environment(
     versions: &str,
 ) -> anyhow::Result<PathBuf> {
     let tools = directory.join("bin");
-    let python = find_or_install_python(steps)?;
+    let python = find_python()?;
     install_once(directory, &format!("{python}\n{versions}"), || {
+        debian::install_missing(steps, debian::VENV)?;
         let mut create = steps.command("python3");
         steps.run("an environment for Python", create.args(["-m", "venv"]).arg(directory))?;
         let requirements = directory.join("requirements.txt");
@@ -222,20 +202,17 @@ pub(crate) fn environment(
     Ok(tools)
 }
 
-/// Makes sure that Python has pip and can create environments, and returns its version.
-pub(crate) fn find_or_install_python(steps: &mut Steps) -> anyhow::Result<String> {
-    let complete = || succeeds(Command::new("python3").args(["-c", "import ensurepip, pip, venv"]));
-    if !complete() && can_install() {
-        install_packages(steps, "Python", PACKAGES)?;
-    }
+/// Makes sure that Python is installed with pip, and returns its version.
+pub(crate) fn find_python() -> anyhow::Result<String> {
+    let has_pip = succeeds(Command::new("python3").args(["-c", "import pip"]));
     let (major, minor) = PYTHON;
     let version = Command::new("python3").arg("--version").output().ok();
     let version = version.and_then(|output| String::from_utf8(output.stdout).ok());
     match version {
-        Some(version) if complete() && is_supported(&version) => Ok(version),
+        Some(version) if has_pip && is_supported(&version) => Ok(version),
         _ => bail!(
-            "Python {major}.{minor} or later is needed, with pip and venv. Install it and try \
-             again:\n  Debian, Ubuntu: apt-get install {PACKAGES}"
+            "Python {major}.{minor} or later is needed, with pip. Install it and try \
+             again:\n  Debian, Ubuntu: apt-get install python3-pip"
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Installs missing Rust targets, and runs apt-get for other modules that install tools.
+//! Installs missing Rust targets.
 
 use crate::{
     project::Project,
@@ -32,31 +32,6 @@ fn targets_of(text: &str) -> Option<Vec<&str>> {
     let line = text.lines().find_map(|line| line.strip_prefix("targets = ["))?;
     let list = line.trim_end().strip_suffix(']')?;
     Some(list.split(',').map(|name| name.trim().trim_matches('"')).collect())
-}
-
-/// An apt-get command with the words of `line` as arguments. See [`can_install`].
-pub(crate) fn apt(steps: &Steps, line: &str) -> Command {
-    let mut command = steps.command("apt-get");
-    command
-        .args(["-o", "DPkg::Lock::Timeout=300", "-o", "Acquire::Retries=3", "-y", "-q"])
-        .args(line.split_whitespace())
-        .env("DEBIAN_FRONTEND", "noninteractive");
-    command
-}
-
-/// Whether this user is root, and the system has apt-get.
-pub(crate) fn can_install() -> bool {
-    let user = Command::new("id").arg("-u").output();
-    user.is_ok_and(|output| output.stdout.trim_ascii() == b"0")
-        && succeeds(Command::new("apt-get").arg("--version"))
-}
-
-/// Updates the package lists, and installs Debian packages. Spaces separate their names.
-pub(crate) fn install_packages(steps: &mut Steps, title: &str, names: &str) -> anyhow::Result<()> {
-    let mut update = apt(steps, "update");
-    steps.run("Debian's list of packages", &mut update)?;
-    let mut install = apt(steps, &format!("install --no-install-recommends {names}"));
-    steps.run(title, &mut install)
 }
 
 /// The directory of the Rust toolchain.

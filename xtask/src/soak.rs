@@ -1,7 +1,7 @@
 //! The command `soak`: runs fault tests and the simulation for longer than the continuous
 //! integration does, and prints the seed.
 
-use crate::{project::Project, steps::Steps, test_tools};
+use crate::{debian, project::Project, steps::Steps};
 use anyhow::{Context as _, bail};
 use std::{fs, time::SystemTime};
 
@@ -68,13 +68,13 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         Some(seed) => seed,
         None => SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs(),
     };
-    test_tools::find_or_install(steps)?;
+    debian::prepare_namespaces(steps)?;
     let dir = project.target.join(format!("soak/{seed}"));
     if dir.exists() {
         fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
     }
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
-    // With `--workspace`, cargo reuses the build of `cargo xtask test NAME`.
+    // With `--workspace`, cargo reuses the build of `cargo xtask test`.
     let (mut test, title, option) = match scenario {
         Scenario::Kills(kills) => {
             let mut test = steps.cargo("test --locked --workspace --test processes --");

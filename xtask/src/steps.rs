@@ -1,98 +1,75 @@
 //! Runs other programs as named steps, one after the other, and measures how long each takes.
 
 use crate::project::{Project, cargo};
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use std::{
-    borrow::Cow,
     ffi::OsStr,
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
-/// The priority of the programs that steps start.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Priority {
-    Normal,
-    /// Programs get only processor time that nothing else wants.
-    Lowest,
-}
+const SETPRIV: [&str; 4] = ["setpriv", "--pdeathsig", "TERM", "--"];
 
 /// The steps of one `cargo xtask` command.
 pub(crate) struct Steps {
     root: PathBuf,
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
-    priority: Priority,
+    /// Whether programs get only processor time that nothing else wants.
+    is_background: bool,
     done: Vec<(String, Duration)>,
+    failures: Vec<String>,
 }
 
 impl Steps {
     pub(crate) fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        Self { root: project.root.clone(), setpriv, priority: Priority::Normal, done: Vec::new() }
+        let root = project.root.clone();
+        Self { root, setpriv, is_background: false, done: Vec::new(), failures: Vec::new() }
     }
 
-    /// Runs two series of steps at the same time; `priority` applies to the second.
-    ///
-    /// # Errors
-    /// The failures of both, once both have ended.
-    pub(crate) fn side_by_side(
+    /// Runs two series of steps at the same time, the first with the lowest priority.
+    pub(crate) fn with_background<T>(
         &mut self,
-        first: impl FnOnce(&mut Self) -> anyhow::Result<()>,
-        priority: Priority,
-        second: impl FnOnce(&mut Self) -> anyhow::Result<()> + Send,
-    ) -> anyhow::Result<()> {
-        let mut other = self.beside(priority);
-        let results = std::thread::scope(|scope| {
-            let running = scope.spawn(|| second(&mut other));
-            (first(self), running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        background: impl FnOnce(&mut Self) + Send,
+        foreground: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let root = self.root.clone();
+        let mut other =
+            Self { root, is_background: true, done: Vec::new(), failures: Vec::new(), ..*self };
+        let value = std::thread::scope(|scope| {
+            scope.spawn(|| background(&mut other));
+            foreground(self)
         });
         self.done.extend(
             other.done.into_iter().map(|(title, time)| (format!("meanwhile: {title}"), time)),
         );
-        match results {
-            (Err(first), Err(second)) => bail!("{first:#}\n{second:#}"),
-            (first, second) => first.and(second),
+        self.failures.extend(other.failures);
+        value
+    }
+
+    /// Runs some steps. If they fail, the command goes on, and fails at its end.
+    pub(crate) fn attempt(&mut self, steps: impl FnOnce(&mut Self) -> anyhow::Result<()>) {
+        if let Err(error) = steps(self) {
+            self.failures.push(format!("{error:#}"));
         }
     }
 
-    /// Runs some steps while one cargo command runs with the lowest priority, and waits for both.
-    ///
-    /// # Errors
-    /// If either fails. A failed step stops cargo, so that nobody waits minutes for the message;
-    /// the compilers that cargo has started still finish their crate.
-    pub(crate) fn while_cargo_runs<T>(
-        &mut self,
-        title: &str,
-        line: &str,
-        steps: impl FnOnce(&mut Self) -> anyhow::Result<T>,
-    ) -> anyhow::Result<T> {
-        eprintln!("\n==> meanwhile: {title}");
-        let start = Instant::now();
-        let mut command = self.beside(Priority::Lowest).cargo(line);
-        let mut child = command.spawn().with_context(|| cannot_run(title, &command))?;
-        let result = steps(self);
-        if result.is_err() {
-            child.kill().with_context(|| format!("{title}: cannot be stopped"))?;
-        }
-        let status = child.wait().with_context(|| title.to_owned())?;
-        self.done.push((format!("{title}, with the steps above"), start.elapsed()));
-        let value = result?;
-        check_status(title, &command, status)?;
-        Ok(value)
+    /// Like [`Steps::attempt`], for one step.
+    pub(crate) fn check(&mut self, title: &str, command: &mut Command) {
+        self.attempt(|steps| steps.run(title, command));
     }
 
-    /// An empty series of steps, to run beside this one.
-    fn beside(&self, priority: Priority) -> Self {
-        Self { root: self.root.clone(), priority, done: Vec::new(), ..*self }
+    pub(crate) fn failures(&self) -> &[String] {
+        &self.failures
     }
 
     /// A command that runs in the root of the checkout. The kernel ends it when this program ends
-    /// for any reason, if `setpriv` is installed. Otherwise only Ctrl-C in a terminal ends both.
+    /// for any reason, if `setpriv` is installed.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let setpriv = ["setpriv", "--pdeathsig", "TERM", "--"].iter().filter(|_| self.setpriv);
-        let nice = ["nice", "-n", "19"].iter().filter(|_| self.priority == Priority::Lowest);
+        let setpriv = SETPRIV.iter().filter(|_| self.setpriv);
+        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_background);
         let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
@@ -108,8 +85,7 @@ impl Steps {
     /// A cargo command with the words of `line` as arguments.
     pub(crate) fn cargo(&self, line: &str) -> Command {
         let mut command = self.command(cargo());
-        // The variable would take the place of `xtask/compile-and-lint`.
-        command.args(line.split_whitespace()).env_remove("RUSTC_WORKSPACE_WRAPPER");
+        command.args(line.split_whitespace());
         command
     }
 
@@ -134,12 +110,9 @@ impl Steps {
     /// # Errors
     /// If the program cannot be started, or fails.
     pub(crate) fn output(&mut self, title: &str, command: &mut Command) -> anyhow::Result<String> {
-        eprintln!("\n==> {title}");
-        let start = Instant::now();
-        let output = command.stderr(Stdio::inherit()).output();
-        let output = output.with_context(|| format!("cannot run {}", command_line(command)))?;
-        self.done.push((title.into(), start.elapsed()));
-        ensure!(output.status.success(), "{title}: {}", output.status);
+        let output = self.timed(title, || command.stderr(Stdio::inherit()).output());
+        let output = output.with_context(|| cannot_run(title, command))?;
+        check_status(title, command, output.status)?;
         String::from_utf8(output.stdout).with_context(|| title.to_owned())
     }
 
@@ -149,20 +122,27 @@ impl Steps {
         title: &str,
         command: &mut Command,
     ) -> anyhow::Result<ExitStatus> {
-        eprintln!("\n==> {title}");
-        let start = Instant::now();
-        let status = command.status().with_context(|| cannot_run(title, command))?;
-        self.done.push((title.into(), start.elapsed()));
-        Ok(status)
+        self.timed(title, || command.status()).with_context(|| cannot_run(title, command))
     }
 
-    /// Prints how long each step took.
+    /// Runs a function as one step.
+    pub(crate) fn timed<T>(&mut self, title: &str, step: impl FnOnce() -> T) -> T {
+        eprintln!("\n==> {title}");
+        let start = Instant::now();
+        let value = step();
+        self.done.push((title.into(), start.elapsed()));
+        value
+    }
+
+    /// Prints how long each step took, and the steps that failed.
     pub(crate) fn summary(&self) {
         eprintln!();
         for (title, time) in &self.done {
             eprintln!("{:>7.1} s  {title}", time.as_secs_f64());
         }
-        eprintln!("all steps succeeded");
+        for failure in &self.failures {
+            eprintln!("\nFAILED: {failure}");
+        }
     }
 }
 
@@ -193,15 +173,16 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
 
 /// The command as a user would type it, without `setpriv`.
 fn command_line(command: &Command) -> String {
-    let mut words: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
-    if command.get_program() == "setpriv" {
-        words.drain(..3);
-    } else {
-        words.insert(0, command.get_program().to_string_lossy());
+    let words = [command.get_program()].into_iter().chain(command.get_args());
+    let skipped = if command.get_program() == SETPRIV[0] { SETPRIV.len() } else { 0 };
+    words.skip(skipped).map(quoted).collect::<Vec<_>>().join(" ")
+}
+
+/// A word as a user would type it into a shell.
+pub(crate) fn quoted(word: &OsStr) -> String {
+    let word = word.to_string_lossy();
+    match word.chars().all(|letter| letter.is_alphanumeric() || "/-_.:=,+@".contains(letter)) {
+        true => word.into_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
     }
-    let quoted = |word: Cow<str>| match word.contains([' ', '\'', '*']) {
-        true => format!("'{}'", word.replace('\'', r"'\''")),
-        false => word.into_owned(),
-    };
-    words.into_iter().map(quoted).collect::<Vec<_>>().join(" ")
 }

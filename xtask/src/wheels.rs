@@ -18,7 +18,7 @@ pub(crate) fn fetch_once(
     let version =
         fs::read_to_string(&requirement).with_context(|| requirement.display().to_string())?;
     install_once(directory, &format!("{version}{files:?}"), || {
-        python_package::find_or_install_python(steps)?;
+        python_package::find_python()?;
         let mut fetch = steps.command("python3");
         fetch.arg(python.join("tools/fetch_interpreter.py"));
         fetch.arg(&requirement).arg(directory).args(files);

@@ -1,5 +1,5 @@
 //! Boxes fulfil the contract of the port `Runtime`. This program is also the helper of its boxes, so it has
-//! its own `main`, and lists its one test as the usual harness would.
+//! its own `main`, and selects, lists and reports its one test as the usual harness would.
 
 #![allow(clippy::unwrap_used)]
 
@@ -19,10 +19,19 @@ fn main() -> ExitCode {
     if let Some(code) = containers::run_helper_if_asked() {
         return code;
     }
-    match ["--list", "--ignored"].map(|option| env::args().any(|it| it == option)) {
-        [_, true] => {}
-        [true, false] => println!("boxes_are_a_runtime: test"),
-        [false, false] => tokio::runtime::Runtime::new().unwrap().block_on(boxes_are_a_runtime()),
+    let (options, names): (Vec<_>, Vec<_>) =
+        env::args().skip(1).partition(|arg| arg.starts_with('-'));
+    let has_option = |name: &str| options.iter().any(|option| option == name);
+    let is_named = names.iter().any(|name| "boxes_are_a_runtime".contains(name));
+    let is_selected = if has_option("--skip") { !is_named } else { is_named || names.is_empty() };
+    if has_option("--ignored") {
+        return ExitCode::SUCCESS;
+    }
+    if has_option("--list") {
+        println!("boxes_are_a_runtime: test");
+    } else if is_selected {
+        tokio::runtime::Runtime::new().unwrap().block_on(boxes_are_a_runtime());
+        println!("test result: ok. 1 passed; 0 failed");
     }
     ExitCode::SUCCESS
 }

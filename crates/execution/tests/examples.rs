@@ -1,7 +1,7 @@
 //! Runs the programs of `examples/guests` in the real engine, and checks that their outputs are
 //! right and repeatable.
 //!
-//! `cargo xtask guests` builds the programs; `cargo xtask test` does so before the tests.
+//! `cargo xtask guests` builds the programs; `cargo xtask test --systems` does so before the tests.
 
 #![allow(clippy::unwrap_used)]
 

@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     if !failed.is_empty() {
         failed.sort_unstable();
         eprintln!("these seeds have failed: {failed:?}; each runs alone with");
-        eprintln!("  SIM_SEED=<seed> cargo nextest run -p sim one_seed_of_choice");
+        eprintln!("  SIM_SEED=<seed> cargo test -p sim one_seed_of_choice");
         return ExitCode::FAILURE;
     }
     digests.sort_unstable();

@@ -1,7 +1,7 @@
 //! Many runs with all faults at once. The simulation itself checks all invariants; see
 //! `world/check.rs`.
 //!
-//! A failure prints its seed. To run a single seed, use `SIM_SEED=<seed> cargo nextest run -p sim
+//! A failure prints its seed. To run a single seed, use `SIM_SEED=<seed> cargo test -p sim
 //! one_seed_of_choice`.
 
 #![allow(clippy::unwrap_used)]

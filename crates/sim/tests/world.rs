@@ -11,7 +11,7 @@ use std::{fs, path::Path};
 
 /// Compares a trace with a golden file.
 ///
-/// To update the files on purpose, run `UPDATE_GOLDEN=1 cargo nextest run -p sim golden`.
+/// To update the files on purpose, run `UPDATE_GOLDEN=1 cargo test -p sim golden`.
 fn compare(trace: &Trace, name: &str) {
     let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&crate_dir).join("golden").join(name);

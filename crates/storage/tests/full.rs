@@ -1,43 +1,52 @@
 //! Tests that a full disk fails only the calls that need space.
 //!
-//! The disk is a small file system in memory. Only root can mount one. Without root these tests
-//! only print a message; the tests of the reserve in the store cover a part of this.
+//! The disk is a small file system in memory, in a namespace of its own.
 #![cfg(target_os = "linux")]
 #![allow(missing_docs)]
 
 use bytes::Bytes;
 use objects::{Block, Codec};
 use protocol::port::{BlobError, Blobs, Log, LogError};
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    io::Read as _,
+    path::PathBuf,
+    process::{Child, Command, Stdio},
+};
 use storage::{Config, Journal};
 use tempfile::TempDir;
 
-/// A mounted disk of a few MiB. Dropping it unmounts it.
-struct SmallDisk(TempDir);
+/// A disk of a few MiB. It is the working directory of a process, and disappears with it.
+struct SmallDisk {
+    keeper: Child,
+    _mount_point: TempDir,
+}
 
 impl SmallDisk {
-    fn mount(size: &str) -> Option<Self> {
+    fn mount(size: &str) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={size}"), "polity-test"])
+        let script =
+            format!("mount -t tmpfs -o size={size} test \"$0\"; cd \"$0\"; echo; exec cat");
+        let mut keeper = Command::new("unshare")
+            .args(["--user", "--map-root-user", "--mount", "sh", "-ec", &script])
             .arg(dir.path())
-            .output();
-        if mounted.is_ok_and(|output| output.status.success()) {
-            return Some(Self(dir));
-        }
-        eprintln!("no file system can be mounted here: the full disk is not tried");
-        None
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("unshare is installed");
+        let ready = keeper.stdout.as_mut().expect("a pipe").read_exact(&mut [0]);
+        ready.expect("this user may create namespaces");
+        Self { keeper, _mount_point: dir }
     }
 
-    fn path(&self) -> &Path {
-        self.0.path()
+    fn path(&self) -> PathBuf {
+        format!("/proc/{}/cwd", self.keeper.id()).into()
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let unmounted = Command::new("umount").arg("--lazy").arg(self.0.path()).status();
-        assert!(unmounted.is_ok_and(|status| status.success()), "the disk stays mounted");
+        self.keeper.wait().expect("the keeper ends when its input closes");
     }
 }
 
@@ -48,7 +57,7 @@ fn blob(number: u64) -> (objects::Cid, Bytes) {
 
 #[tokio::test]
 async fn a_full_disk_refuses_puts_and_keeps_what_it_has() {
-    let Some(disk) = SmallDisk::mount("24m") else { return };
+    let disk = SmallDisk::mount("24m");
     let ballast = disk.path().join("ballast");
     fs::write(&ballast, vec![1; 6 << 20]).expect("written");
     let dir = disk.path().join("store");
@@ -84,7 +93,7 @@ async fn a_full_disk_refuses_puts_and_keeps_what_it_has() {
 
 #[tokio::test]
 async fn a_disk_without_a_single_byte_left_is_survived() {
-    let Some(disk) = SmallDisk::mount("16m") else { return };
+    let disk = SmallDisk::mount("16m");
     let dir = disk.path().join("store");
     let config = Config { reserve_bytes: 0, ..Config::default() };
     let store = storage::open(&dir, config.clone()).expect("opens");
@@ -112,7 +121,7 @@ async fn a_disk_without_a_single_byte_left_is_survived() {
 
 #[tokio::test]
 async fn a_journal_on_a_full_disk_fails_and_keeps_what_it_has() {
-    let Some(disk) = SmallDisk::mount("2m") else { return };
+    let disk = SmallDisk::mount("2m");
     let journal = Journal::open(disk.path().join("journal")).expect("opens");
     let entry = Bytes::from(vec![7; 100_000]);
     let mut count = 0;

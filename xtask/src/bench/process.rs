@@ -57,7 +57,7 @@ fn wait(
         match receiver.recv_timeout(limit) {
             Ok((status, took)) => Ok((status?, took)),
             Err(_) => {
-                Command::new("kill").args(["-KILL", &pid]).status().context("kill")?;
+                Command::new("sh").args(["-c", "kill -KILL $0", &pid]).status().context("kill")?;
                 bail!("the program did not end within {} s", limit.as_secs())
             }
         }

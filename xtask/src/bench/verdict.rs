@@ -12,7 +12,7 @@ use anyhow::{Context as _, bail, ensure};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const TARGET_MS: f64 = 5_000.0;
-/// The liar gets about every fourth task, and lies about a third of those.
+/// The liar gets about every fourth task, and lies about the first.
 const MAX_TASKS: usize = 500;
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {

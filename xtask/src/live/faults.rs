@@ -90,7 +90,7 @@ pub(super) fn inject(
 }
 
 fn signal(node: &Node, name: &str) -> anyhow::Result<()> {
-    let status = Command::new("kill").args([name, &node.pid().to_string()]).status();
+    let status = Command::new("sh").arg("-c").arg(format!("kill {name} {}", node.pid())).status();
     ensure!(status.context("kill")?.success(), "kill {name} {} failed", node.pid());
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Reads the names of a program's tests from its sources, so that nothing has to be built to find a
 //! test. It relies on the layout that rustfmt gives to modules and attributes.
 
+use crate::project::{Member, Target};
 use anyhow::{Context as _, ensure};
 use std::{
     fs,
@@ -20,8 +21,13 @@ struct Module {
     last_line: Option<String>,
 }
 
-/// The full names of the tests in the program whose first file is `root`.
-pub(super) fn of_program(root: &Path) -> anyhow::Result<Vec<String>> {
+/// The full names of the tests in a program of a crate.
+pub(super) fn full_names(member: &Member, program: &Target) -> anyhow::Result<Vec<String>> {
+    Ok(of_program(&program.src_path)?.iter().map(|test| member.test_name(program, test)).collect())
+}
+
+/// The names of the tests in the program whose first file is `root`.
+fn of_program(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     let module = Module { prefix: String::new(), directory: parent(root), last_line: None };
     read_file(root, module, &mut names)?;
@@ -92,18 +98,15 @@ fn parent(file: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::of_program;
-    use std::{env, fs, path::PathBuf, process::Command};
+    use std::{env, fs, path::PathBuf};
 
     #[test]
     fn the_names_are_those_that_the_built_program_lists() {
         let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
         let mut names = of_program(&here.join("src/main.rs")).expect("the sources can be read");
         names.sort();
-        let mut list = Command::new(env::current_exe().expect("this program"));
-        let listed = list.arg("--list").output().expect("this program runs").stdout;
-        let listed = String::from_utf8_lossy(&listed);
-        let listed: Vec<_> = listed.lines().filter_map(|it| it.strip_suffix(": test")).collect();
-        assert_eq!(names, listed);
+        let listed = crate::test::rust::list(&env::current_exe().expect("this program"));
+        assert_eq!(names, listed.expect("this program runs"));
     }
 
     #[test]

@@ -1,123 +1,143 @@
-//! Finds the test programs whose tests match the given names, and the tools that these tests need.
+//! Finds the test programs and suites that a run needs, and their tools, before anything is built.
 
-use super::{Build, names, tools::Tool};
-use crate::project::{Member, Project, Target};
+use super::{
+    names,
+    suite::Suite,
+    tiers::{self, Tier},
+    tools::Tool,
+};
+use crate::project::Project;
 use anyhow::ensure;
 use std::collections::BTreeSet;
 
-/// The tests that need a tool, by the start of `CRATE/PROGRAM/TEST`.
-const NEEDS: &[(&str, &[Tool])] = &[
-    ("archive/archive/bucket::", &[Tool::S3Server]),
-    ("containers/", &[Tool::Namespaces, Tool::Servers]),
-    ("dataflow/connectors/", &[Tool::Namespaces, Tool::Servers, Tool::S3Server]),
-    ("execution/examples/", &[Tool::Guests]),
-    ("native/", &[Tool::Namespaces]),
-    ("polity/processes/", &[Tool::Namespaces, Tool::Servers, Tool::Interpreters]),
-    ("polity/processes/access::grpc::grpcio_", &[Tool::Grpcio]),
-    ("polity/processes/access::grpc::grpcurl_", &[Tool::Grpcurl]),
-    ("polity/processes/background_node::", &[Tool::Guests]),
-    ("polity/processes/catalog::model_programs::", &[Tool::Models]),
-    ("polity/processes/edge::", &[Tool::PythonTools]),
-    ("polity/processes/helia::", &[Tool::Helia]),
-    ("polity/processes/newcomer::", &[Tool::Guests]),
-    ("polity/processes/newcomer::guides::grpcurl_", &[Tool::Grpcio, Tool::Grpcurl]),
-    ("tpm/swtpm/", &[Tool::Servers]),
-];
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Filter<'a> {
+    Tier(Tier),
+    /// Parts of the names of Rust tests, and paths in suites.
+    Names(&'a [&'a str]),
+}
 
-/// The tests whose names contain one of the given substrings.
-pub(super) struct Selection {
-    /// One for each crate with such a test.
-    pub(super) builds: Vec<Build>,
+impl Filter<'_> {
+    /// Whether the Rust test of this name runs.
+    pub(super) fn accepts(self, name: &str) -> bool {
+        match self {
+            Self::Tier(tier) => Tier::of(name) == tier,
+            Self::Names(parts) => parts.iter().any(|part| matches(name, part)),
+        }
+    }
+}
+
+/// A text with a slash is the start of a name, so that `work/` does not select `network/`.
+fn matches(name: &str, part: &str) -> bool {
+    if part.contains('/') { name.starts_with(part) } else { name.contains(part) }
+}
+
+#[derive(Default)]
+pub(super) struct Selection<'a> {
+    /// Cargo's options for each build of test programs.
+    pub(super) builds: Vec<String>,
+    /// Each with the path of the tests to run; `None` for all.
+    pub(super) suites: Vec<(Suite, Option<&'a str>)>,
     pub(super) tools: BTreeSet<Tool>,
 }
 
-impl Selection {
+impl<'a> Selection<'a> {
     /// # Errors
-    /// If one of the texts matches no test.
-    pub(super) fn of(project: &Project, texts: &[&str]) -> anyhow::Result<Self> {
-        let mut selection = Self { builds: Vec::new(), tools: BTreeSet::new() };
-        let mut unmatched = texts.to_vec();
+    /// If a name matches no test.
+    pub(super) fn of(project: &Project, filter: Filter<'a>) -> anyhow::Result<Self> {
+        let mut selection = Self::default();
+        let mut unmatched = Vec::new();
+        match filter {
+            Filter::Tier(Tier::Systems) => {
+                selection.suites.extend(Suite::ALL.map(|suite| (suite, None)));
+            }
+            Filter::Tier(_) => {}
+            Filter::Names(parts) => {
+                selection.suites.extend(parts.iter().filter_map(|part| in_suite(part)));
+                unmatched.extend(parts.iter().copied().filter(|part| in_suite(part).is_none()));
+            }
+        }
+        selection.tools.extend(selection.suites.iter().flat_map(|(suite, _)| suite.tools()));
         for member in &project.members {
-            let mut programs = BTreeSet::new();
+            let mut programs = String::new();
             for program in member.test_programs() {
-                let mut tests = names::of_program(&program.src_path)?;
-                tests.retain(|test| texts.iter().any(|text| test.contains(text)));
-                unmatched.retain(|text| !tests.iter().any(|test| test.contains(text)));
-                selection.tools.extend(tests.iter().flat_map(|test| tools(member, program, test)));
+                let mut tests = names::full_names(member, program)?;
+                tests.retain(|test| filter.accepts(test));
+                unmatched.retain(|part| !tests.iter().any(|test| matches(test, part)));
+                selection.tools.extend(tests.iter().flat_map(|test| tiers::tools(test)));
                 if !tests.is_empty() {
-                    programs.insert(program.option());
+                    programs += &format!(" {}", program.option());
                 }
             }
+            // One build for each crate: `--lib` would build the unit tests of every selected crate.
+            // In a build of the whole workspace, a crate has all its features, too.
             if !programs.is_empty() {
-                // In a build of the whole workspace, a crate has all its features, too.
-                let options = format!("--locked --package {} --all-features", member.name);
-                selection.builds.push(Build { options, programs });
+                let package = &member.name;
+                selection.builds.push(format!("--package {package} --all-features{programs}"));
             }
+        }
+        // The built programs have the last word on which tests exist, so these tiers miss none.
+        if matches!(filter, Filter::Tier(Tier::Quick | Tier::Systems)) {
+            selection.builds = vec!["--workspace --tests".into()];
         }
         ensure!(
             unmatched.is_empty(),
-            "no Rust test has `{}` in its name. A name has the modules and the function, but not the \
-             crate: streams::lifetime::orders_are_renewed. For all tests of a crate, run: cargo \
-             nextest run -p CRATE",
+            "no test has `{}` in its name. Give a part of a name, such as streams::lifetime, a \
+             crate, such as ledger/, or a file, such as python/tests/test_kv.py",
             unmatched.join("` or `")
         );
         Ok(selection)
     }
 }
 
-fn tools(member: &Member, program: &Target, test: &str) -> Vec<Tool> {
-    let path = full_name(member, program, test);
-    let needs = NEEDS.iter().filter(|(start, _)| path.starts_with(start));
-    needs.flat_map(|(_, tools)| tools.iter().copied()).collect()
-}
-
-fn full_name(member: &Member, program: &Target, test: &str) -> String {
-    format!("{}/{}/{test}", member.name, program.name)
+fn in_suite(name: &str) -> Option<(Suite, Option<&str>)> {
+    Suite::ALL.into_iter().find_map(|suite| {
+        let path = name.strip_prefix(suite.prefix())?;
+        Some((suite, Some(path).filter(|path| !path.is_empty())))
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{NEEDS, Project, Selection, Tool, full_name, names};
-    use crate::test::PEER_TESTS;
+    use super::{Filter, Project, Selection, Suite, Tier, Tool};
 
-    fn select(texts: &[&str]) -> anyhow::Result<Selection> {
-        Selection::of(&Project::find()?, texts)
-    }
-
-    fn lines(selection: &Selection) -> Vec<String> {
-        selection.builds.iter().map(|build| build.line(|_| true)).collect()
+    fn select(filter: Filter) -> anyhow::Result<Selection> {
+        Selection::of(&Project::find()?, filter)
     }
 
     #[test]
     fn a_name_selects_its_program_and_only_the_tools_of_its_test() -> anyhow::Result<()> {
-        let own = select(&["tests::a_name_selects_its_program"])?;
-        assert_eq!(lines(&own), ["--locked --package xtask --all-features --bin xtask"]);
+        let own = select(Filter::Names(&["tests::a_name_selects_its_program"]))?;
+        assert_eq!(own.builds, ["--package xtask --all-features --bin xtask"]);
         assert!(own.tools.is_empty());
 
-        let peers = select(PEER_TESTS)?;
-        assert_eq!(lines(&peers), ["--locked --package polity --all-features --test processes"]);
+        let peers = select(Filter::Tier(Tier::Peers))?;
+        assert_eq!(peers.builds, ["--package polity --all-features --test processes"]);
         assert!(peers.tools.contains(&Tool::Helia) && !peers.tools.contains(&Tool::Models));
         Ok(())
     }
 
     #[test]
-    fn a_text_that_matches_no_test_is_an_error() {
-        let error = select(&["helia::", "no such test"]).err().expect("it fails").to_string();
-        assert!(error.starts_with("no Rust test has `no such test` in its name"), "{error}");
+    fn a_name_with_a_slash_selects_a_crate_or_a_suite() -> anyhow::Result<()> {
+        let selection = select(Filter::Names(&["work/", "web/", "python/tests/test_kv.py"]))?;
+        assert_eq!(selection.builds, ["--package work --all-features --lib --test home"]);
+        let suites = [(Suite::Pages, None), (Suite::Python, Some("tests/test_kv.py"))];
+        assert_eq!(selection.suites, suites);
+        Ok(())
     }
 
     #[test]
-    fn every_row_of_the_needs_has_a_test() -> anyhow::Result<()> {
-        let mut unused: Vec<_> = NEEDS.iter().map(|(start, _)| *start).collect();
-        for member in &Project::find()?.members {
-            for program in member.test_programs() {
-                for test in names::of_program(&program.src_path)? {
-                    let name = full_name(member, program, &test);
-                    unused.retain(|start| !name.starts_with(start));
-                }
-            }
-        }
-        assert!(unused.is_empty(), "no test starts with {unused:?}; correct NEEDS");
+    fn a_text_that_matches_no_test_is_an_error() {
+        let error = select(Filter::Names(&["helia::", "no such test"])).err().expect("it fails");
+        assert!(error.to_string().starts_with("no test has `no such test` in its name"), "{error}");
+    }
+
+    #[test]
+    fn the_quick_tests_install_nothing_on_the_system() -> anyhow::Result<()> {
+        let quick = select(Filter::Tier(Tier::Quick))?;
+        assert_eq!(Vec::from_iter(quick.tools), [Tool::SmallInterpreters]);
+        assert!(quick.suites.is_empty());
+        assert_eq!(select(Filter::Tier(Tier::Systems))?.suites.len(), Suite::ALL.len());
         Ok(())
     }
 }

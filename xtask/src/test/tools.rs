@@ -1,78 +1,123 @@
-//! The tools that Rust tests need besides their own program.
+//! The tools that tests need besides their own program.
 
 use crate::{
-    c_compiler::CCompiler, grpc_clients, guest_tools, guests, helia, models, project::Project,
-    python_package, small_interpreters, steps::Steps, test_tools,
+    c_compiler::CCompiler,
+    debian::{self, Package},
+    grpc_clients, guests, helia, models,
+    project::Project,
+    python, python_package, small_interpreters,
+    steps::Steps,
+    web::WebTools,
 };
-use std::path::PathBuf;
+use anyhow::Context as _;
+use std::{collections::BTreeSet, fs, path::PathBuf};
 
-/// Variables that tell the tests where their tools are.
-pub(super) type Environment = Vec<(&'static str, PathBuf)>;
+const S3_REQUIREMENTS: &str = "crates/dataflow/tests/connectors/servers/s3-requirements.txt";
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tool {
     Namespaces,
-    /// Mosquitto, nginx, PostgreSQL, and what builds and runs boxes.
     Servers,
+    SmallInterpreters,
     S3Server,
-    /// The example programs, and the compilers that the pages in `docs/guests` use.
     Guests,
     Helia,
     Grpcio,
-    /// Debian has none, so only the tests of `--peers` use it.
     Grpcurl,
-    /// The Python that runs the client of edge devices.
     PythonTools,
-    /// The small CPython and QuickJS-ng.
-    Interpreters,
-    /// The programs that run models.
+    Browser,
+    UsersInterpreter,
     Models,
 }
 
 impl Tool {
-    /// What a run without options needs.
-    pub(super) const ALL: [Self; 9] = [
-        Self::Namespaces,
-        Self::Servers,
-        Self::S3Server,
-        Self::Guests,
-        Self::Helia,
-        Self::Grpcio,
-        Self::PythonTools,
-        Self::Interpreters,
-        Self::Models,
-    ];
+    /// What it puts into the target directory.
+    fn downloads(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Namespaces | Self::Servers => return None,
+            Self::SmallInterpreters => "a small CPython and QuickJS-ng, from PyPI",
+            Self::S3Server => "an S3 server, from PyPI",
+            Self::Guests => "the example programs, and AssemblyScript from npm",
+            Self::Helia => "the IPFS node Helia, from npm",
+            Self::Grpcio => "grpcio, from PyPI",
+            Self::Grpcurl => "grpcurl, from conda-forge",
+            Self::PythonTools => "the packages of python/requirements.txt, from PyPI",
+            Self::Browser => "the packages of web/package.json, from npm",
+            Self::UsersInterpreter => "the interpreter with numpy and pandas, from PyPI",
+            Self::Models => "the model programs, and small models from Hugging Face",
+        })
+    }
+
+    fn packages(self) -> &'static [&'static [Package]] {
+        match self {
+            Self::Namespaces => &[debian::NAMESPACES],
+            Self::Servers => &[debian::SERVERS],
+            Self::S3Server | Self::Grpcio | Self::PythonTools => &[debian::VENV],
+            Self::Guests | Self::Helia => &[debian::NODE],
+            Self::Browser => &[debian::NODE, debian::CHROMIUM],
+            Self::SmallInterpreters | Self::Grpcurl | Self::UsersInterpreter | Self::Models => &[],
+        }
+    }
+
+    /// Installs or builds what is missing after [`prepare_system`].
+    pub(super) fn set_up(self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+        match self {
+            Self::Namespaces | Self::Servers => Ok(()),
+            Self::SmallInterpreters => small_interpreters::compile_ahead(project, steps),
+            Self::S3Server => {
+                let versions = fs::read_to_string(project.root.join(S3_REQUIREMENTS));
+                let versions = versions.context(S3_REQUIREMENTS)?;
+                let directory = project.target.join("s3-server");
+                python_package::environment(steps, &directory, &versions).map(drop)
+            }
+            Self::Guests => guests::build(project, steps),
+            Self::Helia => helia::set_up(project, steps),
+            Self::Grpcio => grpc_clients::install_grpcio(project, steps),
+            Self::Grpcurl => grpc_clients::install_grpcurl(project, steps),
+            Self::PythonTools => python_package::install_for_tests(project, steps),
+            Self::Browser => WebTools::find_or_install(project, steps).map(drop),
+            Self::UsersInterpreter => python::install_if_outdated(project, steps),
+            Self::Models => models::install(project, steps),
+        }
+    }
 }
 
-/// Installs or builds the tools that are missing.
-pub(super) fn set_up(
+/// Says what the tools need, and installs their Debian packages.
+///
+/// # Errors
+/// If the user has to install something first. Nothing has been built by then.
+pub(super) fn prepare_system(
     project: &Project,
     steps: &mut Steps,
-    tools: impl IntoIterator<Item = Tool>,
-) -> anyhow::Result<Environment> {
+    tools: &BTreeSet<Tool>,
+) -> anyhow::Result<()> {
+    let downloads: Vec<_> = tools.iter().filter_map(|tool| tool.downloads()).collect();
+    if !downloads.is_empty() {
+        python_package::find_python()?;
+        let target = project.target.display();
+        eprintln!("\nThis command installs the following in {target}, unless it is there:");
+        eprintln!("  {}", downloads.join("\n  "));
+    }
+    let groups = tools.iter().flat_map(|tool| tool.packages());
+    let mut packages: BTreeSet<_> = groups.flat_map(|group| debian::missing(group)).collect();
+    if tools.contains(&Tool::Guests) {
+        packages.extend(CCompiler::missing_packages(project)?);
+    }
+    debian::install(steps, &packages)?;
+    if tools.contains(&Tool::Namespaces) {
+        debian::prepare_namespaces(steps)?;
+    }
+    Ok(())
+}
+
+/// Variables that tell the tests where their tools are.
+pub(super) fn environment(project: &Project) -> Vec<(&'static str, PathBuf)> {
     let mut environment = vec![
+        ("PATH", debian::search_path().into()),
         ("POLITY_GUESTS", project.guests()),
         ("POLITY_HELIA", project.helia()),
         ("HF_HUB_CACHE", project.hub_cache()),
     ];
-    for tool in tools {
-        match tool {
-            Tool::Namespaces => test_tools::find_or_install(steps)?,
-            Tool::Servers => test_tools::find_or_install_servers(steps)?,
-            Tool::S3Server => test_tools::install_s3_server(project, steps)?,
-            Tool::Guests => {
-                let compiler = CCompiler::find_or_install(project, steps)?;
-                guests::build_rust(project, steps)?;
-                guests::build_c(project, steps, &compiler)?;
-                guest_tools::set_up(project, steps, &compiler)?;
-            }
-            Tool::Grpcio => grpc_clients::install_grpcio(project, steps)?,
-            Tool::Grpcurl => grpc_clients::install_grpcurl(project, steps)?,
-            Tool::Helia => helia::set_up(project, steps)?,
-            Tool::Models => drop(models::build(project, steps)?),
-            Tool::PythonTools => drop(python_package::install(project, steps)?),
-            Tool::Interpreters => environment.extend(small_interpreters::set_up(project, steps)?),
-        }
-    }
-    Ok(environment)
+    environment.extend(small_interpreters::variables(project));
+    environment
 }

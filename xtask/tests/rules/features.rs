@@ -87,7 +87,7 @@ fn the_tests_of_one_crate_get_the_features_of_the_whole_workspace() -> anyhow::R
         }
     }
     assert_rule(
-        "`cargo nextest run -p CRATE` would build libraries again, with other features. To prevent that:",
+        "`cargo test -p CRATE` would build libraries again, with other features. To prevent that:",
         violations.into_iter().collect(),
     );
     Ok(())

@@ -23,7 +23,7 @@ impl S3 {
             .env_clear()
             .env("MOTO_S3_DEFAULT_MAX_KEYS", "3");
         let server = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut server = server.expect("`cargo xtask test` installs the S3 server");
+        let mut server = server.expect("`cargo xtask test --systems` installs the S3 server");
         let port = BufReader::new(server.stdout.take().unwrap()).lines().next();
         Self { server, port: port.expect("the S3 server starts").unwrap().parse().unwrap() }
     }

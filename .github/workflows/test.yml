@@ -1,0 +1,56 @@
+# Runs both tiers of tests. It passes actionlint, but has never run.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # Nothing is built twice here, and a runner's disk is small.
+  CARGO_INCREMENTAL: "0"
+
+jobs:
+  # An ordinary user on a bare system, so that a test which needs another tool fails.
+  quick:
+    runs-on: ubuntu-24.04
+    container:
+      image: docker.io/library/rust:1-slim-bookworm
+      options: --init
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Python, and add a user
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends python3-pip
+          useradd --create-home tester
+          chown -R tester: .
+      - run: runuser -u tester -- cargo xtask test
+
+  systems:
+    runs-on: ubuntu-24.04
+    container:
+      image: docker.io/library/rust:1-bookworm
+      # The tests create namespaces and control groups. Boxes need a /tmp that is not an overlay.
+      options: --init --privileged --cgroupns=host --volume /tmp
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Python, and allow user namespaces
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends python3-pip
+          echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: cargo xtask test --systems

@@ -1,0 +1,151 @@
+//! The tests that are not written in Rust. All belong to `--systems`.
+
+use super::{
+    report::Report,
+    runner::{Test, with_timeout},
+    tools::{self, Tool},
+};
+use crate::{project::Project, python_package, steps::Steps, web::WebTools};
+
+const TIMEOUT_MINUTES: u32 = 45;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Suite {
+    Pages,
+    /// The tests of the Python package that are marked `scientific`.
+    Scientific,
+    /// Its other tests.
+    Python,
+}
+
+impl Suite {
+    pub(super) const ALL: [Self; 3] = [Self::Pages, Self::Scientific, Self::Python];
+
+    /// The start of its tests' names. The rest is a path below `web` or `python`.
+    pub(super) fn prefix(self) -> &'static str {
+        match self {
+            Self::Pages => "web/",
+            Self::Scientific => "scientific/",
+            Self::Python => "python/",
+        }
+    }
+
+    pub(super) fn tools(self) -> &'static [Tool] {
+        match self {
+            Self::Pages => &[Tool::Servers, Tool::SmallInterpreters, Tool::Browser],
+            Self::Scientific => &[Tool::PythonTools, Tool::UsersInterpreter, Tool::Models],
+            Self::Python => {
+                &[Tool::Servers, Tool::SmallInterpreters, Tool::Guests, Tool::PythonTools]
+            }
+        }
+    }
+
+    /// Checks formatting, lints and types.
+    pub(super) fn lint(self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+        match self {
+            Self::Pages => WebTools::installed(project)?.lint(steps),
+            Self::Scientific => {}
+            Self::Python => python_package::lint(project, steps),
+        }
+        Ok(())
+    }
+
+    /// The process that runs the tests at `path`, or all.
+    pub(super) fn test(
+        self,
+        project: &Project,
+        steps: &Steps,
+        path: Option<&str>,
+    ) -> anyhow::Result<Test> {
+        let pytest = |marks: &str| {
+            let program = project.python_tools().join("bin/pytest");
+            let mut command = with_timeout(steps, TIMEOUT_MINUTES, program);
+            command
+                .args(["-p", "no:cacheprovider", "--color=no", "-rpfEs", "-m", marks])
+                .args(path);
+            command.arg("--continue-on-collection-errors");
+            command.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
+            command
+        };
+        let (mut command, parse): (_, fn(&str) -> Report) = match self {
+            Self::Pages => {
+                let web = WebTools::installed(project)?;
+                let mut command = with_timeout(steps, TIMEOUT_MINUTES, web.node);
+                command.args(["--test", "--test-concurrency=1", "--test-reporter=spec"]);
+                command.arg(path.unwrap_or("tests/*.test.js")).current_dir(web.directory);
+                command.env("FORCE_COLOR", "0");
+                (command, parse_node)
+            }
+            Self::Scientific => (pytest("scientific"), |text| Self::Scientific.parse_pytest(text)),
+            Self::Python => (pytest("not scientific"), |text| Self::Python.parse_pytest(text)),
+        };
+        command.envs(tools::environment(project)).env("POLITY", project.debug_polity());
+        if self == Self::Scientific {
+            // The program must find the users' interpreter by itself.
+            command.env_remove("POLITY_PYTHON");
+        }
+        if let (Self::Python, Some(path)) = (self, path) {
+            eprintln!("\nTests marked `scientific` run with: cargo xtask test scientific/{path}");
+        }
+        let name = format!("{}{}", self.prefix(), path.unwrap_or_default());
+        Ok(Test { name, command, starts_nodes: true, parse })
+    }
+
+    /// Reads pytest's short summary. A skipped test has failed.
+    fn parse_pytest(self, output: &str) -> Report {
+        let mut report = Report::default();
+        for line in output.lines().skip_while(|line| !line.contains("short test summary info")) {
+            let failed = match line.split_once(' ') {
+                Some(("PASSED", _)) => {
+                    report.passed += 1;
+                    None
+                }
+                Some(("FAILED" | "ERROR", rest)) => rest.split(" - ").next(),
+                Some(("SKIPPED", rest)) => rest.split([' ', ':']).nth(1),
+                _ => None,
+            };
+            report.failed.extend(failed.map(|path| format!("{}{path}", self.prefix())));
+        }
+        report
+    }
+}
+
+/// Reads the summary of Node's test runner. A failed test goes by the name of its file.
+fn parse_node(output: &str) -> Report {
+    let after =
+        |start: &'static str| output.lines().filter_map(move |line| line.strip_prefix(start));
+    let files = after("test at ").filter_map(|place| place.split(':').next());
+    let skipped = after("ℹ skipped ").filter(|count| *count != "0").map(|_| "");
+    Report {
+        passed: after("ℹ pass ").find_map(|count| count.parse().ok()).unwrap_or(0),
+        failed: files.chain(skipped).map(|file| Suite::Pages.prefix().to_owned() + file).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Suite, parse_node};
+
+    #[test]
+    fn failed_and_skipped_tests_of_python_are_named() {
+        let report = Suite::Python.parse_pytest(
+            "ERROR in the log of a node\n\
+             ==== short test summary info ====\n\
+             PASSED tests/a.py::one\n\
+             FAILED tests/a.py::two[x y] - assert 1 - 1\n\
+             ERROR tests/b.py\n\
+             SKIPPED [1] tests/c.py:12: could not import 'joblib'\n",
+        );
+        assert_eq!(report.passed, 1);
+        let failed = ["python/tests/a.py::two[x y]", "python/tests/b.py", "python/tests/c.py"];
+        assert_eq!(report.failed, failed);
+    }
+
+    #[test]
+    fn failed_and_skipped_tests_of_the_pages_are_named() {
+        let report = parse_node("ℹ pass 34\nℹ skipped 0\n\ntest at tests/view.test.js:27:1\n");
+        assert_eq!(report.passed, 34);
+        assert_eq!(report.failed, ["web/tests/view.test.js"]);
+        assert_eq!(parse_node("ℹ pass 34\nℹ skipped 1\n").failed, ["web/"]);
+    }
+}
