@@ -19,9 +19,9 @@ use std::{
     process::Command,
 };
 
-const TIMEOUT_MINUTES: u32 = 5;
-/// These tests move hundreds of megabytes through another program.
-const PEER_TIMEOUT_MINUTES: u32 = 15;
+/// These end a test that hangs. On a busy machine, a test takes several times its usual time.
+const QUICK_TIMEOUT_MINUTES: u32 = 5;
+const TIMEOUT_MINUTES: u32 = 15;
 
 /// A line of cargo's output.
 #[derive(Deserialize)]
@@ -71,8 +71,8 @@ pub(super) fn build(
             if !filter.accepts(&name) {
                 continue;
             }
-            let is_peer_test = Tier::of(&name) == Tier::Peers;
-            let minutes = if is_peer_test { PEER_TIMEOUT_MINUTES } else { TIMEOUT_MINUTES };
+            let is_quick = Tier::of(&name) == Tier::Quick;
+            let minutes = if is_quick { QUICK_TIMEOUT_MINUTES } else { TIMEOUT_MINUTES };
             let mut command = with_timeout(steps, minutes, &program);
             command.args(["--exact", &test, "--nocapture"]).current_dir(directory);
             command.envs(environment.clone()).env("CARGO_MANIFEST_DIR", directory);
