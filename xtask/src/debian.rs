@@ -95,7 +95,7 @@ pub(crate) fn install(steps: &mut Steps, packages: &BTreeSet<&str>) -> anyhow::R
         is_root() && succeeds(Command::new("apt-get").arg("--version")),
         "this command needs programs that are not installed. On Debian, run:\n  \
          sudo apt-get {line}\n\
-         Debian starts the servers among them, which the tests do not need. Turn each off with:\n  \
+         Debian starts the servers among them, which the tests do not need. Disable each with:\n  \
          sudo systemctl disable --now NAME"
     );
     eprintln!(
