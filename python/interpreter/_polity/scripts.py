@@ -13,6 +13,7 @@ from . import (  # noqa: F401 (they act when they are imported)
     floating_point,
     local_time,
     lost_files,
+    report,
     system,
     threads,
     unique_strings,
@@ -22,8 +23,9 @@ from . import (  # noqa: F401 (they act when they are imported)
 from .imports import after_import
 
 
-def begin(environ: Mapping[str, str]) -> None:
+def begin(argv: list[str], environ: Mapping[str, str]) -> None:
     """Runs before the script."""
+    report.begin(argv, environ)
     if "TZ" in environ:
         local_time.set_zone(environ["TZ"])
 
@@ -38,7 +40,8 @@ def finish_files(code: int) -> int:
     if memory_maps := sys.modules.get("_polity.memory_maps"):
         code = _run_step(memory_maps.flush_all, code)
     code = _run_step(figures.name_files, code)
-    return _run_step(lost_files.report, code)
+    code = _run_step(lost_files.report, code)
+    return _run_step(report.write, code)
 
 
 def _run_step(step: Callable[[], None], code: int) -> int:

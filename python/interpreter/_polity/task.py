@@ -30,7 +30,7 @@ def _start(argv: list[str], environ: dict[str, str]) -> int:
     sys.path[:0] = _module_path(argv, environ)
     # Libraries write settings there, such as matplotlib.
     environ.setdefault("HOME", "/tmp")
-    scripts.begin(environ)
+    scripts.begin(argv, environ)
     code = scripts.finish_threads(_run(argv, environ))
     threading._shutdown()  # type: ignore[attr-defined]
     atexit._run_exitfuncs()

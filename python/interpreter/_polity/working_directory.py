@@ -1,0 +1,43 @@
+"""Knows what the engine lists in the working directory, and imports modules that it leaves out.
+
+The engine for scripts lists an input under the path that its user gave, and keeps an unlisted copy
+under its name. The earlier engines list the names, and the system's directories too.
+"""
+
+import functools
+import os
+import posix
+from importlib.machinery import FileFinder
+from typing import Any
+
+# These names in /in are not the user's, or have no copy in the working directory.
+_OWN = frozenset(["in", "out", "tmp", "dev", "usr", "packages"])
+
+_fill_cache = FileFinder._fill_cache  # type: ignore[attr-defined]
+
+
+@functools.cache
+def lists_system() -> bool:
+    """Whether this is one of the earlier engines."""
+    return "usr" in posix.listdir("/")
+
+
+def unlisted_names() -> set[str]:
+    """The names of the inputs that are listed under another path."""
+    names = set(posix.listdir("/in")).difference(posix.listdir("/"), _OWN)
+    return {name for name in names if os.access(f"/{name}", os.F_OK)}
+
+
+def is_unchanged_input(path: os.PathLike[str]) -> bool:
+    """Only the engine for scripts gives a new time to every file that becomes a result."""
+    return not lists_system() and posix.lstat(path).st_ctime_ns == posix.stat("/in").st_ctime_ns
+
+
+def _fill_cache_with_inputs(finder: Any) -> None:
+    """`--input lib/tools.py` lets a script import `tools`. The finder checks each name itself."""
+    _fill_cache(finder)
+    if finder.path in ("/", "/."):
+        finder._path_cache.update(posix.listdir("/in"))
+
+
+FileFinder._fill_cache = _fill_cache_with_inputs  # type: ignore[attr-defined]
