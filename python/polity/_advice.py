@@ -27,6 +27,8 @@ class Origin:
     has_requirements: bool = False
     # Whether each task has a file, and the script's arguments took the place of its name.
     drops_file_name: bool = False
+    # The parameters that no argument passes to the script.
+    parameters: tuple[str, ...] = ()
 
     def advice(self, printed: str) -> str | None:
         """Advice for a failed task, based on its stderr."""
@@ -68,8 +70,8 @@ class Origin:
         """Looks beside and above the script, in the working directory, and one level below each."""
         own = self.script_directory
         near = [own, Path(), own.parent if own.name not in ("", "..") else own / ".."]
-        for directory in itertools.chain(near, *map(_entries, near)):
-            if any(path.suffix == ".py" for path in _entries(directory / module)):
+        for directory in itertools.chain(near, *map(entries, near)):
+            if any(path.suffix == ".py" for path in entries(directory / module)):
                 return directory / module
             # `Path.is_file` raises an error in a directory that may not be read.
             if os.path.isfile(directory / f"{module}.py"):  # noqa: PTH113
@@ -77,11 +79,11 @@ class Origin:
         return None
 
 
-def _entries(directory: Path) -> list[Path]:
+def entries(directory: Path) -> list[Path]:
     """The entries of a directory that are not hidden, sorted. Empty if it cannot be read."""
     try:
-        with os.scandir(directory) as entries:
-            names = [entry.name for entry in itertools.islice(entries, _ENTRIES)]
+        with os.scandir(directory) as found:
+            names = [entry.name for entry in itertools.islice(found, _ENTRIES)]
     except OSError:
         return []
     return [directory / name for name in sorted(names) if not name.startswith(".")]

@@ -21,6 +21,7 @@ from ._notes import Notes
 from ._order import Amount, _amount
 from ._progress import Progress
 from ._quantities import Seconds, milliseconds
+from ._reports import Report, Reports
 from ._result import Result, reason_text
 
 if TYPE_CHECKING:
@@ -255,7 +256,7 @@ class Job:
             yield from self._read_events(events, progress)
 
     def _read_events(self, events: LineStream, progress: Progress) -> Iterator[Result]:
-        notes = Notes()
+        notes, reports = Notes(), Reports(self._origin, self._output)
         outcomes: dict[int, dict[str, Any]] = {}
         running: set[int] = set()
         results: dict[int, Result] = {}
@@ -282,7 +283,9 @@ class Job:
                 for result in new:
                     running.discard(result.task)
                     results[result.task] = result
-                    notes.add(result.name, _notes_of(result))
+                    own_notes, report = _remarks_of(result)
+                    notes.add(result.name, own_notes)
+                    reports.add(report)
                     if not result.ok:
                         failed += 1
                         if failed == 1:
@@ -291,7 +294,7 @@ class Job:
                 finished = kind == "finished"
                 if finished:
                     self._results, self._finished = results, True
-                    progress.warn(notes.lines())
+                    progress.warn([*notes.lines(), *reports.lines(len(results))])
                     self._conclude(progress, failed)
                 yield from new
                 if finished:
@@ -343,12 +346,12 @@ class Job:
         return f"polity.job({self.id!r})"
 
 
-def _notes_of(result: Result) -> list[str]:
+def _remarks_of(result: Result) -> tuple[list[str], Report]:
     """The results of a job are worth having even if the node cannot deliver one task's stderr."""
     try:
-        return result.notes
+        return result._remarks
     except NodeError as error:
-        return [f"what it printed on stderr cannot be read: {error.message}"]
+        return [f"what it printed on stderr cannot be read: {error.message}"], {}
 
 
 def _next(results: Iterator[Result]) -> Result | None:

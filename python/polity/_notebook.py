@@ -9,12 +9,13 @@ from ._errors import UsageError
 from ._node import command, failure
 
 
-def script(notebook: Path) -> tuple[bytes, dict[str, Path]]:
+def script(notebook: Path, *, has_parameters: bool) -> tuple[bytes, dict[str, Path]]:
     """The script that runs a notebook, and the modules beside it by their paths from there.
 
     A syntax error in a cell is raised here, before anything is sent.
     """
-    done = command("notebook", "--json", "--", str(notebook))
+    options = ["--with-parameters"] if has_parameters else []
+    done = command("notebook", "--json", *options, "--", str(notebook))
     if done.returncode:
         try:
             error = json.loads(done.stderr)["error"]

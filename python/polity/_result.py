@@ -11,6 +11,7 @@ from ._advice import Origin
 from ._errors import TaskError, VerificationError
 from ._node import Node
 from ._notes import notes_in
+from ._reports import Report, split
 
 # The CID of an empty file.
 _EMPTY = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"
@@ -133,12 +134,18 @@ class Result:
     @cached_property
     def stderr(self) -> str:
         """What the program printed on stderr, such as the traceback of an error."""
-        return self._printed("stderr")
+        return split(self._printed("stderr"))[0]
 
-    @cached_property
+    @property
     def notes(self) -> list[str]:
         """What the interpreter tells you on stderr, such as which file is not a result."""
-        return notes_in(self._printed("stderr"))
+        return self._remarks[0]
+
+    @cached_property
+    def _remarks(self) -> tuple[list[str], Report]:
+        """The notes and the report, without the rest of stderr, which can be large."""
+        printed, report = split(self._printed("stderr"))
+        return notes_in(printed), report
 
     def _printed(self, stream: str) -> str:
         if self._outcome is None or self._outcome[stream] == _EMPTY:

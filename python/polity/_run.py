@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import itertools
+import os
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import _files, _notebook, _packages, _script
+from . import _files, _notebook, _packages, _places, _script
 from ._advice import Origin
 from ._buckets import StoredFile
 from ._errors import NodeError, UsageError
@@ -74,11 +75,12 @@ def run(
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
         it imports travel with it. A notebook's code cells run.
     each: files, or patterns such as 'data/*.csv' or 's3://BUCKET/raw/*.csv'.
-    inputs: files that every task has. Directories keep their tree.
+    inputs: files and directories that every task has. A script finds them under these paths, if
+        they are relative.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
         parameter x. Default: the name of the file.
     params: values by name, such as {'x': range(10)}. A task has one value of each, in its
-        environment.
+        environment. A notebook gets them after its cell with the tag `parameters`.
     env: additional environment variables.
     requirements: packages that a script imports: a file as pip reads it, or a list such as
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
@@ -117,7 +119,10 @@ def run(
     upload = str(uuid.uuid4()) if private else None
     if upload:
         node.upload_path = f"/v1/uploads/{upload}"
-    shared = {} if inputs is None else _files.shared(inputs)
+    given = (
+        [inputs] if isinstance(inputs, str | os.PathLike) else [] if inputs is None else [*inputs]
+    )
+    shared = _files.shared(given)
     files = _files.named(_files.matching(each)) if each is not None else {}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")
@@ -125,11 +130,13 @@ def run(
         raise UsageError("objects of buckets stay public", "give a private job local files")
     is_script = path.suffix in (".py", ".ipynb")
     of_notebook = None
+    listed: dict[str, str | None] = {}
     if is_script:
+        listed |= _places.given_paths(given, shared)
         if "{" in path.name:
             raise UsageError(f"{path}: a script's name must not contain braces", "rename the file")
         if path.suffix == ".ipynb":
-            of_notebook, modules = _notebook.script(path)
+            of_notebook, modules = _notebook.script(path, has_parameters=bool(params))
             modules[path.name] = path
         else:
             modules = _script.files(path)
@@ -165,8 +172,14 @@ def run(
         wheels = {f"{_PACKAGES_DIR}/{wheel.name}": wheel for wheel in _packages.fetch(requirements)}
         _refuse_same(wheels, shared)
         shared |= wheels
+        listed |= dict.fromkeys(wheels)
         module_path = [variables.get("PYTHONPATH", ""), *(f"/in/{name}" for name in wheels)]
         variables |= present({"PYTHONPATH": ":".join(filter(None, module_path)) or None})
+
+    places = _places.of({name: listed.get(name, name) for name in [*shared, *files]})
+    # Older nodes refuse an order with places.
+    if places and "script_engine" not in node.request("GET", "/v1/status"):
+        places = {}
 
     paths = [*shared.values(), *files.values(), *([] if is_script else [path])]
     uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
@@ -207,6 +220,7 @@ def run(
             "upload": upload,
             "arguments": arguments,
             "inputs": {name: uploads[file] for name, file in shared.items()},
+            "input_places": places or None,
             "environment": variables,
             "tasks": [{"name": name, **task} for name, task in zip(names, tasks, strict=True)],
             "after": [job if isinstance(job, str) else job.id for job in earlier] or None,
@@ -220,7 +234,10 @@ def run(
     if "needs" in order:
         warn_if_nobody_can_run(node, ordered["job"])
     directory = None if output is None else Path(output)
-    origin = Origin(path.parent, requirements is not None, drops_file_name)
+    # `{}` is the name of the task, which contains all parameters.
+    passed = " ".join(arguments)
+    unpassed = [name for name in cases[0] if "{}" not in passed and f"{{{name}}}" not in passed]
+    origin = Origin(path.parent, requirements is not None, drops_file_name, tuple(unpassed))
     return Job(
         node,
         ordered["job"],
