@@ -9,8 +9,8 @@ from typing import Any
 _WRONG_GUESS = ". Site initialization is disabled"
 
 _PARQUET = (
-    "Parquet, Feather and Arrow need compiled packages that the interpreter lacks; "
-    "use CSV files, and convert them on your machine"
+    "the interpreter lacks pyarrow and fastparquet, so Feather and Arrow's dtypes do not work; "
+    "use pd.read_parquet and DataFrame.to_parquet, which need neither"
 )
 _HDF5 = (
     "HDF5 and netCDF-4 need compiled packages that the interpreter lacks; "
@@ -20,6 +20,7 @@ _HDF5 = (
 _ABSENT_PACKAGES = {
     "pyarrow": _PARQUET,
     "fastparquet": _PARQUET,
+    "zstandard": "the interpreter lacks zstandard; pandas reads and writes .zst files without it",
     "h5py": _HDF5,
     "netCDF4": _HDF5,
     "_posixshmem": "a task has no shared memory segments; use multiprocessing.Array",
@@ -27,11 +28,11 @@ _ABSENT_PACKAGES = {
 }
 # Patterns in the text of an error, and the advice.
 _BY_TEXT = {
-    r"usable engine; tried using: 'pyarrow'|`Import pyarrow` failed|dependency 'pyarrow'": _PARQUET,
+    r"`Import pyarrow` failed|dependency 'pyarrow'|pyarrow>=[\d.]+ is required": _PARQUET,
     r"`Import (py)?tables` failed|dependency '(py)?tables'": _ABSENT_PACKAGES["tables"],
     r"No module named 'h5py', backend|IO backends.*h5netcdf": _HDF5,
-    r"(de|en)coder jpeg\w* not available|JPEG support": (
-        "the interpreter cannot read or write JPEG; use PNG, and convert pictures on your machine"
+    r"(de|en)coder jpeg2k not available": (
+        "the interpreter cannot read or write JPEG 2000; convert such pictures on your machine"
     ),
     r"(de|en)coder (libtiff|tiff_\w+|group\d) not available": (
         "pillow cannot read or write compressed TIFF here; use PNG or TIFF without compression, "

@@ -11,6 +11,7 @@ from . import (  # noqa: F401 (they act when they are imported)
     event_loop,
     figures,
     floating_point,
+    formats,
     local_time,
     lost_files,
     report,

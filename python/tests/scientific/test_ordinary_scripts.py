@@ -202,11 +202,10 @@ DEADLOCK = "cannot wait for each other in turns; fill queues first"
 LIMITS = [
     ("import xarray", 1, "named 'xarray'. Add packages with --requirements"),
     ("import h5py", 1, "name pyfive in --requirements"),
-    ("pd.read_parquet('a.parquet')", 1, "Parquet, Feather and Arrow need compiled"),
-    ("pd.DataFrame().to_feather('a')", 1, "Parquet, Feather and Arrow need compiled"),
+    ("import pyarrow.parquet", 1, "use pd.read_parquet and DataFrame.to_parquet"),
+    ("pd.DataFrame().to_feather('a')", 1, "use pd.read_parquet and DataFrame.to_parquet"),
     ("pd.DataFrame().to_hdf('a', key='a')", 1, "pandas cannot use HDF5"),
-    ("picture().save('a.jpg')", 1, "cannot read or write JPEG; use PNG"),
-    ("picture('/usr/local/lib/matplotlib/mpl-data/sample_data/grace_hopper.jpg')", 1, "JPEG; use"),
+    ("picture().save('a.jp2')", 1, "cannot read or write JPEG 2000"),
     ("picture().save('a.tif', compression='tiff_lzw')", 1, "TIFF without compression"),
     ("from statsmodels.datasets import star98; star98.load()", 1, "lacks this example data"),
     ("import sklearn.datasets as d; d.load_sample_images()", 1, "lacks this example data"),
@@ -235,9 +234,9 @@ def test_limits_come_with_the_way_out(run):
         import os, subprocess, threading, time
         import numpy as np, pandas as pd
 
-        def picture(path=None):
+        def picture():
             from PIL import Image
-            return Image.open(path).load() if path else Image.new("RGB", (2, 2))
+            return Image.new("RGB", (2, 2))
 
         exec({[statement for statement, _, _ in LIMITS]}[int(os.environ["case"])])
     """

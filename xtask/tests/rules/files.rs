@@ -7,7 +7,8 @@ use crate::{
 };
 
 /// The directories with Rust files.
-const DIRECTORIES: [&str; 7] = ["bench", "crates", "xtask", "examples", "fuzz", "models", "stages"];
+const DIRECTORIES: [&str; 8] =
+    ["bench", "crates", "xtask", "examples", "fuzz", "models", "python", "stages"];
 /// Maximum number of lines of a file, without its tests.
 const LINES_MAX: usize = 600;
 /// A table with a row for each request, which one macro has to read whole.
@@ -15,7 +16,7 @@ const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
 const TUNED_KERNELS: &str =
     "detected vector instructions, on matrices whose bounds and overlap safe code has checked";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 17] = [
+pub(crate) const UNSAFE_FILES: [(&str, &str); 18] = [
     (
         "bench/erasure/src/isal.rs",
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
@@ -59,6 +60,10 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 17] = [
     ("models/edits/rten-gemm.rs", "in a guest: uses the output of a product after filling it"),
     ("models/host/src/lib.rs", "in a guest: calls the node's kernels"),
     ("models/onnx/src/kernels.rs", "in a guest: reads a matrix with strides as one slice"),
+    (
+        "python/extensions/formats/src/python.rs",
+        "in a guest: calls the C API of Python, and allocates with the interpreter's C library",
+    ),
 ];
 
 #[test]

@@ -1,0 +1,69 @@
+"""A decoder and an encoder of JPEG for Pillow, which is compiled without libjpeg."""
+
+import struct
+from typing import Any
+
+import _polity_formats
+from PIL import Image, ImageChops, ImageFile
+
+_DEFAULT_QUALITY = 75
+_EXIF_MARKER = b"\xff\xe1"
+_COMMENT_MARKER = b"\xff\xfe"
+
+
+class _Decoder(ImageFile.PyDecoder):
+    _pulls_fd = True
+
+    def decode(self, buffer: Any) -> tuple[int, int]:
+        assert self.fd is not None
+        try:
+            is_strict = not ImageFile.LOAD_TRUNCATED_IMAGES
+            pixels, space = _polity_formats.jpeg_decode(self.fd.read(), is_strict)
+        except ValueError as error:
+            raise OSError(
+                f"the JPEG image is damaged or uses an unsupported feature ({str(error).strip()}); "
+                "save it again on your machine"
+            ) from None
+        if space == "YCCK":
+            size = self.state.xsize, self.state.ysize
+            *colors, black = Image.frombytes("CMYK", size, pixels).split()
+            inks = ImageChops.invert(Image.merge("YCbCr", colors).convert("RGB")).split()
+            pixels = Image.merge("CMYK", [*inks, black]).tobytes()
+        self.set_as_raw(pixels, self.args[0])
+        return -1, 0
+
+
+class _Encoder(ImageFile.PyEncoder):
+    """Ignores the options that only make a file smaller, such as `optimize` and `subsampling`."""
+
+    _pushes_fd = True
+
+    def encode(self, bufsize: int) -> tuple[int, int, bytes]:
+        _, quality, _, _, _, _, _, dpi, _, _, _, tables, comment, segments, exif = self.args
+        if tables or self.mode == "CMYK":
+            raise OSError(
+                "JPEG in CMYK or with quantization tables cannot be written here; "
+                "use .convert('RGB'), and a number as the quality"
+            )
+        mode = "L" if self.mode in ("1", "L") else "RGB"
+        image = Image.Image()._new(self.im).convert(mode)  # type: ignore[arg-type]
+        quality = _DEFAULT_QUALITY if quality < 0 else min(max(quality, 1), 100)
+        file = _polity_formats.jpeg_encode(image.tobytes(), mode, *image.size, quality, *dpi)
+        segments = _segment(_EXIF_MARKER, exif) + segments + _segment(_COMMENT_MARKER, comment)
+        # Two markers open the file, and the second has a segment with its length.
+        start = 4 + struct.unpack_from(">H", file, 4)[0]
+        file = file[:start] + segments + file[start:]
+        return len(file), 1, file
+
+
+def _segment(marker: bytes, content: bytes | str | None) -> bytes:
+    content = content.encode() if isinstance(content, str) else content
+    return marker + struct.pack(">H", len(content) + 2) + content if content else b""
+
+
+def install(plugin: Any) -> None:
+    """Takes `PIL.JpegImagePlugin`."""
+    Image.register_decoder("jpeg", _Decoder)
+    Image.register_encoder("jpeg", _Encoder)
+    # Only libjpeg can decode an image at a smaller size. Callers then scale it themselves.
+    plugin.JpegImageFile.draft = Image.Image.draft

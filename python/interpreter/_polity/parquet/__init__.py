@@ -1,0 +1,55 @@
+"""An engine for `pd.read_parquet` and `DataFrame.to_parquet` that gives the results of pyarrow.
+
+The built-in module of `python/extensions/formats` reads and writes the files.
+"""
+
+from typing import Any
+
+from pandas.io.parquet import BaseImpl
+
+from . import reading, writing
+
+# Options of pyarrow that change no value.
+_TUNING = {
+    "buffer_size",
+    "data_page_size",
+    "data_page_version",
+    "memory_map",
+    "page_checksum_verification",
+    "pre_buffer",
+    "thrift_container_size_limit",
+    "thrift_string_size_limit",
+    "use_dictionary",
+    "use_pandas_metadata",
+    "use_threads",
+    "write_batch_size",
+    "write_statistics",
+}
+
+
+class Engine(BaseImpl):  # type: ignore[misc]
+    """What `pandas.io.parquet.get_engine` returns."""
+
+    def read(self, path: Any, columns: Any = None, **options: Any) -> Any:
+        """Reads a file, a list of files or a directory."""
+        filters = options.pop("filters", None)
+        backend = options.pop("dtype_backend", None)
+        _refuse(options)
+        if backend == "pyarrow":
+            raise ImportError("dtype_backend='pyarrow' is not supported; use 'numpy_nullable'")
+        return reading.read(path, columns, filters, is_nullable=backend == "numpy_nullable")
+
+    def write(self, df: Any, path: Any, compression: Any = "snappy", **options: Any) -> None:
+        """Writes a file, or a directory with `partition_cols`."""
+        self.validate_dataframe(df)
+        known = {name: options.pop(name) for name in writing.Options._fields if name in options}
+        if options.get("version") == "2.6":
+            del options["version"]
+        _refuse(options)
+        writing.write(df, path, compression, writing.Options(**known))
+
+
+def _refuse(options: dict[str, Any]) -> None:
+    for name, value in options.items():
+        if value is not None and name not in _TUNING:
+            raise NotImplementedError(f"the Parquet option '{name}' is not supported; leave it out")
