@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 # The exit codes of `polity verify` for success, and for a network that is not pinned here.
 _VERIFIED, _UNPINNED = 0, 1
+_PARQUET_ENDINGS = (".parquet", ".parq", ".pq")
 # By the exit code of `polity witness`.
 _WITNESS_ERRORS: dict[int, type[PolityError]] = {123: VerificationError, 125: UsageError}
 
@@ -208,10 +209,10 @@ class Job:
     def table(
         self, path: str | None = None, *, skip_failed: bool = False, **options: Any
     ) -> pd.DataFrame:
-        """The CSV files of all tasks as one table, in which the column `task` names the task.
+        """The CSV or Parquet files of all tasks as one table, whose column `task` names the task.
 
         `path` chooses the file if tasks write several, and `skip_failed` leaves out tasks that
-        failed. The other options are those of `pandas.read_csv`.
+        failed. The other options are those of `pandas.read_csv` or `pandas.read_parquet`.
         """
         try:
             import pandas as pd
@@ -227,18 +228,14 @@ class Job:
                 problem.next = problem.next or "leave out what failed: job.table(skip_failed=True)"
                 raise problem
             files = result.files
-            chosen = [
-                name for name in files if name == path or (not path and name.endswith(".csv"))
-            ]
+            chosen = [name for name in files if name == path]
+            for endings in () if path else (".csv", _PARQUET_ENDINGS):
+                chosen = chosen or [name for name in files if name.endswith(endings)]
             if len(chosen) != 1:
                 wrote = ", ".join(files) or "no file"
                 message = f"{result.name} wrote {wrote}"
                 raise TaskError(message, "name the file of each task: job.table('result.csv')")
-            try:
-                table = pd.read_csv(io.BytesIO(files[chosen[0]].read()), **options)
-            except ValueError as error:
-                message = f"{chosen[0]} of {result.name} is not a table: {error}"
-                raise TaskError(message, "options of pandas.read_csv can help: sep=';'") from error
+            table = _read_table(chosen[0], files[chosen[0]].read(), result.name, options)
             if "task" in table:
                 table = table.rename(columns={"task": "task_"})
             table.insert(0, "task", result.name)
@@ -374,3 +371,25 @@ def verify_witnessed(results: str | os.PathLike[str]) -> Verification:
     if report.verdict != "witnessed":
         warnings.warn(f"the results are not witnessed. {' '.join(report.doubts)}", stacklevel=3)
     return report
+
+
+def _read_table(name: str, content: bytes, task: str, options: dict[str, Any]) -> pd.DataFrame:
+    import pandas as pd
+
+    problem = f"{name} of {task} is not a table"
+    if not name.endswith(_PARQUET_ENDINGS):
+        try:
+            return pd.read_csv(io.BytesIO(content), **options)
+        except ValueError as error:
+            advice = "options of pandas.read_csv can help: sep=';'"
+            raise TaskError(f"{problem}: {error}", advice) from error
+    try:
+        table = pd.read_parquet(io.BytesIO(content), **options)
+    except ImportError as error:
+        message = "a table of Parquet files needs pyarrow, which is not installed"
+        raise UsageError(message, "run: pip install pyarrow") from error
+    except (ValueError, OSError) as error:
+        raise TaskError(f"{problem}: {error}", "write it with DataFrame.to_parquet") from error
+    # The joined table numbers its rows anew, so an index with a meaning becomes columns.
+    is_numbered = table.index.names == [None] and table.index.dtype.kind == "i"
+    return table.reset_index(drop=is_numbered, allow_duplicates=True)
