@@ -110,3 +110,18 @@ def test_the_interpreter_saves_the_figures_that_jupyter_shows(node, tmp_path, fi
     (tmp_path / "a.ipynb").write_text(json.dumps({"nbformat": 4, "cells": cells}))
     (result,) = polity.run(tmp_path / "a.ipynb", progress=False)
     assert [*result.check().files] == [f"figure-{at + 1}.png" for at in range(figures)]
+
+
+def test_parameters_get_the_types_that_papermill_gives_them(tmp_path):
+    setter = (Path(__file__).parent.parent / "tools/notebook_parameters.py").read_text()
+    cells = [
+        (1, "other = 0", False),
+        (2, "a = b = 0\nc: float = 0\nd, e, kept, HOME = 0, 0, 0, 0", False),
+        (0, "__notebook__.set_parameters([2], globals())", False),
+        (3, "a, b, c, d, e, kept, HOME, other", False),
+    ]
+    (tmp_path / "a.ipynb").write_text(f"{RUNNER}\n\n{setter}\nmain({cells!r})\n")
+    given = {"a": "007", "b": "1e-3", "c": "True", "d": "None", "e": "true", "other": "1"}
+    command, env = [sys.executable, "a.ipynb"], {**given, "HOME": str(tmp_path)}
+    done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
+    assert (done.stdout, done.stderr) == ("(7, 0.001, True, None, 'true', 0, 0, 0)\n", "")

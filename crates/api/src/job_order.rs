@@ -4,11 +4,11 @@
 use crate::{ApiError, Code, ProgramName, path::JOBS_PATH, request::list::AddTasks};
 use objects::Cid;
 use protocol::{
-    Common, Input, JobId, Kind, Limits, NodeRequirements, Placement, Priority, TaskIndex, TaskSpec,
-    TaskTable, Time, Verification, accounts::Amount, case_name,
+    Common, Input, InputPlace, JobId, Kind, Limits, NodeRequirements, Placement, Priority,
+    TaskIndex, TaskSpec, TaskTable, Time, Verification, accounts::Amount, case_name,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a job should do. Everything but the program has the same default as in `polity run`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,11 @@ pub struct JobOrder {
     #[serde(default, with = "crate::named", skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(schema_with = "crate::name_schemas::inputs"))]
     pub inputs: Vec<(String, Cid)>,
+    /// For scripts: the paths under which the working directory lists inputs or directories of
+    /// inputs, such as `{"a.csv": "data/a.csv"}`. `null` leaves one out. All still open by their
+    /// names. It has no effect until the `script_engine` in the node's status is ready.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub input_places: BTreeMap<String, Option<String>>,
     /// Environment variables of every task. They do not change the names of tasks.
     #[serde(default, with = "crate::named", skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(schema_with = "crate::name_schemas::environment"))]
@@ -223,6 +228,7 @@ impl JobOrder {
             kind: Kind::default(),
             arguments: Vec::new(),
             inputs: Vec::new(),
+            input_places: BTreeMap::new(),
             environment: Vec::new(),
             tasks: None,
             verify: None,
@@ -249,7 +255,7 @@ impl JobOrder {
         if self.kind.accepts_tasks() {
             let has_none =
                 self.arguments.is_empty() && self.inputs.is_empty() && self.environment.is_empty();
-            if self.tasks.is_none() && has_none {
+            if self.tasks.is_none() && self.input_places.is_empty() && has_none {
                 return Ok(TaskTable::of(Vec::new(), Vec::new()));
             }
             let message = "a standing order has no 'tasks', 'arguments', 'inputs' or 'environment' of its own";
@@ -263,7 +269,9 @@ impl JobOrder {
                 .next("leave 'tasks' out to run the program once without inputs"));
         }
         let name = |at, task: &TaskOrder| task.default_name(at, tasks.len());
-        let common = common_of(&self.inputs, &self.environment, &size_of);
+        let places = self.input_places.clone().into_iter();
+        let places = places.map(|(name, path)| InputPlace { name, path }).collect();
+        let common = Common { places, ..common_of(&self.inputs, &self.environment, &size_of) };
         table_of(&self.arguments, common, tasks, name, size_of)
     }
 }

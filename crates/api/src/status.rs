@@ -74,6 +74,9 @@ pub struct Status {
     /// `None` from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_engine: Option<KernelEngine>,
+    /// The engine whose working directory lists only the user's files; `None` from older versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script_engine: Option<KernelEngine>,
     /// What `parties` was until a few minutes ago, if the node has lost all others since. Its own
     /// link is then probably down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,7 +90,7 @@ impl Status {
     }
 }
 
-/// The engine for programs that use the kernels.
+/// An engine that has the kernels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KernelEngine {

@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     inputs.sort();
     let program = objects::file(&bytes).0.cid;
     let user_programs = fs::canonicalize(file)?.parent().map(Path::to_owned);
-    let config = Config { interface: GuestInterface::V5, user_programs, ..Config::default() };
+    let config = Config { interface: GuestInterface::V6, user_programs, ..Config::default() };
     let engine = Engine::new(&config, Some(&Path::new(file).with_extension("cache")))?;
     let no_result = |reason| format!("no result: {reason:?}");
     if engine.prepared(program).await.is_none() {

@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let interface = match std::env::var_os("WITHOUT_KERNELS") {
         Some(_) => GuestInterface::V4,
-        None => GuestInterface::V5,
+        None => GuestInterface::V6,
     };
     let config =
         Config { interface, threads: 1, executable: Some(polity.into()), ..Config::default() };

@@ -22,14 +22,14 @@ pub const PROGRAM_BYTES: usize = 64 << 20;
 /// # Errors
 /// The missing or wrong part of the program, by name.
 pub fn inspect(program: &[u8]) -> Result<ProgramInfo, Error> {
-    inspect_for(GuestInterface::V5, program)
+    inspect_for(GuestInterface::V6, program)
 }
 
 /// Like [`inspect`], for an engine with this system interface.
 pub fn inspect_for(interface: GuestInterface, program: &[u8]) -> Result<ProgramInfo, Error> {
     let limit_bytes = match interface {
         GuestInterface::V3 => PROGRAM_BYTES,
-        GuestInterface::V4 | GuestInterface::V5 => limits::PROGRAM_BYTES,
+        GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => limits::PROGRAM_BYTES,
     };
     if program.len() > limit_bytes {
         return Err(Error::TooLarge { size_bytes: program.len(), limit_bytes });
@@ -68,7 +68,7 @@ fn check_imports(interface: GuestInterface, types: TypesRef<'_>) -> Result<Vec<S
         let unknown = || Error::UnknownImport { module: printable(module), name: printable(name) };
         let (expected, listed) = match module {
             wasi::MODULE => (wasi::signature(name), name.to_owned()),
-            KERNEL_MODULE if interface == GuestInterface::V5 => {
+            KERNEL_MODULE if interface.has_kernels() => {
                 (wasi::kernels::signature(name), format!("{module}.{name}"))
             }
             _ => return Err(unknown()),

@@ -22,7 +22,7 @@ impl KnownAnswer {
     fn answer(&self, interface: GuestInterface) -> &'static str {
         match interface {
             GuestInterface::V3 => self.answer_v3.first().copied().unwrap_or(self.answer),
-            GuestInterface::V4 | GuestInterface::V5 => self.answer,
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => self.answer,
         }
     }
 }
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_self_test_passes_on_this_machine() {
-        for interface in [GuestInterface::V3, GuestInterface::V4] {
+        for interface in GuestInterface::ALL {
             let config = Config { interface, ..Config::default() };
             Engine::new(&config, None).unwrap().self_test().unwrap();
         }

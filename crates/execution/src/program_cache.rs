@@ -199,7 +199,7 @@ impl ProgramCache {
     fn carried(&self, program: &Bytes) -> CarriedFiles {
         match self.interface {
             GuestInterface::V3 => Vec::new(),
-            GuestInterface::V4 | GuestInterface::V5 => carried::files(program)
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => carried::files(program)
                 .into_iter()
                 .map(|(path, bytes)| (path, Bytes::copy_from_slice(&bytes)))
                 .collect(),

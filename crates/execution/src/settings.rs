@@ -48,7 +48,7 @@ pub(crate) fn features(interface: GuestInterface) -> WasmFeatures {
         GuestInterface::V3 => FEATURES,
         // Without shared memory, which inspection refuses, atomic instructions give the same results
         // everywhere. Compilers write them into programs that have a single thread, too.
-        GuestInterface::V4 | GuestInterface::V5 => {
+        GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => {
             FEATURES.union(WasmFeatures::EXCEPTIONS).union(WasmFeatures::THREADS)
         }
     }
@@ -103,7 +103,7 @@ pub(crate) fn wasmtime(interface: GuestInterface) -> Config {
 pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
     let exceptions = match interface {
         GuestInterface::V3 => String::new(),
-        GuestInterface::V4 | GuestInterface::V5 => {
+        GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => {
             format!(
                 " collector=drc throw={THROW} clauses={CLAUSES_PER_CALL} all={CLAUSES_PER_PROGRAM}"
             )
@@ -129,7 +129,7 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
         components::HANDLES,
         components::PASSED_BYTES,
     );
-    if interface == GuestInterface::V5 {
+    if interface.has_kernels() {
         guest_interface += &format!("\n{}", kernels::fingerprint());
     }
     Digest::of(

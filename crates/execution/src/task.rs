@@ -86,16 +86,14 @@ pub(crate) fn run(
     request: RunRequest,
     stop: &StopCondition,
 ) -> (RunResult, Option<UsedStore>) {
-    if interface != GuestInterface::V5 && program.imports_kernels() {
+    if !interface.has_kernels() && program.imports_kernels() {
         return (RunResult::NoResult(NoResult::BadProgram), None);
     }
     let limits = request.limits;
     let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
-    let Some(mut context) = WasiContext::new(request, &program.files) else {
+    let Some(mut context) = WasiContext::with_interface(request, &program.files, interface) else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
-    // The files are those of the oldest version with this compiled code.
-    context.interface = interface;
     context.devices.stop = Some(stop.clone());
     context.budget.share = Some(stop.share.clone());
     let limiter = MemoryLimiter::new(limits.memory_bytes, stop);

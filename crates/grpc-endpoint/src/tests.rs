@@ -199,6 +199,7 @@ async fn every_field_of_an_order_reaches_the_rest_api() {
         budget: Some("0.5".into()),
         idempotency_key: Some("k".into()),
         upload: Some("u".into()),
+        input_places: [("a".into(), "data/a".into()), ("b".into(), String::new())].into(),
     };
     let expected = json!({
         "program": "python", "kind": "private", "arguments": ["{x}"], "inputs": {"lib.py": cid},
@@ -212,7 +213,8 @@ async fn every_field_of_an_order_reaches_the_rest_api() {
             "owners": [key], "nodes": [key], "near_ms": 11, "class": "internal", "min_trust": 2,
             "measured_boot": true
         },
-        "price": "20", "budget": "0.5", "idempotency_key": "k", "upload": "u"
+        "price": "20", "budget": "0.5", "idempotency_key": "k", "upload": "u",
+        "input_places": {"a": "data/a", "b": null}
     });
     let least = pb::OrderJobRequest { program: cid.clone(), ..Default::default() };
     for (request, expected) in [(request, expected), (least, json!({"program": cid}))] {

@@ -22,6 +22,11 @@ pub fn kernel_fingerprint() -> Digest {
     Engine::fingerprint_with(GuestInterface::V5)
 }
 
+/// The fingerprint of the engine for scripts, which has the kernels too.
+pub fn script_fingerprint() -> Digest {
+    Engine::fingerprint_with(GuestInterface::V6)
+}
+
 /// Checks that `program` is a program that this process's engines can run.
 ///
 /// # Errors

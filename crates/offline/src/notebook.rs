@@ -7,6 +7,8 @@ use serde::Deserialize;
 /// The runner of new jobs, and after it those of earlier releases. `polity verify --rerun` must
 /// rebuild the script of an old job, byte for byte, so never edit a released runner: add one.
 const RUNNERS: [&str; 1] = [include_str!("../../../python/tools/run_notebook.py")];
+/// What follows the runner if a notebook gets parameters. The same rule holds for it.
+const PARAMETERS: &str = include_str!("../../../python/tools/notebook_parameters.py");
 pub const ENDING: &str = "ipynb";
 /// The largest notebook. Stored pictures make up most of it.
 pub const FILE_BYTES: u64 = 512 << 20;
@@ -19,13 +21,15 @@ pub struct Notebook {
     pub(crate) skipped: Vec<usize>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct CodeCell {
     /// The position among all cells, from 1, as editors show it.
     number: usize,
     source: String,
     may_fail: bool,
     is_skipped: bool,
+    /// Whether it has the tag `parameters`, or papermill wrote it in an earlier run.
+    has_parameters: bool,
 }
 
 /// The parts of nbformat 3 and 4 that matter here.
@@ -129,24 +133,48 @@ impl Notebook {
 
     /// The scripts that this release and earlier ones make of it.
     pub fn scripts(&self) -> Vec<String> {
-        RUNNERS.iter().map(|runner| self.script_with(runner)).collect()
+        let plain = RUNNERS.iter().map(|runner| self.script_with(runner));
+        let has_parameters = self.cells.iter().any(|cell| cell.has_parameters);
+        plain.chain(has_parameters.then(|| self.script_with_parameters())).collect()
+    }
+
+    /// The script for a job with parameters, which a cell 0 sets after each cell that declares
+    /// some. Without such a cell it equals [`Self::script`], because seeds depend on its bytes.
+    pub fn script_with_parameters(&self) -> String {
+        let declaring = self.cells.iter().filter(|cell| cell.has_parameters);
+        let numbers: Vec<_> = declaring.map(|cell| cell.number).collect();
+        if numbers.is_empty() {
+            return self.script();
+        }
+        let source = format!("__notebook__.set_parameters({numbers:?}, globals())");
+        let setter = CodeCell { number: 0, source, ..CodeCell::default() };
+        let cells = self
+            .cells
+            .iter()
+            .flat_map(|cell| [Some(cell), cell.has_parameters.then_some(&setter)])
+            .flatten();
+        script_of(&format!("{}\n\n{PARAMETERS}", RUNNERS[0]), cells)
     }
 
     fn script_with(&self, runner: &str) -> String {
-        // A JSON string is also a valid Python string.
-        let quoted = |text: &str| serde_json::Value::from(text).to_string();
-        let line = |CodeCell { number, source, may_fail, .. }: &CodeCell| {
-            let may_fail = if *may_fail { "True" } else { "False" };
-            format!("    ({number}, {}, {may_fail}),\n", quoted(source))
-        };
-        let cells: Vec<_> = self.cells.iter().map(line).collect();
-        format!("{runner}\n\nmain([\n{}])\n", cells.concat())
+        script_of(runner, self.cells.iter())
     }
 
     /// The text of all code cells, in which imports can be found.
     pub fn code(&self) -> String {
         self.cells.iter().map(|cell| cell.source.as_str()).collect::<Vec<_>>().join("\n")
     }
+}
+
+fn script_of<'a>(runner: &str, cells: impl Iterator<Item = &'a CodeCell>) -> String {
+    // A JSON string is also a valid Python string.
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let line = |CodeCell { number, source, may_fail, .. }: &CodeCell| {
+        let may_fail = if *may_fail { "True" } else { "False" };
+        format!("    ({number}, {}, {may_fail}),\n", quoted(source))
+    };
+    let cells: Vec<_> = cells.map(line).collect();
+    format!("{runner}\n\nmain([\n{}])\n", cells.concat())
 }
 
 impl Metadata {
@@ -169,7 +197,8 @@ impl Cell {
         let has_code = self.cell_type == "code" && !source.trim().is_empty();
         let may_fail = has_tag("raises-exception");
         let is_skipped = has_tag("skip-execution");
-        has_code.then_some(CodeCell { number, source, may_fail, is_skipped })
+        let has_parameters = has_tag("parameters") || has_tag("injected-parameters");
+        has_code.then_some(CodeCell { number, source, may_fail, is_skipped, has_parameters })
     }
 }
 
@@ -224,6 +253,24 @@ mod tests {
             RUNNERS.map(|runner| Digest::plain(runner.as_bytes()).to_string()),
             ["7gezfbhjbt73witwt4exi5bwz5lc3lpn4jpbni5x4k5o2oacuzga"],
             "a runner that was released stays in RUNNERS as it is; add the new one before it"
+        );
+    }
+
+    #[test]
+    fn parameters_are_set_after_their_cell_and_change_no_other_notebook() {
+        let untagged = parse(&plain()).unwrap();
+        assert_eq!(untagged.scripts(), [untagged.script_with_parameters()]);
+        let mut document = plain();
+        document["cells"][1]["metadata"] = json!({"tags": ["parameters"]});
+        let tagged = parse(&document).unwrap();
+        let script = tagged.script_with_parameters();
+        let setter = r#"(0, "__notebook__.set_parameters([2], globals())", False),"#;
+        assert!(script.ends_with(&format!("False),\n    {setter}\n])\n")), "{script}");
+        assert_eq!(tagged.scripts(), [untagged.script(), script]);
+        assert_eq!(
+            Digest::plain(PARAMETERS.as_bytes()).to_string(),
+            "gy62anwpsqh2xk7zo76tcbcy6yo2kmnw6d5o6gui45xrsrlovcoa",
+            "once it is released, Notebook::scripts must keep making scripts with this version"
         );
     }
 

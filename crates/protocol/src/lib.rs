@@ -56,7 +56,7 @@ pub use chain::hashed_block::HashedBlock;
 pub use chain::recovery::{Recovery, RecoveryReport};
 pub use chain::rules::{
     ADOPTION_BLOCKS, KERNEL_MODULE, KERNEL_RULES, PROOF_RULES, ROTATION_RULES, RULES,
-    RulesAdoption, RulesVote,
+    RulesAdoption, RulesVote, SCRIPT_ENGINE_RULES,
 };
 pub use chain::tx_pool::{PoolSize, TxPool, TxTicket};
 pub use chain::validators::{
@@ -122,8 +122,8 @@ pub use results::statement::{
 };
 pub use store_stats::StoreStats;
 pub use table::{
-    Axis, Case, Common, Input, Range, Step, TaskSpec, TaskTable, case_at, case_name, combinations,
-    is_param_name, is_variable_name,
+    Axis, Case, Common, Input, InputPlace, Range, Step, TaskSpec, TaskTable, case_at, case_name,
+    combinations, is_param_name, is_variable_name,
 };
 pub use time::Time;
 

@@ -10,8 +10,8 @@ use fixture::{
 };
 use identity::{Signed, canonical};
 use protocol::{
-    Addition, Agreed, Agreements, Body, Common, Cover, Job, Kind, Outcome, Placement, Receipt,
-    ReceiptError, TaskIndex, TaskSource, UnrecordedPart,
+    Addition, Agreed, Agreements, Body, Common, Cover, InputPlace, Job, Kind, Outcome, Placement,
+    Receipt, ReceiptError, TaskIndex, TaskSource, UnrecordedPart,
 };
 
 fn verify(body: Body) -> Result<(), ReceiptError> {
@@ -41,6 +41,9 @@ fn a_receipt_has_all_added_tasks_by_their_index() {
     assert!(small < large, "the file leaves out what can be computed");
     let job = &receipt.body.order.payload;
     assert_eq!(tables.key_of(job, TaskIndex(0)), tables.key_of(job, TaskIndex(2)), "equal tasks");
+    let (plain, places) = (table(&["a"]), vec![InputPlace { name: "a".into(), path: None }]);
+    let placed = plain.clone().with_common(Common { places, ..Common::default() });
+    assert_ne!(job.key_of(&plain, &plain.rows()[0]), job.key_of(&placed, &placed.rows()[0]));
 }
 
 #[test]

@@ -89,7 +89,8 @@ def _watch_stat(function: Callable[..., Any]) -> Callable[..., Any]:
         try:
             return function(path, **options)
         except FileNotFoundError:
-            if options.get("dir_fd") is None and _is_asked_by_script():
+            has_room = len(_paths) < _MAX_RECORDS
+            if has_room and options.get("dir_fd") is None and _is_asked_by_script():
                 _record(_paths, _below_top(path))
             raise
 

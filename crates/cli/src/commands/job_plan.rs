@@ -51,7 +51,9 @@ pub(super) fn plan_of(
         Script::add_packages(&mut inputs, wheels);
     }
     if let Some(script) = script {
-        for note in script.withheld_notes(&inputs) {
+        let warnings = script.javascript_warnings(&inputs, &tasks.args.0)?;
+        let warnings = warnings.into_iter().chain(inputs.path_warning());
+        for note in script.withheld_notes(&inputs).into_iter().chain(warnings) {
             out.print_message(note);
         }
         script.add_to(&mut inputs)?;

@@ -25,11 +25,16 @@ pub(super) struct Args {
     /// A Jupyter notebook in Python
     #[arg(value_name = "FILE.ipynb")]
     file: PathBuf,
+    /// Print the script of a job with parameters, which sets those of the cell with the tag
+    /// 'parameters'
+    #[arg(long)]
+    with_parameters: bool,
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let notebook = Notebook::read(&args.file)?;
-    let text = notebook.script();
+    let text =
+        if args.with_parameters { notebook.script_with_parameters() } else { notebook.script() };
     if context.out.json {
         let found = script::modules_of(&args.file, &notebook)?;
         let modules: Vec<_> = found.files.keys().collect();

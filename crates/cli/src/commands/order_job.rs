@@ -91,7 +91,13 @@ pub(super) async fn order_with_dir(
         )
         .next("run this job through a node of your own"));
     }
-    let (session, missing) = Session::open_for(connect::node(data)?, data, &plan).await?;
+    let (session, mut missing) = Session::open_for(connect::node(data)?, data, &plan).await?;
+    let table = plan.table_block.cid;
+    let plan = plan.with_places_for(&session.home.status)?;
+    if plan.table_block.cid != table {
+        missing.remove(&table);
+        missing.insert(plan.table_block.cid);
+    }
     let request =
         run_request(&session, data, plan, missing, &execution, old_verification, out).await?;
     if result_options.witness {

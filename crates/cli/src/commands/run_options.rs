@@ -22,6 +22,7 @@ use client::{
 };
 use protocol::{Durability, Limits, Placement, Verification};
 use std::{
+    collections::BTreeMap,
     env,
     path::{Path, PathBuf},
     time::Duration,
@@ -59,7 +60,7 @@ pub(super) struct TaskOptions {
     pub(super) input: Vec<PathBuf>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
     /// follow: 1..10, 0..100:5, 0.1..0.5:0.1. The program reads x from its environment; {x} in
-    /// --arg stands for its value
+    /// --arg stands for its value; a notebook gets it after its cell with the tag 'parameters'
     #[arg(long, value_name = "x=1..10,y=a,b")]
     pub(super) param: Vec<String>,
     /// Run one task for each row of a CSV file, whose first row names the parameters. Empty rows
@@ -79,8 +80,9 @@ pub(super) struct TaskOptions {
     /// that the interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
     #[arg(long, value_name = "FILE")]
     pub(super) requirements: Option<PathBuf>,
-    /// Text that seeds the program's random numbers, together with each task's input.
-    /// Default: none, so every run gets the same random numbers
+    /// Text that seeds the program's random numbers, together with the script's bytes and each
+    /// task's files, arguments and variables. For numbers that survive an edit, seed in the script:
+    /// default_rng(N). Default: none, so every run gets the same random numbers
     #[arg(long, value_name = "TEXT")]
     pub(super) seed: Option<String>,
     /// The directory of relative patterns in `--each`, if not the working directory.
@@ -95,6 +97,9 @@ pub(super) struct TaskOptions {
     /// Where relative paths in lists of `--each` start.
     #[arg(skip)]
     pub(super) lists: ListBase,
+    /// For the paths of `--input` that come from a job file: the paths that its author gave.
+    #[arg(skip)]
+    pub(super) written: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// How tasks run.
@@ -191,6 +196,9 @@ impl TaskOptions {
             self.stored.add_tasks_to(&mut own)?;
             own.with_common(&self.input)?
         };
+        let given =
+            self.input.iter().map(|path| (&**path, &**self.written.get(path).unwrap_or(path)));
+        inputs.record_paths(&given.collect());
         self.stored.add_common_to(&mut inputs);
         inputs.env = argument::variables(&self.env, |name| env::var(name).ok())?;
         inputs.for_each_case(&grid, &mut self.args.0)

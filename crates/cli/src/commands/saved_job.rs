@@ -164,7 +164,11 @@ impl RunOptions {
         let below = |path: PathBuf| if stays(&path) { path } else { dir.join(path) };
         let tasks = &mut options.tasks;
         if !line.has("input") {
-            tasks.input = std::mem::take(&mut tasks.input).into_iter().map(below).collect();
+            for path in &mut tasks.input {
+                let written = job_file::as_written(path, dir, &lists)?;
+                *path = below(std::mem::take(path));
+                tasks.written.insert(path.clone(), written);
+            }
         }
         if !line.has("each") && (!line.has("input") || !tasks.each.is_empty()) {
             (tasks.dir, tasks.lists) = (Some(dir.into()), lists);
@@ -218,7 +222,12 @@ impl RunOptions {
                 lines.push((key.into(), value));
             }
         }
-        if let Some(directory) = self.tasks.directory(dir)? {
+        // A script finds its inputs under their paths from here, wherever the job file is.
+        let has_paths = Interpreter::of(&self.program).is_some()
+            && self.tasks.input.iter().any(|path| path.is_relative());
+        let here = has_paths.then(|| path_text(Path::new("."), dir)).transpose()?;
+        let here = here.filter(|here| here != ".");
+        if let Some(directory) = self.tasks.directory(dir)?.or(here) {
             lines.push((job_file::DIRECTORY.into(), directory.into()));
         }
         job_file::write(path, &lines, &keys(), |older, new| {

@@ -13,8 +13,8 @@ const FILE_BYTES: u64 = 4 << 20;
 
 /// The key of the program, which is not an option.
 const PROGRAM: &str = "program";
-/// The key of the directory where relative paths in the job's lists start, which is not an option
-/// either. It is the working directory of the user who saved the file.
+/// The key of the directory where relative paths in the job's lists and in its script start, which
+/// is not an option either. It is the working directory of the user who saved the file.
 pub(crate) const DIRECTORY: &str = "directory";
 
 /// The key of a value that its option gets as it is: `arg = ["a", { raw = "{}" }]` stands for
@@ -22,7 +22,7 @@ pub(crate) const DIRECTORY: &str = "directory";
 pub(crate) const RAW: &str = "raw";
 
 /// The comment above that directory, which is the last line.
-const NOTE: &str = "# Those in its lists begin in this directory:\n";
+const NOTE: &str = "# Those in its lists and its script begin in this directory:\n";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct JobFile {
@@ -190,6 +190,15 @@ pub(crate) fn relative_to(dir: &Path, path: &Path) -> Result<PathBuf, Failure> {
     Ok(if seen.as_os_str().is_empty() { ".".into() } else { seen })
 }
 
+/// A path of a job file in `dir`, as the user who saved the file gave it. The result is absolute if
+/// that path led out of the user's working directory.
+pub(crate) fn as_written(path: &Path, dir: &Path, lists: &ListBase) -> Result<PathBuf, Failure> {
+    let (ListBase::In(start), true) = (lists, path.is_relative()) else { return Ok(path.into()) };
+    let whole = |dir: &Path| dir.canonicalize().map_err(|error| Failure::file(dir, &error));
+    let path = normalize(&whole(dir)?.join(path));
+    Ok(path.strip_prefix(whole(start)?).unwrap_or(&path).into())
+}
+
 pub(crate) fn only_utf8(name: &Path) -> Failure {
     Failure::usage(format!("{}: a job file can only contain names in UTF-8", text::path(name)))
 }
@@ -271,6 +280,20 @@ mod tests {
         ] {
             assert!(read_text(text).unwrap_err().message.contains(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn an_input_keeps_the_path_that_the_author_of_the_file_gave() {
+        let top = tempfile::tempdir().unwrap();
+        let dir = top.path().join("jobs");
+        fs::create_dir(&dir).unwrap();
+        let saved_above = ListBase::In(dir.join(".."));
+        let written = |path: &str, lists| as_written(Path::new(path), &dir, lists).unwrap();
+        assert_eq!(written("../data/a.csv", &saved_above), Path::new("data/a.csv"));
+        assert_eq!(written("a.csv", &saved_above), Path::new("jobs/a.csv"));
+        assert!(written("../../a.csv", &saved_above).is_absolute());
+        let by_hand = ListBase::HereOrIn(dir.clone());
+        assert_eq!(written("data/a.csv", &by_hand), Path::new("data/a.csv"));
     }
 
     fn write_lines(path: &Path, lines: &[(&str, Value)]) -> Result<(), Failure> {

@@ -10,7 +10,11 @@ const ERRORS: [(&str, &str); 2] =
 /// The advice to name a file with `--input`, if a program did not find it although it is here. A
 /// script has the files beside it in mind, or those in the working directory.
 pub(crate) fn advice(printed: &str, script_dir: &Path) -> Option<String> {
-    let path = printed.lines().rev().find_map(missing_path)?;
+    advice_for(printed.lines().rev().find_map(missing_path)?, script_dir)
+}
+
+/// The same advice for a path that a program did not find.
+pub(super) fn advice_for(path: &str, script_dir: &Path) -> Option<String> {
     let why = format!("{} is on this machine, but the program did not get it.", text::escape(path));
     let dirs = || [script_dir, Path::new("")].into_iter();
     // A program runs in its root directory, and finds its inputs there and in /in.
@@ -19,7 +23,7 @@ pub(crate) fn advice(printed: &str, script_dir: &Path) -> Option<String> {
     if below.components().all(is_plain)
         && let Some(dir) = dirs().find(|dir| dir.join(below).exists())
     {
-        // A directory keeps its tree, and a file only its name.
+        // In every engine, a directory keeps its tree.
         let first = dir.join(below.components().next()?);
         return Some(format!("{why} Add: --input {}", shell_path(&first)));
     }

@@ -14,5 +14,6 @@ pub(crate) mod progress_display;
 pub(crate) mod replaced_files;
 pub(crate) mod select;
 pub(crate) mod task_notes;
+pub(crate) mod task_reports;
 pub(crate) mod traceback;
 pub(crate) mod wait;

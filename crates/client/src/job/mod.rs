@@ -9,6 +9,7 @@ mod progress;
 mod reuse;
 pub mod script;
 mod submission;
+pub mod task_report;
 mod tasks;
 
 pub use offline::{content, layout, manifest};

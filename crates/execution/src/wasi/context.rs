@@ -14,7 +14,7 @@ use super::{
 use crate::{RunOutput, RunRequest, stop_reason::StopReason};
 use bytes::Bytes;
 use identity::Digest;
-use protocol::{End, limits};
+use protocol::{End, InputPlace, limits};
 use wasmtime::component::ResourceTable;
 
 /// The time at which every guest starts and its inputs were created: 2000-01-01T00:00:00Z, in
@@ -49,7 +49,16 @@ impl WasiContext {
     /// The context for a request; `None` if the inputs cannot be files of one directory, or if an
     /// argument or variable contains a zero byte.
     pub(crate) fn new(request: RunRequest, files: &ProgramFiles) -> Option<Self> {
-        let interface = files.interface();
+        Self::with_interface(request, files, files.interface())
+    }
+
+    /// As [`Self::new`], for any version with the same compiled code as that of `files`.
+    pub(crate) fn with_interface(
+        mut request: RunRequest,
+        files: &ProgramFiles,
+        interface: GuestInterface,
+    ) -> Option<Self> {
+        let places = InputPlace::take_from(&mut request.env);
         let env: Vec<_> =
             request.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let zero = request.args.iter().chain(&env).any(|text| text.contains('\0'));
@@ -59,7 +68,8 @@ impl WasiContext {
         let mut args = vec![PROGRAM.to_owned()];
         args.extend(request.args);
         let key = Digest::of("polity guest randomness", &[request.seed.as_bytes()]);
-        let mut tree = FileTree::with_host(files, request.inputs, request.host.as_ref())?;
+        let mut tree =
+            FileTree::with_host(files, interface, request.inputs, &places, request.host.as_ref())?;
         let host = request.host.unwrap_or_default();
         interface.preopens().iter().for_each(|preopen| tree.hold(preopen.node));
         Some(Self {

@@ -10,6 +10,7 @@ mod initial;
 mod names;
 mod node;
 mod outputs;
+mod working_directory;
 
 use super::{
     GuestInterface,
@@ -25,7 +26,11 @@ pub(crate) use initial::ProgramFiles;
 use node::{Content, Node};
 pub(crate) use node::{FileTimes, NodeId, NodeKind};
 use protocol::limits;
-use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
 
 pub(crate) const ROOT: NodeId = NodeId(1);
 pub(crate) const IN: NodeId = NodeId(2);
@@ -55,6 +60,8 @@ pub(crate) struct FileTree {
     given: usize,
     /// The time that changed nodes get.
     now_ns: u64,
+    /// Nodes that open by their paths, but that listings leave out. Empty before version 6.
+    unlisted: BTreeSet<NodeId>,
     host: host::HostFiles,
 }
 
@@ -90,7 +97,7 @@ impl FileTree {
     pub(crate) fn step_cost(&self) -> u64 {
         match self.interface {
             GuestInterface::V3 => 0,
-            GuestInterface::V4 | GuestInterface::V5 => cost::ENTRY,
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => cost::ENTRY,
         }
     }
 
@@ -116,7 +123,9 @@ impl FileTree {
     pub(crate) fn link_count(&self, id: NodeId) -> u64 {
         match self.interface {
             GuestInterface::V3 => 1,
-            GuestInterface::V4 | GuestInterface::V5 => self.node(id).links.into(),
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => {
+                self.node(id).links.into()
+            }
         }
     }
 
@@ -154,13 +163,14 @@ impl FileTree {
         Ok(self.node(directory).entries()?.get(name).copied())
     }
 
-    /// The entries of a directory, sorted by name.
+    /// The entries of a directory that the guest sees, sorted by name.
     pub(crate) fn listing(&self, directory: NodeId) -> Result<Vec<DirectoryEntry>, Errno> {
         let entries = self.node(directory).entries()?;
-        Ok(entries.iter().map(|(name, &node)| self.described(name, node)).collect())
+        let listed = entries.iter().filter(|(_, node)| self.is_listed(**node));
+        Ok(listed.map(|(name, &node)| self.described(name, node)).collect())
     }
 
-    /// The first entry of a directory whose name comes after `after`.
+    /// The first listed entry of a directory whose name comes after `after`.
     pub(crate) fn entry_after(
         &self,
         directory: NodeId,
@@ -168,7 +178,8 @@ impl FileTree {
     ) -> Result<Option<DirectoryEntry>, Errno> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut later = self.node(directory).entries()?.range::<str, _>((start, Bound::Unbounded));
-        Ok(later.next().map(|(name, &node)| self.described(name, node)))
+        let found = later.find(|(_, node)| self.is_listed(**node));
+        Ok(found.map(|(name, &node)| self.described(name, node)))
     }
 
     fn described(&self, name: &Arc<str>, node: NodeId) -> DirectoryEntry {
@@ -221,6 +232,10 @@ impl FileTree {
         budget.take(node.size())?;
         self.count_names(1)?;
         self.node_mut(id).counted = true;
+        // An interpreter tells inputs from results by this time.
+        if self.interface == GuestInterface::V6 {
+            self.node_mut(id).times.changed_ns = self.now_ns;
+        }
         Ok(())
     }
 

@@ -31,6 +31,15 @@ pub enum GuestInterface {
     V4,
     /// Version 4, and the kernels for modules. Only orders whose programs use these name it.
     V5,
+    /// Version 5, and a working directory that lists only the user's files. Orders of scripts name
+    /// it.
+    ///
+    /// The listing of `/` leaves out `in`, `dev`, `tmp`, the directories that the program carries,
+    /// inputs named `_polity_…`, and `out` while it is empty. An input with a
+    /// [`protocol::InputPlace`] is listed under that path, or under its name if that path is taken.
+    /// Its name leads to a separate copy, which is not listed until the program changes it. Inputs
+    /// whose paths begin with `out` or `tmp` are in these directories, which are then listed.
+    V6,
 }
 
 /// A directory that is open from the start.
@@ -45,16 +54,20 @@ pub(crate) struct Preopen {
 pub(crate) const SYSTEM: [&str; 4] = ["in", "out", "tmp", device::DIRECTORY];
 
 impl GuestInterface {
-    pub(crate) const ALL: [Self; 3] = [Self::V3, Self::V4, Self::V5];
+    pub(crate) const ALL: [Self; 4] = [Self::V3, Self::V4, Self::V5, Self::V6];
 
     /// The first version with the same compiled code.
     pub(crate) fn oldest_compatible(self) -> Self {
-        if self == Self::V5 { Self::V4 } else { self }
+        if self == Self::V3 { self } else { Self::V4 }
     }
 
     /// The last version with the same compiled code, which accepts the most programs.
     pub(crate) fn newest_compatible(self) -> Self {
-        if self == Self::V4 { Self::V5 } else { self }
+        if self == Self::V3 { self } else { Self::V6 }
+    }
+
+    pub(crate) fn has_kernels(self) -> bool {
+        matches!(self, Self::V5 | Self::V6)
     }
 
     /// The name that the engine's fingerprint contains.
@@ -63,6 +76,7 @@ impl GuestInterface {
             Self::V3 => "polity world 3",
             Self::V4 => "polity world 4",
             Self::V5 => "polity world 5",
+            Self::V6 => "polity world 6",
         }
     }
 
@@ -78,7 +92,7 @@ impl GuestInterface {
             &[preopen(IN, "/in", ROOT), preopen(OUT, "/out", ROOT), preopen(ROOT, "/", ROOT)];
         match self {
             Self::V3 => V3,
-            Self::V4 | Self::V5 => V4,
+            Self::V4 | Self::V5 | Self::V6 => V4,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Offers the kernels to modules: as imports, and through `fd_advise`. See docs/guests/kernels.md.
 
 use super::{
-    GuestInterface, MODULE, StoreData,
+    MODULE, StoreData,
     call::{Call, enter},
     errno::{CallResult, Errno},
     rights, signature_text,
@@ -42,7 +42,7 @@ pub(crate) fn link(mut linker: Linker<StoreData>, config: &Config) -> Result<Lin
     let advise =
         move |mut caller: Caller<'_, StoreData>, fd: u32, offset: u64, len: u64, advice: u32| {
             enter(&mut caller, |call| {
-                if fd != KERNEL_DESCRIPTOR || call.context.interface != GuestInterface::V5 {
+                if fd != KERNEL_DESCRIPTOR || !call.context.interface.has_kernels() {
                     call.check_right(fd, rights::FD_ADVISE)?;
                     return call.fd_advise(fd, offset, len, advice);
                 }

@@ -30,7 +30,7 @@ impl Call<'_> {
         let directory = self.context.descriptors.get(fd)?.directory()?.base.directory;
         let path = match self.context.interface {
             GuestInterface::V3 => Some(self.context.tree.path(directory)),
-            GuestInterface::V4 | GuestInterface::V5 => None,
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => None,
         };
         let mut used = 0;
         let mut at = cookie;

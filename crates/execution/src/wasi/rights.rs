@@ -86,7 +86,7 @@ impl Rights {
     pub(crate) fn of_directory(interface: GuestInterface) -> Self {
         let links = match interface {
             GuestInterface::V3 => 0,
-            GuestInterface::V4 | GuestInterface::V5 => {
+            GuestInterface::V4 | GuestInterface::V5 | GuestInterface::V6 => {
                 PATH_LINK_SOURCE | PATH_LINK_TARGET | PATH_SYMLINK
             }
         };

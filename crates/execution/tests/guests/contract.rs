@@ -60,7 +60,9 @@ async fn one_engine_runs_each_interface_as_an_engine_of_its_own_does() {
     ];
     let shared = engine_of(GuestInterface::V4);
     let mut successes = Vec::new();
-    for interface in [GuestInterface::V5, GuestInterface::V4, GuestInterface::V3] {
+    for interface in
+        [GuestInterface::V6, GuestInterface::V5, GuestInterface::V4, GuestInterface::V3]
+    {
         let other = shared.other_engine(Engine::fingerprint_with(interface)).unwrap();
         for program in &programs {
             let result = other.run(request(program)).await;

@@ -27,6 +27,11 @@ pub(super) fn job_order(request: pb::OrderJobRequest) -> Result<JobOrder, ApiErr
         upload: request.upload,
         arguments: request.arguments,
         inputs: inputs(request.inputs)?,
+        input_places: request
+            .input_places
+            .into_iter()
+            .map(|(name, path)| (name, Some(path).filter(|path| !path.is_empty())))
+            .collect(),
         environment: request.environment.into_iter().collect(),
         tasks: Some(tasks(request.tasks)?).filter(|tasks| !tasks.is_empty()),
         verify: parse_optional("verify", request.verify)?,

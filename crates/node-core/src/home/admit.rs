@@ -4,7 +4,7 @@
 use super::{Home, HomeError, mirror::copy_to_majority};
 use crate::{
     chain::Chain,
-    engine_settings::kernel_fingerprint,
+    engine_settings::{kernel_fingerprint, script_fingerprint},
     errors::{blob_error, refused, refused_key, unavailable},
     private::PrivateStore,
 };
@@ -241,6 +241,9 @@ impl Home {
         if submission.order.payload.engine == kernel_fingerprint() {
             self.require_rules(KERNEL_RULES).await?;
         }
+        if submission.order.payload.engine == script_fingerprint() {
+            self.require_rules(protocol::SCRIPT_ENGINE_RULES).await?;
+        }
         if kind.accepts_tasks() {
             self.wait_for_members().await?;
         }
@@ -330,13 +333,22 @@ impl Home {
         self.with_checker(|checker| checker.check_rules(rules))
     }
 
-    /// The engine with kernels. A polity of one machine adopts its rules with the first order.
     pub fn kernel_engine(&self) -> api::KernelEngine {
+        self.engine_since(KERNEL_RULES, kernel_fingerprint())
+    }
+
+    pub fn script_engine(&self) -> api::KernelEngine {
+        self.engine_since(protocol::SCRIPT_ENGINE_RULES, script_fingerprint())
+    }
+
+    /// An engine that came with these rules. A polity of one machine adopts them with the first
+    /// order.
+    fn engine_since(&self, rules: u32, fingerprint: identity::Digest) -> api::KernelEngine {
         let ledger = self.chain.ledger();
         let is_alone = ledger.params().distinct == protocol::Distinct::Nodes;
-        let ready = ledger.rules_of_next_block() >= KERNEL_RULES
+        let ready = ledger.rules_of_next_block() >= rules
             || (is_alone && self.upgrade.outdated(protocol::RULES).is_empty());
-        api::KernelEngine { fingerprint: kernel_fingerprint(), ready }
+        api::KernelEngine { fingerprint, ready }
     }
 
     fn with_checker<T>(&self, check: impl FnOnce(&OrderChecker<'_>) -> T) -> T {

@@ -4,7 +4,7 @@ use super::{
     shared_inputs::{FileSet, large_files},
     task_sources::{MAX_FILE_BYTES, Sources},
 };
-use crate::engine_settings::kernel_fingerprint;
+use crate::engine_settings::{kernel_fingerprint, script_fingerprint};
 use futures::future::try_join_all;
 use objects::{Cid, Codec};
 use protocol::{Job, NoResult, TaskSpec, TaskTable, limits};
@@ -33,9 +33,9 @@ pub(super) async fn fetch_inputs(
     let mut files: Vec<_> = spec.inputs.iter().map(|input| (input.cid, input.size_bytes)).collect();
     let own = files.iter().filter(|file| !shared.contains(*file));
     let own_bytes = own.map(|(_, size_bytes)| *size_bytes).fold(0, u64::saturating_add);
-    // In the other engines, shared inputs count towards the limit of a task.
-    let counted_bytes =
-        if job.engine == kernel_fingerprint() { own_bytes } else { input_bytes(spec) };
+    // In the engines without kernels, shared inputs count towards the limit of a task.
+    let has_kernels = job.engine == kernel_fingerprint() || job.engine == script_fingerprint();
+    let counted_bytes = if has_kernels { own_bytes } else { input_bytes(spec) };
     kib_of(counted_bytes, INPUT_MEMORY_KIB)?;
     from.fetch_first_blocks(&first_blocks(spec)).await?;
     files.retain(|(root, _)| has_many_blocks(root));

@@ -60,6 +60,7 @@ impl ApiService {
                 (order.table(|cid| sizes[cid])?, self.context.engine_need(program).await?)
             }
         };
+        let table = self.without_unusable_places(table, engine);
         let table_block = table_block(&table)?;
         self.context.survey_for(order.verify).await;
         let (job, verify_reason) =
@@ -167,6 +168,17 @@ impl ApiService {
         let order = self.job_detail(job, no_tasks).await?.order.payload;
         let reason = format!("{}, as ordered before", order.verification);
         Ok(Some(describe(&order, reason, true)))
+    }
+
+    /// Nodes that lack the engine for scripts cannot read a table with places.
+    fn without_unusable_places(&self, table: TaskTable, engine: EngineNeed) -> TaskTable {
+        if table.common().places.is_empty()
+            || engine.gets_script_engine(&self.current_status(Totals::default()))
+        {
+            return table;
+        }
+        let common = protocol::Common { places: Vec::new(), ..table.common().clone() };
+        table.with_common(common)
     }
 
     /// The whole order, and why this verification was chosen.

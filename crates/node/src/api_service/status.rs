@@ -78,6 +78,7 @@ impl ApiService {
                 .map(|owner| owner::keys_of(&ledger, owner)),
             ledger_recovery: self.home().chain.recovery_to_report(),
             kernel_engine: Some(self.home().kernel_engine()),
+            script_engine: Some(self.home().script_engine()),
         }
     }
 

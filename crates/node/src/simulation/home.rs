@@ -96,6 +96,7 @@ impl SimulatedHome {
             owner_keys: None,
             ledger_recovery: None,
             kernel_engine: None,
+            script_engine: None,
             parties_before_outage: None,
         }
     }

@@ -93,6 +93,26 @@ fn a_running_node_uses_what_the_user_compiles_where_the_programs_directory_is_cl
     assert!(text.ends_with("run: polity install javascript"), "{text}");
 }
 
+#[test]
+fn a_script_lists_only_its_inputs_under_the_paths_that_were_given() {
+    let user = Newcomer::with_own_program();
+    fs::create_dir_all(user.at("work/results/step1")).unwrap();
+    fs::write(user.at("work/results/step1/a.txt"), "A").unwrap();
+    let script = "const list = path => os.readdir(path)[0].filter(name => name[0] != '.');
+        console.log(list('.').join(), list('results/step1').join(), std.loadFile('step1/a.txt'))";
+    fs::write(user.at("work/list.js"), script).unwrap();
+    let run = |line: &str| {
+        let interpreter = small_interpreter("POLITY_JAVASCRIPT");
+        printed(polity(&user, line).env("POLITY_JAVASCRIPT", interpreter), 0)
+    };
+    for line in ["run list.js --input results/step1 -o out", "rerun last -o again"] {
+        let text = run(line);
+        assert!(text.contains("list.js,results a.txt A"), "{text}");
+    }
+    let text = run("verify out --rerun --inputs .");
+    assert!(text.contains("step1 is listed as results/step1"), "{text}");
+}
+
 /// Writes a program that ends with this exit code.
 fn write_program(user: &Newcomer, name: &str, code: u8) {
     let text = format!(

@@ -293,7 +293,7 @@ impl<'a> RerunContext<'a> {
             args: table.args_of(&spec),
             inputs,
             stdin,
-            env: table.env_of(&spec),
+            env: table.request_env_of(&spec),
             seed: table.seed_of(&self.job.seed, &spec),
             task,
         };

@@ -19,7 +19,8 @@ use serde::{Deserialize, Serialize};
 /// owners that are expelled, bounds for each party, and the rights of a device's owner over its
 /// commands; also CSV sinks and the remarks of steps in a cluster's log, and the engine with
 /// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too. 9:
-/// stricter draws, disputes and admissions, and tasks that the validators' owners settle.
+/// stricter draws, disputes and admissions, tasks that the validators' owners settle, and the
+/// engine for scripts.
 pub const RULES: u32 = 9;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and
@@ -28,6 +29,10 @@ pub const PROOF_RULES: u32 = 8;
 
 /// The first rules under which every node has the engine with kernels.
 pub const KERNEL_RULES: u32 = 8;
+
+/// The first rules under which every node has the engine for scripts, and reads task tables with
+/// [`crate::InputPlace`].
+pub const SCRIPT_ENGINE_RULES: u32 = 9;
 
 /// The first rules under which an owner's key can be replaced on a schedule.
 pub const ROTATION_RULES: u32 = 8;

@@ -288,11 +288,16 @@ impl Job {
 
 impl Job {
     /// The digest of everything that the result of a task depends on, in whichever job it is:
-    /// program, seed, inputs, arguments, parameters, engine, and every limit but wall time.
+    /// program, seed, inputs and their places, arguments, parameters, engine, and every limit but
+    /// wall time.
     pub fn key_of(&self, table: &TaskTable, task: &TaskSpec) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
         let seed = table.seed_of(&self.seed, task);
         let all = (self.program, seed, self.engine, fuel, memory_bytes, output_bytes);
-        TaskKey(Digest::of("polity task key", &[&canonical::encode(&all)]))
+        let encoded = match table.common().places.as_slice() {
+            [] => canonical::encode(&all),
+            places => canonical::encode(&(all, places)),
+        };
+        TaskKey(Digest::of("polity task key", &[&encoded]))
     }
 }

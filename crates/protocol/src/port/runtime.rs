@@ -86,7 +86,8 @@ pub struct RunRequest {
     pub inputs: Vec<(String, Bytes)>,
     /// Standard input; empty if `None`.
     pub stdin: Option<Bytes>,
-    /// Environment variables, in this order.
+    /// Environment variables, in this order, and the places of the inputs
+    /// ([`crate::InputPlace::to_variable`]).
     pub env: Vec<(String, String)>,
     /// The seed of the program's randomness.
     pub seed: Digest,

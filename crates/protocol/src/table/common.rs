@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 /// The longest path of an input in bytes.
 const PATH_BYTES: usize = 1024;
+/// The beginning of the variables that carry places to an engine. No real variable has a zero byte.
+const PLACE_VARIABLE: &str = "\0place ";
 
 /// Files, variables and settings of all tasks. They do not appear in the names of tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +29,58 @@ pub struct Common {
     /// Only in a private job. The program does not see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<Box<PrivateTerms>>,
+    /// The inputs that the working directory does not list under their names, sorted by name.
+    /// Engines before the one for scripts ignore it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub places: Vec<InputPlace>,
+}
+
+/// Where the working directory lists an input, or a directory of inputs. It still opens by its
+/// name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InputPlace {
+    /// The path of the file or directory below `/in`.
+    pub name: String,
+    /// Its path in the working directory; `None` if it is not listed at all.
+    pub path: Option<String>,
+}
+
+impl InputPlace {
+    /// Checks that both paths are relative, and have only plain names.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] with the first name that is not plain.
+    pub fn check(&self) -> Result<(), Error> {
+        check_path(&self.name)?;
+        self.path.as_deref().map_or(Ok(()), check_path)
+    }
+
+    /// The path under which an input is listed; `None` if it is not. The place of its name counts,
+    /// or else that of the nearest directory above it. `place_of` finds the place with a name.
+    pub fn path_of<'a>(name: &str, place_of: impl Fn(&str) -> Option<&'a Self>) -> Option<String> {
+        let ends = name.rmatch_indices('/').map(|(at, _)| at);
+        let found = [name.len()].into_iter().chain(ends).find_map(|end| place_of(&name[..end]));
+        match found {
+            Some(place) => Some(format!("{}{}", place.path.as_ref()?, &name[place.name.len()..])),
+            None => Some(name.into()),
+        }
+    }
+
+    /// Its form in the environment of a [`crate::port::RunRequest`].
+    pub fn to_variable(&self) -> (String, String) {
+        (format!("{PLACE_VARIABLE}{}", self.name), self.path.clone().unwrap_or_default())
+    }
+
+    /// Removes the places from the environment of a request, and returns them.
+    pub fn take_from(env: &mut Vec<(String, String)>) -> Vec<Self> {
+        let variables = env.extract_if(.., |(name, _)| name.starts_with(PLACE_VARIABLE));
+        let place = |(name, path): (String, String)| Self {
+            name: name[PLACE_VARIABLE.len()..].into(),
+            path: Some(path).filter(|path| !path.is_empty()),
+        };
+        variables.map(place).collect()
+    }
 }
 
 impl Common {
@@ -34,13 +88,19 @@ impl Common {
         *self == Self::default()
     }
 
-    /// Checks the variables and the literal arguments. `args` is the number of arguments.
+    /// Checks the variables, the places and the literal arguments. `args` is the number of
+    /// arguments.
     pub(super) fn check(&self, args: usize) -> Result<(), Error> {
         let wrong = |reason: String| Err(Error::invalid("task table", reason));
         let sorted = self.literal_args.windows(2).all(|pair| pair[0] < pair[1]);
         if !sorted || self.literal_args.last().is_some_and(|last| *last as usize >= args) {
             return wrong("the literal arguments are not a sorted part of the arguments".into());
         }
+        let sorted = self.places.windows(2).all(|pair| pair[0].name < pair[1].name);
+        if !sorted || self.places.len() > limits::INPUTS {
+            return wrong("the places of the inputs are too many, or not sorted by name".into());
+        }
+        self.places.iter().try_for_each(InputPlace::check)?;
         let bytes: usize = self.env.iter().map(|(name, value)| name.len() + value.len()).sum();
         if self.env.len() > limits::PARAMS || bytes > limits::PARAMS_BYTES {
             let count = self.env.len();
@@ -255,5 +315,39 @@ mod tests {
             let error = with(pairs).check().unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         }
+    }
+
+    fn placed(places: &[(&str, Option<&str>)]) -> TaskTable {
+        let place = |(name, path): &(&str, Option<&str>)| InputPlace {
+            name: (*name).into(),
+            path: path.map(Into::into),
+        };
+        let common = Common { places: places.iter().map(place).collect(), ..Common::default() };
+        table(&[], common, vec![row("one", &["a", "b"])])
+    }
+
+    #[test]
+    fn places_are_sorted_plain_paths() {
+        placed(&[("a", Some("data/a")), ("b", None)]).check().unwrap();
+        assert!(placed(&[("b", None), ("a", None)]).check().is_err());
+        assert!(placed(&[("a", None), ("a", Some("x"))]).check().is_err());
+        for path in ["", "/a", "../a", "x//a", "x/./a", "x\na"] {
+            assert!(placed(&[("a", Some(path))]).check().is_err(), "{path:?}");
+            assert!(placed(&[(path, None)]).check().is_err(), "{path:?}");
+        }
+    }
+
+    #[test]
+    fn places_reach_the_engine_beside_the_variables() {
+        let table = placed(&[("a", Some("data/a")), ("b", None)]);
+        let mut env = table.request_env_of(&table.rows()[0]);
+        assert_eq!(InputPlace::take_from(&mut env), table.common().places);
+        assert_eq!(env, table.env_of(&table.rows()[0]));
+    }
+
+    #[test]
+    fn places_do_not_change_the_seed() {
+        let seed = |table: TaskTable| table.seed_of(&Default::default(), &table.rows()[0]);
+        assert_eq!(seed(placed(&[("a", Some("data/a"))])), seed(placed(&[])));
     }
 }

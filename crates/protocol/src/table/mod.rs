@@ -4,7 +4,7 @@
 mod common;
 mod grid;
 
-pub use common::{Common, is_variable_name};
+pub use common::{Common, InputPlace, is_variable_name};
 pub use grid::{Axis, Case, Range, Step, case_at, case_name, combinations};
 
 use crate::{Error, TaskIndex, limits};
@@ -234,6 +234,14 @@ impl TaskTable {
         self.common.env.iter().chain(&task.params).cloned().collect()
     }
 
+    /// The environment in the request to an engine: that of the task, and the places of the
+    /// inputs, which the engine takes out.
+    pub fn request_env_of(&self, task: &TaskSpec) -> Vec<(String, String)> {
+        let mut env = self.env_of(task);
+        env.extend(self.common.places.iter().map(InputPlace::to_variable));
+        env
+    }
+
     /// Names in braces in the arguments that look like parameters, but that the first task does not
     /// have. They stay in its arguments as they are.
     pub fn unknown_placeholders(&self) -> BTreeSet<String> {
@@ -254,6 +262,7 @@ impl TaskTable {
 
     /// The seed of a task's random numbers. It depends on the job's seed and on everything that the
     /// program is given. So the same case gives the same result at every index of every sweep.
+    /// [`Common::places`] does not count, so a command has the same seeds in every engine.
     pub fn seed_of(&self, seed: &Digest, task: &TaskSpec) -> Digest {
         let files: Vec<_> = task.inputs.iter().map(|input| (&input.name, &input.cid)).collect();
         let given = (self.args_of(task), self.env_of(task), files, &task.stdin);

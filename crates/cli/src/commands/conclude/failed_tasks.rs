@@ -13,7 +13,9 @@ use crate::{
 use api::NodeApi;
 use client::{
     failure::Failure,
-    job::{follow::FollowResult, job_progress::Stage, layout, reruns::Reruns},
+    job::{
+        follow::FollowResult, job_progress::Stage, layout, reruns::Reruns, task_report::TaskReport,
+    },
     text, whole_file,
 };
 use protocol::{End, JobId, NotAgreed, Trap};
@@ -24,14 +26,14 @@ const ENDED: usize = 20;
 /// The bytes that are read from the end of what one of them printed. A traceback can be long.
 const PRINTED_BYTES: u64 = 64 << 10;
 
-/// Lists the failed tasks, and says what may help.
+/// Lists the failed tasks, and says what may help. Returns the advice that came from their errors.
 pub(super) async fn print(
     node: &impl NodeApi,
     followed_result: &FollowResult,
     run: &RunContext<'_>,
     out: Out,
-) {
-    let Some(id) = followed_result.job else { return };
+) -> Option<String> {
+    let id = followed_result.job?;
     let job = text::short_id(id);
     let failed = failed(followed_result);
     for (name, end) in failed.iter().take(ENDED) {
@@ -68,7 +70,8 @@ pub(super) async fn print(
     // A program in Rust reports an error with a trap. No advice helps one that hit a limit.
     let has_error = failed.iter().any(|(_, end)| matches!(end, End::Exit(_) | End::Trap(_)));
     let printed = printed.map(|(_, printed)| printed).unwrap_or_default();
-    if has_error && let Some(advice) = run.origin.advice(&printed) {
+    let advice = has_error.then(|| run.origin.advice(&printed)).flatten();
+    if let Some(advice) = &advice {
         out.print_message(advice);
     }
     if has_partial_files(followed_result) {
@@ -83,13 +86,14 @@ pub(super) async fn print(
     for suggestion in suggestions(run, id, &ends) {
         out.print_message(suggestion);
     }
+    advice
 }
 
 /// What a task printed to stderr, such as the traceback of a script. `None` if it printed nothing.
 fn printed_error(run: &RunContext<'_>, name: &str) -> Option<String> {
     let path = run.results.dir().join(layout::printed_path("stderr", name));
     let bytes = whole_file::read_end(&path, PRINTED_BYTES).ok()?;
-    let text = String::from_utf8_lossy(&bytes).trim_end().to_string();
+    let text = String::from_utf8_lossy(TaskReport::split(&bytes).0).trim_end().to_string();
     (!text.is_empty()).then_some(text)
 }
 

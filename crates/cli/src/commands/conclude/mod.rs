@@ -133,12 +133,12 @@ pub(super) async fn conclude<N: NodeApi>(
     }
     let prints_output =
         !out.json && run.table.len() == 1 && wait_options.wait != Wait::Outcome && !run.quiet;
-    if !prints_output {
-        notes::print(&conclusion.followed_result, &run, out);
-    }
+    let mut advice = notes::print(&conclusion.followed_result, &run, !prints_output, out);
     if conclusion.followed_result.why == EndReason::Done {
-        failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
+        let printed = failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
+        advice.retain(|line| Some(line) != printed.as_ref());
     }
+    advice.iter().for_each(|line| out.print_message(line));
     if !conclusion.usage.is_empty() {
         out.print_message(cost::usage_line(&conclusion.usage, &conclusion.followed_result.names));
     }
@@ -441,8 +441,9 @@ fn print_single_output(run: &RunContext<'_>, out: Out) -> Result<(), Failure> {
         Err(error) => Err(Failure::file(&path, &error)),
     };
     let stderr = read(dir.join(layout::printed_path("stderr", &name)))?;
+    let (stderr, _) = client::job::task_report::TaskReport::split(&stderr);
     if !stderr.is_empty() {
-        out.print_lines(String::from_utf8_lossy(&stderr).trim_end());
+        out.print_lines(String::from_utf8_lossy(stderr).trim_end());
     }
     out.program_output(&read(dir.join(layout::printed_path("stdout", &name)))?)
 }

@@ -17,6 +17,7 @@ use client::{
         fetch,
         job_progress::{self, JobProgress, Wait},
         standing,
+        task_report::TaskReport,
     },
     text,
 };
@@ -192,6 +193,10 @@ struct Printer<'a> {
     single_stream: bool,
 }
 
+fn without_report(stderr: Bytes) -> Bytes {
+    stderr.slice(..TaskReport::split(&stderr).0.len())
+}
+
 impl Printer<'_> {
     async fn print(
         &self,
@@ -209,7 +214,8 @@ impl Printer<'_> {
             self.out.program_output(&self.with_prefix(outcome, text))?;
         }
         if stderr {
-            let marked = self.with_prefix(outcome, self.text(node, outcome.stderr, blocks).await?);
+            let text = without_report(self.text(node, outcome.stderr, blocks).await?);
+            let marked = self.with_prefix(outcome, text);
             if self.single_stream {
                 self.out.program_output(&marked)?;
             } else if !marked.is_empty() {
@@ -234,6 +240,7 @@ impl Printer<'_> {
         {
             if wanted {
                 let bytes = self.text(node, cid, blocks).await?;
+                let bytes = if key == "stderr" { without_report(bytes) } else { bytes };
                 line[key] = String::from_utf8_lossy(&bytes).into();
             }
         }

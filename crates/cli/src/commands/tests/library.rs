@@ -1,13 +1,15 @@
 //! Jobs of other programs, which use the crate `client` without the command line.
 
-use super::{polity::Fault, world::World};
+use super::{polity::Fault, values, world::World};
+use api::{KernelEngine, Status};
 use client::{
     Exit, Failure, Session, connect,
-    job::{follow::Observer, order::Plan},
+    job::{engine::EngineNeed, follow::Observer, order::Plan},
     run::{Reuse, Run, RunDraft, RunRequest},
     session::FinishedJob,
 };
-use protocol::End;
+use identity::Digest;
+use protocol::{End, InputPlace};
 use tokio::runtime::Runtime;
 
 struct Messages(Vec<String>);
@@ -110,4 +112,40 @@ fn a_refusal_stops_only_a_run_that_needs_a_new_job() {
     world.write("in/b", b"b");
     assert_eq!(start(&world, Reuse::Known, Some(refusal.clone())).unwrap_err(), refusal);
     assert_eq!(world.polity.orders().len(), 1);
+}
+
+#[test]
+fn an_interpreter_gets_the_engine_for_scripts_and_places_only_once_all_nodes_have_it() {
+    let (kernels, scripts) = (Digest([5; 32]), Digest([6; 32]));
+    let status = |ready: Option<bool>| Status {
+        kernel_engine: Some(KernelEngine { fingerprint: kernels, ready: true }),
+        script_engine: ready.map(|ready| KernelEngine { fingerprint: scripts, ready }),
+        ..values::status()
+    };
+    let world = World::new();
+    let plan = |engine, home: &Status| {
+        let places = vec![InputPlace { name: "a".into(), path: Some("data/a".into()) }];
+        let plan = Plan::single(&world.path("program.wasm"), &[], &[]).unwrap();
+        Plan { engine, places, ..plan }.with_places_for(home).unwrap()
+    };
+    let python = EngineNeed::PrefersScriptEngine { prefers_kernels: true };
+    let javascript = EngineNeed::PrefersScriptEngine { prefers_kernels: false };
+    let plain = values::status().fingerprint;
+    for (need, ready, expected) in [
+        (python, Some(true), scripts),
+        (python, Some(false), kernels),
+        (python, None, kernels),
+        (javascript, Some(true), scripts),
+        (javascript, Some(false), plain),
+        (EngineNeed::PrefersKernels, Some(true), kernels),
+        (EngineNeed::Plain, Some(true), plain),
+        (EngineNeed::AsBefore(kernels), Some(true), kernels),
+        (EngineNeed::AsBefore(scripts), Some(true), scripts),
+    ] {
+        let home = status(ready);
+        assert_eq!(need.choose(&home).unwrap(), expected, "{need:?} {ready:?}");
+        let plan = plan(need, &home);
+        assert_eq!(plan.table.common().places.len(), usize::from(expected == scripts));
+        assert_eq!(plan.table.cid(), plan.table_block.cid);
+    }
 }

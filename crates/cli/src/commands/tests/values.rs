@@ -61,6 +61,7 @@ pub(crate) fn status() -> Status {
         owner_keys: None,
         ledger_recovery: None,
         kernel_engine: None,
+        script_engine: None,
         parties_before_outage: None,
     }
 }

@@ -31,11 +31,10 @@ impl JobFacts<'_> {
         )
     }
 
-    /// A node accepts such an order only once all nodes have the kernels.
+    /// A node accepts such an order only once all nodes have its engine.
     fn uses_kernels(&self) -> bool {
-        self.status
-            .kernel_engine
-            .is_some_and(|it| it.fingerprint == self.detail.order.payload.engine)
+        let engines = [self.status.kernel_engine, self.status.script_engine];
+        engines.iter().flatten().any(|it| it.fingerprint == self.detail.order.payload.engine)
     }
 
     /// If the clock of this machine is wrong.

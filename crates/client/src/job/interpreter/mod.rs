@@ -119,6 +119,11 @@ pub fn prefers_kernels(program: objects::Cid) -> bool {
     Interpreter::named("python").is_some_and(|python| python.current.cid == program.to_string())
 }
 
+/// Whether this is an interpreter in its version for new jobs.
+pub fn is_current(program: objects::Cid) -> bool {
+    INTERPRETERS.iter().any(|interpreter| interpreter.current.cid == program.to_string())
+}
+
 /// The directory for interpreters if that beside `polity` cannot be written.
 pub fn user_directory() -> Option<PathBuf> {
     Some(data::data_home().ok()?.join(OF_USER))

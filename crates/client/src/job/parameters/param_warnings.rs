@@ -2,7 +2,7 @@
 //! will read.
 
 use super::{
-    grid::{self, EACH},
+    grid::{self, EACH, INDEX},
     param_file, range,
 };
 use crate::{spelling, text, text_file};
@@ -52,6 +52,47 @@ pub fn of_table(table: &TaskTable) -> Vec<String> {
             .or_else(|| look_alikes(name, values))
     });
     warnings.take(WARNINGS).collect()
+}
+
+/// The warning about parameters that reached no task of a Python script.
+pub fn of_unread(table: &TaskTable, is_unread: impl Fn(&str) -> bool) -> Option<String> {
+    let first = table.task(0)?;
+    let unread = first.params.iter().map(|(name, _)| name.as_str()).filter(|name| is_unread(name));
+    let args: Vec<_> = table.args.iter().map(String::as_str).collect();
+    let names = not_in_arguments(unread, &args);
+    let is_notebook = args.first().is_some_and(|script| script.ends_with(".ipynb"));
+    unread_text(&names, |name| match is_notebook {
+        true => format!("a variable {name} that a cell with the tag 'parameters' assigns"),
+        false => format!("os.environ[\"{name}\"]"),
+    })
+}
+
+/// Those of the user's parameters that no argument contains. `--array` and `--each` add their own,
+/// which a program need not read.
+pub(in crate::job) fn not_in_arguments<'a>(
+    names: impl Iterator<Item = &'a str>,
+    args: &[&str],
+) -> Vec<&'a str> {
+    // `{}` is the name of the task, which contains all parameters.
+    let is_passed = |name: &str| {
+        args.iter().any(|arg| arg.contains("{}") || arg.contains(&format!("{{{name}}}")))
+    };
+    names.filter(|name| ![EACH, INDEX].contains(name) && !is_passed(name)).collect()
+}
+
+/// Names unread parameters. `reading` says how a script reads one.
+pub(in crate::job) fn unread_text(
+    names: &[&str],
+    reading: impl Fn(&str) -> String,
+) -> Option<String> {
+    let first = names.first()?;
+    let (noun, they) = if names.len() == 1 { ("parameter", "it") } else { ("parameters", "they") };
+    Some(format!(
+        "No task reads the {noun} {}, so {they} can change only the random numbers. Use {}, or \
+         pass an argument: --arg=--{first}={{{first}}}",
+        names.join(", "),
+        reading(first)
+    ))
 }
 
 /// The values of each parameter, without ranges.

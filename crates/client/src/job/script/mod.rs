@@ -9,8 +9,10 @@ mod syntax;
 use super::{
     argument::Argument,
     content::{Content, open_file},
+    grid::EACH,
     inputs::Inputs,
     interpreter::Interpreter,
+    param_warnings,
 };
 use crate::{failure::Failure, text};
 use notebook::Notebook;
@@ -37,8 +39,8 @@ pub struct Script {
     files: BTreeMap<String, PathBuf>,
     /// The files of those modules that may hold secrets.
     withheld: BTreeMap<String, PathBuf>,
-    /// The text that travels in place of the script's file, if that is a notebook.
-    of_notebook: Option<String>,
+    /// If the file is a notebook, a script that runs its cells travels in its place.
+    notebook: Option<Notebook>,
 }
 
 /// The files that a script imports, by their paths from its directory.
@@ -70,13 +72,12 @@ impl Script {
             let path = text::path(path);
             Failure::usage(format!("{path}: the name of a script must be UTF-8; rename it"))
         })?;
-        let (Modules { files, withheld }, of_notebook) = if Notebook::is_at(path) {
+        let (Modules { files, withheld }, notebook) = if Notebook::is_at(path) {
             let notebook = Notebook::read(path)?;
-            let text = notebook.script();
-            syntax::check_notebook(path, &text)?;
+            syntax::check_notebook(path, &notebook.script())?;
             let mut found = modules_of(path, &notebook)?;
             found.files.insert(name.into(), path.into());
-            (found, Some(text))
+            (found, Some(notebook))
         } else {
             (collect(path, vec![(name.into(), path.into())])?, None)
         };
@@ -87,7 +88,7 @@ impl Script {
             syntax::check(modules.map(|(_, file)| file.as_path()))?;
         }
         let (options, name) = (interpreter.options, name.into());
-        Ok(Self { interpreter: program, options, name, files, withheld, of_notebook })
+        Ok(Self { interpreter: program, options, name, files, withheld, notebook })
     }
 
     /// Whether the script is in Python, as every notebook is.
@@ -113,7 +114,9 @@ impl Script {
         let mut path = Vec::new();
         for (name, bytes) in wheels {
             path.push(format!("/in/{PACKAGES}/{name}"));
-            inputs.add_common(format!("{PACKAGES}/{name}"), Content::Bytes(bytes));
+            let name = format!("{PACKAGES}/{name}");
+            inputs.paths.insert(name.clone(), None);
+            inputs.add_common(name, Content::Bytes(bytes));
         }
         if path.is_empty() {
             return;
@@ -139,6 +142,40 @@ impl Script {
         self.withheld.iter().filter(|(name, _)| !is_given(name)).map(note).collect()
     }
 
+    /// Warnings from the text of a script in JavaScript, whose interpreter reports nothing.
+    ///
+    /// # Errors
+    /// If one of its files cannot be read.
+    pub fn javascript_warnings(
+        &self,
+        inputs: &Inputs,
+        args: &[Argument],
+    ) -> Result<Vec<String>, Failure> {
+        if self.is_python() {
+            return Ok(Vec::new());
+        }
+        let given = inputs.contents.iter().filter_map(Content::path);
+        let is_code = |file: &&Path| file.extension().is_some_and(|it| it == "js" || it == "mjs");
+        let mut source = String::new();
+        for file in self.files.values().map(PathBuf::as_path).chain(given.filter(is_code)) {
+            let bytes = fs::read(file).map_err(|error| Failure::file(file, &error))?;
+            source.push_str(&String::from_utf8_lossy(&bytes).replace(['\'', '`'], "\""));
+        }
+        let args: Vec<_> = args.iter().map(Argument::text).collect();
+        // `std.getenv` and `std.getenviron` are the only ways to the environment.
+        let unread = inputs.parameters().filter(|_| !source.contains("getenv"));
+        let unread = param_warnings::not_in_arguments(unread, &args);
+        let unread = param_warnings::unread_text(&unread, |name| format!("std.getenv(\"{name}\")"));
+        let lists_top =
+            [".", "./", "/"].iter().any(|top| source.contains(&format!("readdir(\"{top}\")")));
+        let moved = inputs.places().into_iter().find_map(|place| Some((place.name, place.path?)));
+        let moved = moved.filter(|_| lists_top).map(|(name, path)| {
+            let (name, path) = (text::escape(&name), text::escape(&path));
+            format!("The script lists its working directory, where {name} is listed as {path}")
+        });
+        Ok(unread.into_iter().chain(moved).collect())
+    }
+
     /// Gives the script and its modules to every task.
     ///
     /// # Errors
@@ -158,14 +195,19 @@ impl Script {
                 ));
             }
         }
-        let content = |name: &str, path| match &self.of_notebook {
+        let has_parameters = inputs.parameters().any(|name| name != EACH);
+        let of_notebook = self.notebook.map(|notebook| match has_parameters {
+            true => notebook.script_with_parameters(),
+            false => notebook.script(),
+        });
+        let content = |name: &str, path| match &of_notebook {
             Some(text) if name == self.name => Content::Bytes(text.clone().into()),
             _ => Content::File(path),
         };
         // The outputs of a notebook stay here, even if the user names it as an input too.
         let of_tasks = inputs.tasks.iter().flat_map(|task| &task.inputs);
         for (name, at) in of_tasks.chain(&inputs.common) {
-            if self.of_notebook.is_some() && *name == self.name {
+            if of_notebook.is_some() && *name == self.name {
                 inputs.contents[*at] = content(name, PathBuf::new());
             }
         }
@@ -280,6 +322,46 @@ mod tests {
         let interpreter = Interpreter::of(&path).unwrap();
         let failure = Script::with_interpreter(&path, interpreter, "a.wasm".into()).unwrap_err();
         assert!(failure.message.contains("\"fit.ipynb, cell 1\", line 2"), "{failure}");
+    }
+
+    fn with_parameter() -> Inputs {
+        let grid = crate::job::grid::Grid::of(&["alpha=1,2".into()], None, None).unwrap();
+        crate::job::inputs::single(&[]).unwrap().for_each_case(&grid, &mut []).unwrap()
+    }
+
+    #[test]
+    fn only_a_job_with_parameters_changes_the_script_of_a_notebook() {
+        let dir = dir_with(&[]);
+        let path = dir.path().join("fit.ipynb");
+        let cell =
+            r#"{"cell_type": "code", "source": "a = 1", "metadata": {"tags": ["parameters"]}}"#;
+        fs::write(&path, format!(r#"{{"nbformat": 4, "cells": [{cell}]}}"#)).unwrap();
+        let sent = |mut inputs: Inputs| {
+            script(&path).add_to(&mut inputs).unwrap();
+            inputs.contents.pop().unwrap()
+        };
+        let notebook = Notebook::read(&path).unwrap();
+        assert_eq!(sent(Inputs::default()), Content::Bytes(notebook.script().into()));
+        let with_parameters = Content::Bytes(notebook.script_with_parameters().into());
+        assert_eq!(sent(with_parameter()), with_parameters);
+    }
+
+    #[test]
+    fn the_text_of_a_script_in_javascript_shows_what_it_misses() {
+        let dir = dir_with(&[]);
+        let warnings = |source: &str, inputs: &Inputs, args: &[Argument]| {
+            let path = dir.path().join("a.js");
+            fs::write(&path, source).unwrap();
+            script(&path).javascript_warnings(inputs, args).unwrap().concat()
+        };
+        let mut inputs = with_parameter();
+        assert!(warnings("print(1)", &inputs, &[]).contains("std.getenv(\"alpha\")"));
+        assert_eq!(warnings("print(1)", &inputs, &["{alpha}".into()]), "");
+        assert_eq!(warnings("std.getenv('alpha'); os.readdir('.')", &inputs, &[]), "");
+        inputs.add_common("a.csv".into(), Content::Bytes("a".into()));
+        inputs.paths.insert("a.csv".into(), Some("data/a.csv".into()));
+        let warning = warnings("std.getenv('alpha'); os.readdir('.')", &inputs, &[]);
+        assert!(warning.contains("a.csv is listed as data/a.csv"), "{warning}");
     }
 
     #[test]

@@ -38,6 +38,11 @@ impl Notebook {
         self.0.script()
     }
 
+    /// The script for a job with parameters.
+    pub fn script_with_parameters(&self) -> String {
+        self.0.script_with_parameters()
+    }
+
     pub(super) fn code(&self) -> String {
         self.0.code()
     }

@@ -26,6 +26,11 @@ pub enum EngineNeed {
     /// The program is faster with the kernels, and runs without them, too.
     PrefersKernels,
     Kernels,
+    /// The program is an interpreter whose scripts should see only their author's files. It runs
+    /// in the earlier engines, too.
+    PrefersScriptEngine {
+        prefers_kernels: bool,
+    },
     /// Whatever the program had in an order with this engine.
     AsBefore(Digest),
 }
@@ -34,7 +39,10 @@ impl EngineNeed {
     /// The need of a program that begins with `head`.
     pub fn of(program: Cid, head: &[u8]) -> Self {
         let name = KERNEL_MODULE.as_bytes();
-        if interpreter::prefers_kernels(program) {
+        let prefers_kernels = interpreter::prefers_kernels(program);
+        if interpreter::is_current(program) {
+            Self::PrefersScriptEngine { prefers_kernels }
+        } else if prefers_kernels {
             Self::PrefersKernels
         } else if imports(head).is_some_and(|all| all.windows(name.len()).any(|it| it == name)) {
             Self::Kernels
@@ -60,6 +68,9 @@ impl EngineNeed {
     /// # Errors
     /// If that node is too old for the program.
     pub fn choose(self, home: &Status) -> Result<Digest, Failure> {
+        if let Some(engine) = home.script_engine.filter(|_| self.gets_script_engine(home)) {
+            return Ok(engine.fingerprint);
+        }
         match (self, home.kernel_engine) {
             // If others lack the engine, the node refuses the order and names them.
             (Self::Kernels, Some(engine)) => Ok(engine.fingerprint),
@@ -67,10 +78,22 @@ impl EngineNeed {
                 Err(Failure::new(Exit::Refused, "your node is too old for models and kernels")
                     .next("stop it with 'polity down', and start it with this version"))
             }
-            (Self::PrefersKernels, Some(engine)) if engine.ready => Ok(engine.fingerprint),
+            (
+                Self::PrefersKernels | Self::PrefersScriptEngine { prefers_kernels: true },
+                Some(engine),
+            ) if engine.ready => Ok(engine.fingerprint),
             (Self::AsBefore(before), Some(engine)) if before == engine.fingerprint => Ok(before),
             _ => Ok(home.fingerprint),
         }
+    }
+
+    /// Whether [`Self::choose`] gives the engine for scripts.
+    pub fn gets_script_engine(self, home: &Status) -> bool {
+        home.script_engine.is_some_and(|engine| match self {
+            Self::PrefersScriptEngine { .. } => engine.ready,
+            Self::AsBefore(before) => before == engine.fingerprint,
+            _ => false,
+        })
     }
 }
 

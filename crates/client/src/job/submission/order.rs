@@ -19,8 +19,8 @@ use bytes::Bytes;
 use identity::{Digest, PublicKey, SecretKey, Signed, canonical};
 use objects::{Block, Cid, Codec, FileRoot};
 use protocol::{
-    Common, Distinct, Genesis, Input, Job, Limits, Placement, TaskSpec, TaskTable, Verification,
-    limits,
+    Common, Distinct, Genesis, Input, InputPlace, Job, Limits, Placement, TaskSpec, TaskTable,
+    Verification, limits,
     service::{Service, box_engine},
 };
 use std::{
@@ -63,6 +63,8 @@ pub struct Plan {
     /// The processor that the program needs, if it is a box.
     pub box_arch: Option<String>,
     pub engine: EngineNeed,
+    /// The places of the inputs, until [`Self::with_places_for`] puts them into the table.
+    pub places: Vec<InputPlace>,
 }
 
 /// How a job is verified and scheduled.
@@ -110,7 +112,8 @@ impl Plan {
         limits: Limits,
         seed: Digest,
     ) -> Result<Self, Failure> {
-        let Inputs { mut contents, tasks, axes, common, env, each: _ } = inputs;
+        let places = inputs.places();
+        let Inputs { mut contents, tasks, axes, common, env, each: _, paths: _ } = inputs;
         let mut named =
             compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;
         let NamedContent { content, cids } = program.into().into_named()?;
@@ -146,7 +149,8 @@ impl Plan {
         let program = cid(contents.len() - 1);
         let contents = contents.into_iter().zip(named);
         let contents = contents.map(|(content, cids)| NamedContent { content, cids }).collect();
-        Ok(Self { contents, box_arch, engine, ..Self::of_table(program, table, limits, seed)? })
+        let plan = Self::of_table(program, table, limits, seed)?;
+        Ok(Self { contents, box_arch, engine, places, ..plan })
     }
 
     /// A plan whose content the node already has, except perhaps for the table.
@@ -172,8 +176,30 @@ impl Plan {
             )));
         }
         let table_block = Block::of(Codec::DagCbor, bytes);
-        let (engine, contents) = (EngineNeed::Plain, Vec::new());
-        Ok(Self { box_arch: None, engine, program, table, table_block, contents, limits, seed })
+        Ok(Self {
+            program,
+            table,
+            table_block,
+            contents: Vec::new(),
+            limits,
+            seed,
+            box_arch: None,
+            engine: EngineNeed::Plain,
+            places: Vec::new(),
+        })
+    }
+
+    /// Puts the places of the inputs into the table, if the job gets the engine for scripts. Nodes
+    /// without that engine cannot read such a table.
+    pub fn with_places_for(self, home: &Status) -> Result<Self, Failure> {
+        if self.places.is_empty() || !self.engine.gets_script_engine(home) {
+            return Ok(self);
+        }
+        let common = Common { places: self.places, ..self.table.common().clone() };
+        let table = self.table.with_common(common);
+        let Self { table, table_block, places, .. } =
+            Self::of_table(self.program, table, self.limits, self.seed)?;
+        Ok(Self { table, table_block, places, ..self })
     }
 
     /// Gives every task these files, which the node has already.

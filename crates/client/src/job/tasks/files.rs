@@ -137,7 +137,7 @@ fn refuse_same_names(named: Vec<(String, PathBuf)>) -> Result<Vec<(String, PathB
     let name = &named[group[0]].0;
     let (one, two) = (text::path(&named[group[0]].1), text::path(&named[group[1]].1));
     Err(Failure::usage(format!("two input files have the name {name}: {one} and {two}"))
-        .next("a task sees only the names of its files, not their directories; rename one of them"))
+        .next("a task also finds each file by its name alone; rename one of them, or give their directories"))
 }
 
 /// Names each file by its own name, and leaves out files that occur again, for example because two

@@ -12,6 +12,7 @@ use crate::{
 use bytes::Bytes;
 use protocol::{Axis, Case, case_name, limits};
 use std::{
+    collections::BTreeMap,
     io::Read,
     path::{Path, PathBuf},
 };
@@ -47,6 +48,8 @@ pub struct Inputs {
     pub common: Vec<(String, usize)>,
     /// Variables in the program's environment.
     pub env: Vec<(String, String)>,
+    /// The paths under which the user gave inputs, by name; `None` for those that Polity adds.
+    pub paths: BTreeMap<String, Option<String>>,
 }
 
 /// Creates one task for each file, in the order of the files.
@@ -144,6 +147,12 @@ impl Inputs {
             files.into_iter().for_each(|(name, path)| self.add_common(name, Content::File(path)));
         }
         Ok(())
+    }
+
+    /// The names of the parameters, which all tasks have alike.
+    pub(in crate::job) fn parameters(&self) -> impl Iterator<Item = &str> {
+        let in_rows = self.tasks.iter().take(1).flat_map(|task| &task.params).map(|(name, _)| name);
+        in_rows.chain(self.axes.iter().flat_map(|axis| &axis.names)).map(String::as_str)
     }
 
     /// Gives a file to every task.

@@ -6,4 +6,5 @@ pub mod files;
 pub mod inputs;
 pub mod path_list;
 pub mod pattern;
+mod places;
 pub mod stored;

@@ -10,6 +10,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The longest pattern that is not trusted.
+const UNTRUSTED_BYTES: usize = 1024;
+
 /// One component of a pattern.
 #[derive(Debug)]
 enum Component {
@@ -78,6 +81,59 @@ pub fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failur
     found.sort_unstable();
     found.dedup();
     Ok(found)
+}
+
+/// The pattern that matches only this text.
+pub fn escape(text: &str) -> String {
+    let escaped =
+        |c: char| matches!(c, '*' | '?' | '[' | '\\').then_some('\\').into_iter().chain([c]);
+    text.chars().flat_map(escaped).collect()
+}
+
+/// The first wanted match below `dir` of a pattern that is not trusted. The search passes over
+/// hidden names and unreadable directories, and ends when it has used up `steps`.
+pub fn first_visible(
+    pattern: &str,
+    dir: &Path,
+    is_wanted: &dyn Fn(&Path) -> bool,
+    steps: &mut usize,
+) -> Option<PathBuf> {
+    let is_valid = pattern.len() <= UNTRUSTED_BYTES && !pattern.split('/').any(str::is_empty);
+    let parts = is_valid.then(|| PathPattern::new(pattern).0)?;
+    let mut open = vec![(dir.to_path_buf(), parts.as_slice())];
+    while let Some((at, parts)) = open.pop() {
+        *steps = steps.checked_sub(1)?;
+        let (part, rest) = match parts.split_first() {
+            None if is_wanted(&at) => return Some(at),
+            None => continue,
+            Some((Component::Name(name), rest)) => {
+                open.extend((!is_hidden(name)).then(|| (at.join(name), rest)));
+                continue;
+            }
+            Some(split) => split,
+        };
+        let entries = fs::read_dir(or_current(&at)).into_iter().flatten().flatten();
+        let mut entries: Vec<_> = entries.take(*steps).collect();
+        *steps -= entries.len();
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.file_name()));
+        for entry in entries {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+            match part {
+                _ if is_hidden(&name) => {}
+                Component::Glob(tokens) if is_match(tokens, &name) => {
+                    open.push((at.join(name), rest))
+                }
+                Component::Recursive if is_dir => open.push((at.join(name), parts)),
+                Component::Recursive if rest.is_empty() => open.push((at.join(name), rest)),
+                _ => {}
+            }
+        }
+        if matches!(part, Component::Recursive) && !rest.is_empty() {
+            open.push((at, rest));
+        }
+    }
+    None
 }
 
 /// A pattern for relative paths that are not on a disk.

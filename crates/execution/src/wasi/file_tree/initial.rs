@@ -2,10 +2,11 @@
 
 use super::{
     Content, FileTimes, FileTree, GuestInterface, IN, Node, NodeId, OUT, ROOT, START_NS, TMP,
+    working_directory::Given,
 };
 use crate::wasi::{device, paths};
 use bytes::Bytes;
-use protocol::port::HostView;
+use protocol::{InputPlace, port::HostView};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -44,21 +45,27 @@ impl FileTree {
         inputs: Vec<(String, Bytes)>,
         carried: &[(String, Bytes)],
     ) -> Option<Self> {
-        Self::with_host(&ProgramFiles::new(interface, carried)?, inputs, None)
+        Self::with_host(&ProgramFiles::new(interface, carried)?, interface, inputs, &[], None)
     }
 
     /// A tree with `inputs` under `/in` and in `/`, and the files that the program carries at their
     /// absolute paths, read-only. An input in `/` whose path begins with a name that is taken there,
     /// such as `out`, is only under `/in`. `None` if a path is invalid or occurs twice, or if the
     /// tree is too large. Files of the machine need version 4, and take their names in `/` first.
+    /// Only version 6 uses the places.
     pub(crate) fn with_host(
         files: &ProgramFiles,
+        interface: GuestInterface,
         mut inputs: Vec<(String, Bytes)>,
+        places: &[InputPlace],
         host: Option<&HostView>,
     ) -> Option<Self> {
         // The numbers of the nodes must not depend on the order of the inputs.
         inputs.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let (mut tree, interface) = (files.0.clone(), files.interface());
+        let mut tree = Self { interface, ..files.0.clone() };
+        if interface == GuestInterface::V6 {
+            tree.unlisted = tree.node(ROOT).entries().ok()?.values().copied().collect();
+        }
         if let Some(view) = host {
             tree.place_host(view).filter(|()| interface != GuestInterface::V3)?;
         }
@@ -67,7 +74,7 @@ impl FileTree {
             if interface == GuestInterface::V3 && path.contains('/') {
                 return None;
             }
-            tree.place(IN, path, bytes, false).filter(|()| tree.nodes.len() <= limit)?;
+            tree.place(IN, path, bytes, false).filter(|_| tree.nodes.len() <= limit)?;
         }
         if interface == GuestInterface::V3 {
             return Some(tree);
@@ -77,8 +84,12 @@ impl FileTree {
         for (path, bytes) in &inputs {
             let first = path.split('/').next().unwrap_or(path);
             if !taken.contains(first) {
-                tree.place(ROOT, path, bytes, true).filter(|()| tree.nodes.len() <= limit)?;
+                tree.place(ROOT, path, bytes, true).filter(|_| tree.nodes.len() <= limit)?;
             }
+        }
+        if interface == GuestInterface::V6 {
+            let limit = tree.nodes.len() + NODES;
+            tree.list_inputs_once(&Given { inputs: &inputs, places, taken: &taken, limit })?;
         }
         tree.given += tree.nodes.len() - read_only;
         Some(tree)
@@ -93,6 +104,7 @@ impl FileTree {
             created: 0,
             given: 0,
             now_ns: START_NS,
+            unlisted: BTreeSet::new(),
             host: Default::default(),
         };
         for (id, name, writable) in
@@ -127,7 +139,13 @@ impl FileTree {
     }
 
     /// Adds a file with the directories above it.
-    fn place(&mut self, base: NodeId, path: &str, bytes: &Bytes, writable: bool) -> Option<()> {
+    pub(super) fn place(
+        &mut self,
+        base: NodeId,
+        path: &str,
+        bytes: &Bytes,
+        writable: bool,
+    ) -> Option<NodeId> {
         let (above, name) = path.rsplit_once('/').map_or((None, path), |(a, n)| (Some(a), n));
         let mut directory = base;
         for name in above.into_iter().flat_map(|above| above.split('/')) {
@@ -139,7 +157,7 @@ impl FileTree {
         if self.child(directory, name).ok()?.is_some() {
             return None;
         }
-        self.add(directory, name, Content::Shared(bytes.clone()), writable).map(drop)
+        self.add(directory, name, Content::Shared(bytes.clone()), writable)
     }
 
     pub(super) fn add(

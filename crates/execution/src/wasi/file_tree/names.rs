@@ -152,6 +152,7 @@ impl FileTree {
             self.node_mut(id).path_bytes = path_bytes + below;
         }
         self.remove_entry(old_directory, old_name);
+        self.unlisted.remove(&id);
         let name: Arc<str> = name.into();
         let node = self.node_mut(id);
         node.name = name.clone();

@@ -1,6 +1,6 @@
 //! The results of a guest: the files that it has created or changed.
 
-use super::{Content, FileTree, IN, NodeId, NodeKind, OUT, ROOT, TMP};
+use super::{Content, FileTree, GuestInterface, IN, NodeId, NodeKind, OUT, ROOT, TMP};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -38,7 +38,8 @@ impl FileTree {
         open: &mut Vec<OpenDirectory>,
         found: &mut Vec<(String, Bytes)>,
     ) {
-        let entries = self.listing(directory.node).unwrap_or_default();
+        let entries = self.node(directory.node).entries().into_iter().flatten();
+        let entries: Vec<_> = entries.map(|(name, &node)| self.described(name, node)).collect();
         for entry in entries.into_iter().filter(|entry| ![IN, OUT, TMP].contains(&entry.node)) {
             // Carried directories are read-only, so there are no results below them.
             if !self.nodes.contains_key(&entry.node) {
@@ -48,7 +49,8 @@ impl FileTree {
             let path = format!("{}{slash}{}", directory.path, entry.name);
             let preferred = directory
                 .preferred
-                .and_then(|directory| self.child(directory, &entry.name).ok()?);
+                .and_then(|directory| self.child(directory, &entry.name).ok()?)
+                .filter(|&node| !self.is_unchanged_input(node));
             let preferred_kind = preferred.map(|node| self.kind(node));
             if entry.kind == NodeKind::Directory {
                 if preferred_kind != Some(NodeKind::File) {
@@ -67,12 +69,21 @@ impl FileTree {
         }
     }
 
-    /// The directories at or below `top` that have a file at any depth.
+    /// Only version 6 has inputs in `/out`.
+    fn is_unchanged_input(&self, id: NodeId) -> bool {
+        self.interface == GuestInterface::V6
+            && self.kind(id) == NodeKind::File
+            && !self.node(id).counted
+    }
+
+    /// The directories at or below `top` that have a result at any depth.
     fn directories_with_files(&self, top: NodeId) -> BTreeSet<NodeId> {
         let mut with_files = BTreeSet::new();
         for (id, _) in self.below(top) {
             let Content::Directory(entries) = &self.node(id).content else { continue };
-            if entries.values().any(|&entry| self.kind(entry) == NodeKind::File) {
+            let is_result =
+                |&id: &NodeId| self.kind(id) == NodeKind::File && !self.is_unchanged_input(id);
+            if entries.values().any(is_result) {
                 let mut above = id;
                 while above != ROOT && with_files.insert(above) {
                     above = self.parent(above);

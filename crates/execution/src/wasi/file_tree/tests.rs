@@ -1,6 +1,6 @@
 //! Tests of the file tree.
 
-use super::{Content, FileTree, IN, NodeId, NodeKind, OUT, ROOT, TMP, inode};
+use super::{Content, FileTree, IN, NodeId, NodeKind, OUT, ProgramFiles, ROOT, TMP, inode};
 use crate::{
     stop_reason::StopReason,
     wasi::{
@@ -11,7 +11,7 @@ use crate::{
 };
 use bytes::Bytes;
 use proptest::{collection::vec, prelude::any, prop_assert_eq, proptest};
-use protocol::limits;
+use protocol::{InputPlace, limits};
 
 fn budget() -> OutputBudget {
     OutputBudget::new(1 << 20)
@@ -400,4 +400,125 @@ proptest! {
         prop_assert_eq!(budget.check(BUDGET - taken), Ok(()));
         prop_assert_eq!(budget.check(BUDGET - taken + 1), Err(StopReason::OutputLimit));
     }
+}
+
+/// A tree of version 6 in which each input contains its name.
+fn placed(names: &[&str], places: &[(&str, Option<&str>)]) -> FileTree {
+    let inputs = names.iter().map(|&name| (name.into(), name.to_owned().into())).collect();
+    let place = |&(name, path): &(&str, Option<&str>)| InputPlace {
+        name: name.into(),
+        path: path.map(Into::into),
+    };
+    let places: Vec<_> = places.iter().map(place).collect();
+    let files = ProgramFiles::new(GuestInterface::V4, &[("/usr/lib.csv".into(), "x".into())]);
+    FileTree::with_host(&files.unwrap(), GuestInterface::V6, inputs, &places, None).unwrap()
+}
+
+/// The paths that a walk from a directory finds. Modules and components list the same.
+fn walk(tree: &FileTree, directory: NodeId) -> Vec<String> {
+    let mut last = None;
+    let mut paths = Vec::new();
+    for entry in tree.listing(directory).unwrap() {
+        let next = tree.entry_after(directory, last.as_deref()).unwrap().unwrap();
+        assert_eq!(next.name, entry.name);
+        match entry.kind {
+            NodeKind::Directory => {
+                let below = walk(tree, entry.node);
+                assert!(!below.is_empty(), "{} is listed without files", entry.name);
+                paths.extend(below.iter().map(|path| format!("{}/{path}", entry.name)));
+            }
+            _ => paths.push(entry.name.to_string()),
+        }
+        last = Some(entry.name);
+    }
+    assert!(tree.entry_after(directory, last.as_deref()).unwrap().is_none());
+    paths
+}
+
+fn at(tree: &FileTree, path: &str) -> NodeId {
+    path.split('/').fold(ROOT, |directory, name| child(tree, directory, name))
+}
+
+#[test]
+fn version_6_lists_each_input_once_and_opens_it_by_its_name_too() {
+    let tree = placed(
+        &["_polity_code", "a.csv", "fit.py", "packages/a.whl", "step1/x/b"],
+        &[
+            ("a.csv", Some("data/a.csv")),
+            ("packages/a.whl", None),
+            ("step1", Some("results/step1")),
+        ],
+    );
+    assert_eq!(walk(&tree, ROOT), ["data/a.csv", "fit.py", "results/step1/x/b"]);
+    for path in ["results/step1/x/b", "step1/x/b", "in/step1/x/b"] {
+        assert_eq!(tree.bytes(at(&tree, path)), b"step1/x/b");
+    }
+    assert_eq!(walk(&tree, at(&tree, "step1")), ["x/b"]);
+    for path in ["_polity_code", "packages/a.whl", "usr/lib.csv", "dev/null", "tmp", "out"] {
+        at(&tree, path);
+    }
+    assert_eq!(names(tree), [""; 0]);
+}
+
+#[test]
+fn earlier_versions_ignore_places() {
+    let files = ProgramFiles::new(GuestInterface::V4, &[]).unwrap();
+    let places = [InputPlace { name: "a".into(), path: Some("data/a".into()) }];
+    let inputs = vec![("a".into(), "A".into())];
+    let tree = FileTree::with_host(&files, GuestInterface::V5, inputs, &places, None).unwrap();
+    let listed: Vec<_> = tree.listing(ROOT).unwrap().iter().map(|it| it.name.to_string()).collect();
+    assert_eq!(listed, ["a", "dev", "in", "out", "tmp"]);
+}
+
+#[test]
+fn results_have_the_paths_that_the_guest_wrote_to() {
+    let places = [("a", Some("raw/a")), ("b", Some("raw/b")), ("step1", Some("results/step1"))];
+    let mut tree = placed(&["a", "b", "step1/c"], &places);
+    for directory in ["results/step1", "step1", "out", "tmp"] {
+        let directory = at(&tree, directory);
+        file(&mut tree, directory, "new", b"N");
+    }
+    let copy = at(&tree, "a");
+    write(&mut tree, copy, b"cleaned");
+    rename(&mut tree, (ROOT, "b"), (ROOT, "moved"), &mut budget()).unwrap();
+    assert_eq!(tree.bytes(at(&tree, "raw/a")), b"a", "the copy is another file");
+    assert_eq!(
+        walk(&tree, ROOT),
+        ["a", "moved", "out/new", "raw/a", "raw/b", "results/step1/c", "results/step1/new"]
+    );
+    assert_eq!(names(tree), ["a", "moved", "new", "results/step1/new", "step1/new"]);
+}
+
+#[test]
+fn inputs_in_out_and_tmp_are_there_but_are_not_results() {
+    let mut tree = placed(&["b", "out/a", "out/sub/c", "tmp/d"], &[("b", Some("out/b"))]);
+    assert_eq!(walk(&tree, ROOT), ["out/a", "out/b", "out/sub/c", "tmp/d"]);
+    file(&mut tree, ROOT, "a", b"A");
+    file(&mut tree, ROOT, "sub", b"S");
+    let changed = at(&tree, "out/b");
+    write(&mut tree, changed, b"B");
+    assert_eq!(
+        outputs(tree),
+        [("a", "A"), ("b", "B"), ("sub", "S")]
+            .map(|(path, text)| (path.to_owned(), Bytes::from(text)))
+    );
+}
+
+#[test]
+fn a_directory_lists_only_the_inputs_that_are_placed_in_it() {
+    let tree = placed(&["a", "data/b"], &[("a", Some("data/a")), ("data", Some("raw/data"))]);
+    assert_eq!(walk(&tree, ROOT), ["data/a", "raw/data/b"]);
+    assert_eq!(tree.bytes(at(&tree, "data/b")), b"data/b");
+}
+
+#[test]
+fn an_input_whose_place_is_taken_keeps_its_name() {
+    for path in ["fit.py", "fit.py/x", "lib", "in/x", "dev/null", "usr/x", "out", "out/c", "a"] {
+        let places = [("a", Some(path)), ("fit.py", None), ("out/c", None)];
+        let tree = placed(&["a", "fit.py", "lib/b", "out/c"], &places);
+        assert_eq!(walk(&tree, ROOT), ["a", "lib/b"], "{path}");
+        assert_eq!(tree.bytes(at(&tree, "fit.py")), b"fit.py");
+    }
+    let tree = placed(&["a", "b"], &[("a", Some("x/c")), ("b", Some("x/c"))]);
+    assert_eq!(walk(&tree, ROOT), ["b", "x/c"]);
 }

@@ -108,7 +108,9 @@ async fn a_validator_rules_when_missing_inputs_arrive_later() {
 
 #[tokio::test]
 async fn a_validator_rules_on_orders_for_every_released_engine() {
-    for interface in [GuestInterface::V3, GuestInterface::V4, GuestInterface::V5] {
+    for interface in
+        [GuestInterface::V3, GuestInterface::V4, GuestInterface::V5, GuestInterface::V6]
+    {
         let world = World::new().await;
         world.store_inputs().await;
         let order = world.order_for(Engine::fingerprint_with(interface));

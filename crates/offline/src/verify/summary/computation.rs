@@ -3,7 +3,7 @@
 use super::RunPart;
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{TaskSpec, TaskTable, case_name};
+use protocol::{InputPlace, TaskSpec, TaskTable, case_name};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
@@ -108,6 +108,10 @@ pub(super) struct Computation {
     pub(super) variables: BTreeMap<String, BTreeSet<(usize, String)>>,
     /// The variables that all tasks of a table share.
     environments: BTreeSet<Vec<(String, String)>>,
+    /// The names of inputs that the working directory lists elsewhere or not at all.
+    pub(super) places: BTreeSet<(String, Option<String>)>,
+    /// The places of each table.
+    layouts: BTreeSet<Vec<(String, Option<String>)>>,
     /// Tasks that are not named after their files and parameters, with the name that would fit.
     pub(super) misnamed: BTreeMap<String, String>,
     pub(super) seeds: BTreeSet<Digest>,
@@ -148,7 +152,9 @@ impl Computation {
     }
 
     pub(super) fn is_mixed(&self) -> bool {
-        self.seeds.len() > 1 || self.arguments.len() > 1 || self.environments.len() > 1
+        let counts =
+            [self.seeds.len(), self.arguments.len(), self.environments.len(), self.layouts.len()];
+        counts.iter().any(|count| *count > 1)
     }
 
     /// The variables that change how the interpreter works. Files on `PYTHONPATH` count as code.
@@ -171,6 +177,11 @@ impl Computation {
         };
         self.arguments.insert(table.args[skipped..].to_vec());
         self.environments.insert(table.common().env.clone());
+        let places = &table.common().places;
+        let layout: Vec<_> = places.iter().map(|it| (it.name.clone(), it.path.clone())).collect();
+        self.places.extend(layout.iter().cloned());
+        self.layouts.insert(layout);
+        let places: BTreeMap<_, _> = places.iter().map(|it| (it.name.as_str(), it)).collect();
 
         let mut importable: BTreeSet<&str> = BTreeSet::new();
         let params = table.rows().iter().flat_map(|row| &row.params);
@@ -192,9 +203,12 @@ impl Computation {
         };
         for input in table.inputs().filter(|input| !is_runner(&input.name, input.cid)) {
             let name = input.name.clone();
+            // A place can give data the name of a module.
+            let path = InputPlace::path_of(&name, |above| places.get(above).copied());
+            let may_run = is_code(&name) || path.is_some_and(|path| is_code(&path));
             let role = if script.is_some_and(|at| table.args[at] == name) {
                 Role::Script
-            } else if (is_interpreter || script.is_some()) && is_code(&name) {
+            } else if (is_interpreter || script.is_some()) && may_run {
                 Role::Code
             } else if runtime == Some(Runtime::Model) && name.starts_with("model/") {
                 Role::Model
@@ -273,6 +287,26 @@ mod tests {
         let mut computation = Computation { known, ..Computation::default() };
         computation.add(&TaskTable::of(args.split(' ').map(String::from).collect(), vec![task]));
         computation
+    }
+
+    #[test]
+    fn data_that_is_placed_as_a_module_counts_as_code() {
+        let cid = Cid::of(Codec::Raw, b"x");
+        let inputs =
+            ["a.csv", "fit.py"].map(|name| Input { name: name.into(), cid, size_bytes: 1 });
+        let task = TaskSpec {
+            name: "task".into(),
+            inputs: inputs.into(),
+            stdin: None,
+            params: Vec::new(),
+        };
+        let places = vec![InputPlace { name: "a.csv".into(), path: Some("tools.py".into()) }];
+        let table = TaskTable::of(vec!["fit.py".into()], vec![task]);
+        let mut computation = python("fit.py", "fit.py", &[]);
+        computation.add(&table.with_common(protocol::Common { places, ..Default::default() }));
+        assert_eq!(computation.with_role(Role::Code).next().unwrap().name, "a.csv");
+        assert_eq!(computation.places, [("a.csv".into(), Some("tools.py".into()))].into());
+        assert!(computation.is_mixed());
     }
 
     #[test]

@@ -282,6 +282,7 @@ impl Wording<'_> {
             ("Model", self.model()),
             ("Prompt", prompts),
             ("Data", self.inputs(Role::Data)),
+            ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
             ("Arguments", arguments),
             ("Variables", self.variables()),
             ("Seed", self.list(computation.seeds.iter().map(seed_text))),
@@ -336,6 +337,13 @@ impl Wording<'_> {
         let fields = ["source", "revision", "precision"].map(|field| manifest[field].as_str());
         let fields: Vec<_> = fields.into_iter().flatten().map(|field| self.quote(field)).collect();
         format!("{}, by its own description. Its files are {files}", fields.join(", "))
+    }
+
+    fn place(&self, (name, path): &(String, Option<String>)) -> String {
+        match path {
+            Some(path) => format!("{} is listed as {}", self.quote(name), self.quote(path)),
+            None => format!("{} is not listed", self.quote(name)),
+        }
     }
 
     fn variables(&self) -> String {

@@ -1,0 +1,160 @@
+//! Works out where a script's working directory lists its inputs: under the paths that the user
+//! gave. The names of the inputs stay as they are, because the seeds depend on them.
+
+use super::inputs::Inputs;
+use crate::text;
+use protocol::InputPlace;
+use std::{
+    collections::BTreeMap,
+    path::{Component, Path, PathBuf},
+};
+
+/// The directories of a task that cannot take inputs.
+const READ_ONLY: [&str; 3] = ["in", "dev", "usr"];
+
+impl Inputs {
+    /// Records the paths of the files of `--input`. `given` maps the files and directories that
+    /// were read to the paths that the user wrote for them.
+    pub fn record_paths(&mut self, given: &BTreeMap<&Path, &Path>) {
+        let own = self.tasks.iter().filter(|_| !self.each).flat_map(|task| &task.inputs);
+        for (name, at) in own.chain(&self.common) {
+            let Some(file) = self.contents[*at].path() else { continue };
+            let written = file
+                .ancestors()
+                .find_map(|above| Some(given.get(above)?.join(file.strip_prefix(above).ok()?)));
+            let Some(path) = written.and_then(plain) else { continue };
+            if (InputPlace { name: name.clone(), path: Some(path.clone()) }).check().is_ok() {
+                self.paths.insert(name.clone(), Some(path));
+            }
+        }
+    }
+
+    /// Warns of the first input that a script cannot find under the path that the user gave.
+    pub fn path_warning(&self) -> Option<String> {
+        self.paths.iter().find_map(|(name, path)| {
+            let path = path.as_deref()?;
+            let first = first_name(path);
+            let is_other = |own: &Option<String>| own.as_deref() != Some(path);
+            let reason = if path.strip_prefix("in/") == Some(name.as_str()) {
+                return None;
+            } else if READ_ONLY.contains(&first) {
+                format!("{first}/ belongs to the system in a task")
+            } else if self.paths.get(path).is_some_and(is_other) {
+                "another input has that name in a task".into()
+            } else {
+                return None;
+            };
+            let (path, name) = (text::escape(path), text::escape(name));
+            Some(format!(
+                "The script finds {path} as /in/{name}, because {reason}. To use the same path \
+                 in both places, rename {}",
+                text::escape(first)
+            ))
+        })
+    }
+
+    /// The places for the task table. A directory has one place for all its files, unless they come
+    /// from different directories.
+    pub(in crate::job) fn places(&self) -> Vec<InputPlace> {
+        if self.paths.iter().all(|(name, path)| path.as_ref() == Some(name)) {
+            return Vec::new();
+        }
+        let own = self.tasks.iter().flat_map(|task| &task.inputs);
+        let paths: BTreeMap<_, _> =
+            own.chain(&self.common).map(|(name, _)| (name.as_str(), self.path_of(name))).collect();
+        // The path of each directory; `None` if its files do not agree on one.
+        let mut directories: BTreeMap<&str, Option<&str>> = BTreeMap::new();
+        for (name, path) in &paths {
+            for (end, _) in name.match_indices('/') {
+                let above = path.and_then(|path| path.strip_suffix(&name[end..]));
+                let agreed = directories.entry(&name[..end]).or_insert(above);
+                *agreed = agreed.filter(|_| *agreed == above);
+            }
+        }
+        let mut places = BTreeMap::new();
+        for (name, path) in paths {
+            let mut above = name.match_indices('/').map(|(end, _)| &name[..end]);
+            let shared = above.find_map(|above| Some((above, Some(directories[above]?))));
+            places.extend([shared.unwrap_or((name, path))]);
+        }
+        let moved = places.into_iter().filter(|(name, path)| *path != Some(*name));
+        moved
+            .map(|(name, path)| InputPlace { name: name.into(), path: path.map(Into::into) })
+            .collect()
+    }
+
+    fn path_of<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        match self.paths.get(name) {
+            Some(None) => None,
+            Some(Some(path)) if !READ_ONLY.contains(&first_name(path)) => Some(path),
+            _ => Some(name),
+        }
+    }
+}
+
+fn first_name(path: &str) -> &str {
+    path.split_once('/').map_or(path, |(first, _)| first)
+}
+
+/// A relative path without `.`; `None` if it is absolute or contains `..`.
+fn plain(path: PathBuf) -> Option<String> {
+    let parts = path.components().filter(|part| *part != Component::CurDir);
+    let names = parts.map(|part| match part {
+        Component::Normal(name) => name.to_str(),
+        _ => None,
+    });
+    Some(names.collect::<Option<Vec<_>>>()?.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::{files::tests::dir_with, inputs::single, script::Script};
+
+    /// The inputs of a user who is in a directory with `files`, and names the paths `written`.
+    fn inputs(files: &[&str], written: &[&str]) -> Inputs {
+        let dir = dir_with(files);
+        let read: Vec<_> = written.iter().map(|path| dir.path().join(path)).collect();
+        let mut inputs = single(&read).unwrap();
+        let given = read.iter().map(PathBuf::as_path).zip(written.iter().map(Path::new));
+        inputs.record_paths(&given.collect());
+        inputs
+    }
+
+    fn places(inputs: &Inputs) -> Vec<String> {
+        let text = |place: InputPlace| format!("{} {}", place.name, place.path.unwrap_or_default());
+        inputs.places().into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn files_and_directories_are_placed_as_they_were_given() {
+        let files = ["data/a.csv", "results/step1/x/b", "results/step1/c", "top/d", "e"];
+        let given = inputs(&files, &["./data/a.csv", "results/step1/", "top", "e"]);
+        assert_eq!(places(&given), ["a.csv data/a.csv", "step1 results/step1"]);
+        assert_eq!(given.path_warning(), None);
+        assert_eq!(places(&inputs(&files, &["top", "e", "top/../data/a.csv"])), [""; 0]);
+    }
+
+    #[test]
+    fn directories_of_one_name_keep_their_files_apart() {
+        let given = inputs(&["a/data/x", "b/data/sub/y", "data/z"], &["a/data", "b/data", "data"]);
+        assert_eq!(places(&given), ["data/sub b/data/sub", "data/x a/data/x"]);
+    }
+
+    #[test]
+    fn wheels_are_not_listed_but_the_users_packages_are() {
+        let mut given = inputs(&["packages/mine.txt"], &["packages"]);
+        Script::add_packages(&mut given, vec![("a.whl".into(), "a".into())]);
+        assert_eq!(places(&given), ["packages/a.whl "]);
+    }
+
+    #[test]
+    fn the_user_learns_of_paths_that_a_task_cannot_have() {
+        let given = inputs(&["in/a.csv"], &["in/a.csv"]);
+        assert_eq!((places(&given).len(), given.path_warning()), (0, None));
+        let warning = inputs(&["in/a.csv"], &["in"]).path_warning().unwrap();
+        assert!(warning.contains("finds in/a.csv as /in/in/a.csv"), "{warning}");
+        let clash = inputs(&["raw/data/a", "data/a"], &["raw/data", "data/a"]);
+        assert!(clash.path_warning().unwrap().contains("finds data/a as /in/a, because another"));
+    }
+}
