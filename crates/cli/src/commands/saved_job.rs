@@ -167,7 +167,9 @@ impl RunOptions {
             for path in &mut tasks.input {
                 let written = job_file::as_written(path, dir, &lists)?;
                 *path = below(std::mem::take(path));
-                tasks.written.insert(path.clone(), written);
+                if written != *path {
+                    tasks.written.insert(path.clone(), written);
+                }
             }
         }
         if !line.has("each") && (!line.has("input") || !tasks.each.is_empty()) {

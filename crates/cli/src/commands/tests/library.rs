@@ -116,7 +116,7 @@ fn a_refusal_stops_only_a_run_that_needs_a_new_job() {
 
 #[test]
 fn an_interpreter_gets_the_engine_for_scripts_and_places_only_once_all_nodes_have_it() {
-    let (kernels, scripts) = (Digest([5; 32]), Digest([6; 32]));
+    let (kernels, scripts) = (Digest([15; 32]), Digest([16; 32]));
     let status = |ready: Option<bool>| Status {
         kernel_engine: Some(KernelEngine { fingerprint: kernels, ready: true }),
         script_engine: ready.map(|ready| KernelEngine { fingerprint: scripts, ready }),
