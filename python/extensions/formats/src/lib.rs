@@ -20,9 +20,10 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 /// Takes the tuple of the arguments.
 type Function = fn(&Object) -> Result<Object>;
 
-const FUNCTIONS: [(&std::ffi::CStr, Function); 10] = [
+const FUNCTIONS: [(&std::ffi::CStr, Function); 11] = [
     (c"parquet_open", reader::open),
     (c"parquet_read", reader::read),
+    (c"parquet_categories", reader::categories),
     (c"parquet_write", writer::write),
     (c"zstd_reader", zstandard::reader),
     (c"zstd_read", zstandard::read),

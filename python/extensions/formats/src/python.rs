@@ -254,7 +254,7 @@ extern "C" fn define_module() -> Raw {
     }));
     let functions: [extern "C" fn(Raw, Raw) -> Raw; FUNCTIONS.len()] = [
         call::<0>, call::<1>, call::<2>, call::<3>, call::<4>, call::<5>, call::<6>, call::<7>,
-        call::<8>, call::<9>,
+        call::<8>, call::<9>, call::<10>,
     ];
     let method = |name, function| Method { name, function, flags: METH_VARARGS, doc: ptr::null() };
     let named = FUNCTIONS.iter().zip(functions);

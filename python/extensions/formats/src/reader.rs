@@ -1,7 +1,7 @@
 //! Reads Parquet files, and hands their columns to Python in batches.
 
 use crate::{Result, file::Source, python::Object};
-use arrow_array::{Array, BooleanArray, cast::AsArray, types::Int32Type};
+use arrow_array::{Array, BooleanArray, cast::AsArray, make_array, types::Int32Type};
 use arrow_buffer::{BooleanBuffer, OffsetBuffer};
 use arrow_schema::{DataType, Field, Fields, Schema};
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -14,21 +14,24 @@ use parquet::{
         },
     },
     basic::{ConvertedType, Encoding, LogicalType, Type},
-    column::reader::ColumnReaderImpl,
+    column::{
+        page::{Page, PageReader},
+        reader::ColumnReaderImpl,
+    },
     data_type::Int96Type,
     file::{
         metadata::{FileMetaData, ParquetMetaData, RowGroupMetaData},
         serialized_reader::SerializedPageReader,
     },
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 const BATCH_ROWS: usize = 1 << 16;
 /// Bounds on the strings of a column that are remembered, so that equal ones share an object.
 const SHARED_STRINGS_MAX: usize = 1 << 16;
 const SHARED_STRING_BYTES_MAX: usize = 256;
 
-/// The objects that the strings of one top-level column have got, as bytes and as text.
+/// The objects that the strings of one top-level column have got, as text and as bytes.
 type SharedStrings = [HashMap<Box<[u8]>, Object>; 2];
 
 /// `parquet_open(read, size)` returns a handle, the fields by their Parquet types, the fields of the
@@ -41,12 +44,14 @@ pub(crate) fn open(arguments: &Object) -> Result<Object> {
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let plain = ArrowReaderMetadata::load(&source, options)?;
     let pairs = plain.metadata().file_metadata().key_value_metadata().into_iter().flatten();
-    let pairs: Vec<_> = pairs.filter_map(|pair| Some((&pair.key, pair.value.as_ref()?))).collect();
-    let stored = match pairs.iter().find(|(key, _)| *key == ARROW_SCHEMA_META_KEY) {
-        Some((_, text)) => {
+    let pairs = pairs.filter_map(|pair| Some((pair.key.clone(), pair.value.clone()?)));
+    let pairs = BTreeMap::from_iter(pairs);
+    // Like pyarrow, take the metadata from the stored schema if there is one.
+    let stored = match pairs.get(ARROW_SCHEMA_META_KEY) {
+        Some(text) => {
             arrow_ipc::convert::try_schema_from_ipc_buffer(&BASE64_STANDARD.decode(text)?)?
         }
-        None => Schema::empty(),
+        None => Schema::empty().with_metadata(pairs),
     };
     let schema = with_dictionaries(plain.schema().fields(), stored.fields(), |_| true);
     let decoded = with_dictionaries(plain.schema().fields(), stored.fields(), |field| {
@@ -54,12 +59,13 @@ pub(crate) fn open(arguments: &Object) -> Result<Object> {
     });
     let options = ArrowReaderOptions::new().with_schema(decoded.into());
     let groups = plain.metadata().row_groups().iter();
+    let pairs = stored.metadata().iter();
     Object::list([
         Object::capsule(ArrowReaderMetadata::try_new(recounted(plain.metadata()).into(), options)?),
         Object::list(schema.fields().iter().map(|field| describe(field))),
         Object::list(stored.fields().iter().map(|field| describe(field))),
         Object::list(groups.map(|group| Object::integer(group.num_rows()))),
-        Object::list(pairs.iter().map(|(key, value)| Object::list([key, value].map(Object::text)))),
+        Object::list(pairs.map(|(key, value)| Object::list([key, value].map(Object::text)))),
         Object::list(plain.parquet_schema().columns().iter().map(|leaf| {
             Object::text(match (leaf.logical_type_ref(), leaf.converted_type()) {
                 (Some(LogicalType::Uuid), _) => "arrow.uuid",
@@ -100,6 +106,32 @@ pub(crate) fn read(arguments: &Object) -> Result<Object> {
     Object::none()
 }
 
+/// `parquet_categories(handle, read, size, row_group, column)` returns the bytes of each string in
+/// the dictionary page, for a dictionary that `read` delivers as plain strings.
+pub(crate) fn categories(arguments: &Object) -> Result<Object> {
+    let [handle, read, size_bytes, group, column] = arguments.unpack()?;
+    let metadata =
+        handle.with_content(|metadata: &mut ArrowReaderMetadata| Ok(metadata.clone()))?;
+    let column = column.to_integer()?;
+    let categories = Object::list([])?;
+    if let DataType::Dictionary(..) = metadata.schema().field(column).data_type() {
+        return Ok(categories);
+    }
+    let source = Source::new(read, size_bytes.to_integer()?);
+    let group = metadata.metadata().row_group(group.to_integer()?);
+    let leaf = first_leaf(metadata.metadata(), column).ok_or("a column has no values")?;
+    if let Some(Page::DictionaryPage { buf, .. }) = pages(&source, group, leaf)?.get_next_page()? {
+        let mut rest = &buf[..];
+        while let Some((length, tail)) = rest.split_first_chunk() {
+            let length = u32::from_le_bytes(*length).try_into()?;
+            let category;
+            (category, rest) = tail.split_at_checked(length).ok_or("a category is cut off")?;
+            categories.append(&Object::bytes(category)?)?;
+        }
+    }
+    Ok(categories)
+}
+
 /// Old writers store 0 as the rows of the file, and the crate would believe them.
 fn recounted(metadata: &ParquetMetaData) -> ParquetMetaData {
     let file = metadata.file_metadata();
@@ -110,45 +142,46 @@ fn recounted(metadata: &ParquetMetaData) -> ParquetMetaData {
 
 /// Spark lets the day of a very late timestamp overflow, and every reader makes another time of it.
 fn check_int96(source: &Source, group: &RowGroupMetaData, chosen: &ProjectionMask) -> Result<()> {
+    const PROBLEM: &str = "INT96 timestamps with a negative day are not supported; leave them out";
     for (leaf, chunk) in group.columns().iter().enumerate() {
         if chunk.column_type() != Type::INT96 || !chosen.leaf_included(leaf) {
             continue;
         }
-        let pages = SerializedPageReader::new(
-            source.clone().into(),
-            chunk,
-            group.num_rows().try_into()?,
-            None,
-        )?;
-        let mut reader =
-            ColumnReaderImpl::<Int96Type>::new(chunk.column_descr_ptr(), Box::new(pages));
+        let pages = Box::new(pages(source, group, leaf)?);
+        let mut reader = ColumnReaderImpl::<Int96Type>::new(chunk.column_descr_ptr(), pages);
         loop {
             let mut times = Vec::new();
-            let (rows, ..) = reader.read_records(
-                BATCH_ROWS,
-                Some(&mut vec![]),
-                Some(&mut vec![]),
-                &mut times,
-            )?;
-            if times.iter().any(|time| time.data()[2].cast_signed() < 0) {
-                return Err(
-                    "INT96 timestamps with a negative day are not supported; leave the column out"
-                        .into(),
-                );
-            }
-            if rows == 0 {
+            let [definitions, repetitions] = &mut [Vec::new(), Vec::new()];
+            if reader.read_records(BATCH_ROWS, Some(definitions), Some(repetitions), &mut times)?.0
+                == 0
+            {
                 break;
+            }
+            if times.iter().any(|time| time.data()[2].cast_signed() < 0) {
+                return Err(PROBLEM.into());
             }
         }
     }
     Ok(())
 }
 
+fn pages(
+    source: &Source,
+    group: &RowGroupMetaData,
+    leaf: usize,
+) -> Result<SerializedPageReader<Source>> {
+    let rows = group.num_rows().try_into()?;
+    Ok(SerializedPageReader::new(source.clone().into(), group.column(leaf), rows, None)?)
+}
+
+fn first_leaf(metadata: &ParquetMetaData, field: usize) -> Option<usize> {
+    let schema = metadata.file_metadata().schema_descr();
+    (0..schema.num_columns()).find(|&leaf| schema.get_column_root_idx(leaf) == field)
+}
+
 /// The crate would build the dictionary of other pages itself, and add an empty string for null.
 fn has_only_codes(metadata: &ParquetMetaData, field: usize) -> bool {
-    let schema = metadata.file_metadata().schema_descr();
-    let leaf =
-        (field..schema.num_columns()).find(|&leaf| schema.get_column_root_idx(leaf) == field);
+    let leaf = first_leaf(metadata, field);
     let is_code =
         |encoding| matches!(encoding, Encoding::RLE_DICTIONARY | Encoding::PLAIN_DICTIONARY);
     let mut chunks = metadata.row_groups().iter().filter_map(|group| Some(group.column(leaf?)));
@@ -179,9 +212,8 @@ fn with_dictionaries(plain: &Fields, stored: &Fields, is_chosen: impl Fn(usize) 
 /// The name, the type, the children, and the name and parameters of an extension type.
 fn describe(field: &Field) -> Result<Object> {
     let (kind, children) = match field.data_type() {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
-            ("List".into(), vec![item.clone()])
-        }
+        DataType::List(item) | DataType::LargeList(item) => ("List".into(), vec![item.clone()]),
+        DataType::FixedSizeList(item, _) => ("List(fixed)".into(), vec![item.clone()]),
         DataType::Map(entry, _) => ("Map".into(), vec![entry.clone()]),
         DataType::Struct(fields) => ("Struct".into(), fields.to_vec()),
         DataType::Dictionary(_, values) => {
@@ -228,7 +260,18 @@ fn export(array: &dyn Array, shared: &mut SharedStrings) -> Result<Object> {
         }
         DataType::List(_) => list(array.as_list().offsets(), array.as_list::<i32>().values()),
         DataType::Map(..) => list(array.as_map().offsets(), array.as_map().entries()),
-        DataType::Struct(_) => (Object::none(), array.as_struct().columns().to_vec()),
+        DataType::Struct(fields) => {
+            let mut members = array.as_struct().columns().to_vec();
+            // The crate can make a required member null where the struct is null.
+            for (member, _) in
+                members.iter_mut().zip(fields).filter(|(_, field)| !field.is_nullable())
+            {
+                if member.data_type().is_primitive() {
+                    *member = make_array(member.to_data().into_builder().nulls(None).build()?);
+                }
+            }
+            (Object::none(), members)
+        }
         DataType::Dictionary(..) => {
             let dictionary = array.as_dictionary::<Int32Type>();
             (Object::bytes(dictionary.keys().values().inner()), vec![dictionary.values().clone()])

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
+from pandas._libs.lib import to_object_array
 
 NUMBERS = {
     **{
@@ -121,7 +122,8 @@ class Column:
         if source.family == "Dictionary" and not children:
             source = source.children[0]
         if source.family in STRINGS:
-            values = np.fromiter(content, object, length)
+            # numpy would examine each object, which takes four times as long.
+            values = to_object_array([content])[0]
         elif source.family == "Boolean":
             values = _unpacked(content, length)
         elif source.family == "Struct":
@@ -141,14 +143,15 @@ class Column:
             codes = np.zeros(length, np.int32)
             codes[rows] = self.codes_of(values[rows].tolist())
             values = codes
-        elif source.kind != self.kind:
+        elif source.kind != self.kind and not source.family == self.family == "List":
             values = self._converted(source, values, valid)
         elif self.family in ("List", "Map"):
             values = values[1:] - values[0] + self.children[0].length
             self.children[0].append(source.children[0], children[0])
         elif self.family == "Struct":
             members = {
-                it.name: (it, rows) for it, rows in zip(source.children, children, strict=True)
+                field.name: (field, rows)
+                for field, rows in zip(source.children, children, strict=True)
             }
             for child in self.children:
                 if child.name in members:

@@ -52,6 +52,11 @@ class File:
 
         bits = None if mask is None else np.packbits(mask, bitorder="little")
         with self._opened() as file:
+            for position, column in found.items():
+                if column.family == self.fields[position].family == "Dictionary":
+                    first = _polity_formats.parquet_categories(self._handle, *file, group, position)
+                    is_text = column.children[0].family == "Utf8"
+                    column.codes_of([name.decode() if is_text else name for name in first])
             if positions and rows:
                 _polity_formats.parquet_read(self._handle, *file, group, positions, bits, consume)
             if [column.length for column in columns] != ends:
@@ -75,7 +80,7 @@ class File:
                 problem = problem.removeprefix("Parquet error: ")
                 if ";" not in problem:
                     problem = (
-                        f"it is damaged or uses an unsupported feature ({problem}); "
+                        f"it is damaged, is encrypted or uses an unsupported feature ({problem}); "
                         "check that it opens on your machine, and write it again"
                     )
                 raise ValueError(f"cannot read {name} as Parquet: {problem}") from None
@@ -94,4 +99,5 @@ def _restore(fields: list[Column], stored: list[Column]) -> None:
         elif (field.family, original.family) in (("Int64", "Duration"), ("Dictionary",) * 2):
             field.kind = original.kind
         elif field.family == original.family:
+            field.kind = original.kind if field.family == "List" else field.kind
             _restore(field.children, original.children)

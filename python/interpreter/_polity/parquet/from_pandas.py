@@ -130,9 +130,8 @@ def _objects(name: str, values: Any, valid: Any) -> Column:
     if all_are(list | tuple | set | np.ndarray):
         sizes = np.zeros(len(values), np.int32)
         sizes[valid] = [len(item) for item in present]
-        if all_are(np.ndarray) and {(it.dtype, it.ndim) for it in present} == {
-            (present[0].dtype, 1)
-        }:
+        forms = {(row.dtype, row.ndim) for row in present} if all_are(np.ndarray) else set()
+        if [dimensions for _, dimensions in forms] == [1]:
             items = np.concatenate(present)
         else:
             items = np.fromiter(itertools.chain.from_iterable(present), object)

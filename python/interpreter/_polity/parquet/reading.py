@@ -63,11 +63,9 @@ def read(path: Any, names: Any, filters: Any, *, is_nullable: bool) -> Any:
         for group, rows in enumerate(file.group_rows):
             mask = None
             if len(tested) > len(constants):
-                columns = [fields[name].emptied(rows) for name in tested]
-                load(file, keys, group, None, columns)
-                mask = filtering.matches(
-                    alternatives, dict(zip(tested, columns, strict=True)), rows
-                )
+                operands = {name: fields[name].emptied(rows) for name in tested}
+                load(file, keys, group, None, list(operands.values()))
+                mask = filtering.matches(alternatives, operands, rows)
                 rows = int(np.count_nonzero(mask))
             if rows:
                 chosen.append((file, keys, group, mask))
@@ -109,9 +107,9 @@ def _partitions(keys: list[Keys], first: File) -> dict[str, Column]:
     partitions = {}
     for name in dict.fromkeys(name for own in keys for name in own if name not in first.positions):
         known = [own for own in keys if own.get(name) is not None]
-        are_integers = all(_is_int32(own[name]) for own in known)
+        are_integers = all(_int32(own[name]) is not None for own in known)
         for own in known if are_integers else ():
-            own[name] = int(own[name])
+            own[name] = _int32(own[name])
         categories = Column("", "Int32" if are_integers else "Utf8")
         partitions[name] = Column(name, "Dictionary", [categories]).emptied()
         partitions[name].codes_of([own[name] for own in known])
@@ -119,8 +117,10 @@ def _partitions(keys: list[Keys], first: File) -> dict[str, Column]:
     return partitions
 
 
-def _is_int32(text: str) -> bool:
-    return bool(re.fullmatch(r"-?[0-9]+", text)) and -(2**31) <= int(text) < 2**31
+def _int32(text: str) -> int | None:
+    if re.fullmatch(r"0[xX][0-9a-fA-F]{1,8}", text):
+        return (int(text, 16) + 2**31) % 2**32 - 2**31
+    return int(text) if re.fullmatch(r"-?[0-9]+", text) and -(2**31) <= int(text) < 2**31 else None
 
 
 def _append_key(column: Column, key: Any, rows: int) -> None:

@@ -102,7 +102,11 @@ def _objects(column: Column, rows: Any, in_record: bool) -> Iterable[Any]:
     family, values = column.family, column.values[rows]
     if family in ("List", "Map"):
         if family == "List":
-            items = array(column.children[0], in_record=in_record)
+            child = column.children[0]
+            if column.arguments == ["fixed"] and column.valid is not None and child.valid is None:
+                # For pyarrow a null list of a fixed size has null items, so integers become floats.
+                child.valid = np.ones(child.length, bool)
+            items = array(child, in_record=in_record)
         else:
             items = list(zip(*map(_members, column.children[0].children), strict=True))
         starts = np.concatenate([[0], column.values])[:-1][rows]

@@ -3,6 +3,7 @@
 import itertools
 import json
 import warnings
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -64,31 +65,29 @@ def write(frame: Any, path: Any, compression: Any, options: Options) -> None:
             )
 
     if options.partition_cols is None:
-        return write_file(path, columns)
-    names = list(options.partition_cols)
-    keys = [frame[name] if name in frame else frame.index.get_level_values(name) for name in names]
-    codes, distinct = (
-        zip(*(pd.factorize(key, use_na_sentinel=False) for key in keys), strict=True)
-        if keys
-        else ((), ())
-    )
-    columns = [column for column in columns if column.name not in names]
+        write_file(path, columns)
+        return
+    columns = [column for column in columns if column.name not in options.partition_cols]
     if not columns:
         raise ValueError("partition_cols names all columns; leave at least one for the files")
-    groups = frame.groupby(list(codes) or np.zeros(len(frame))).indices
-    for rows in groups.values():
-        partitions = zip(names, codes, distinct, strict=True)
-        parts = (
-            f"{quote(name, '')}={_key(values[own[rows[0]]])}" for name, own, values in partitions
-        )
+    for parts, rows in _partitions(frame, list(options.partition_cols)):
         directory = Path(stringify_path(path), *parts)
         directory.mkdir(parents=True, exist_ok=True)
         # As with pyarrow, a second call adds files.
         files = (directory / f"part-{number:05}.parquet" for number in itertools.count())
-        write_file(
-            next(file for file in files if not file.exists()), [it.take(rows) for it in columns]
-        )
-    return None
+        unused = next(file for file in files if not file.exists())
+        write_file(unused, [column.take(rows) for column in columns])
+
+
+def _partitions(frame: Any, names: list[str]) -> Iterator[tuple[list[str], Any]]:
+    """The nested directories and the rows of each partition."""
+    keys = {
+        name: (frame[name] if name in frame else frame.index.get_level_values(name)).array
+        for name in names
+    }
+    codes = [pd.factorize(key)[0] for key in keys.values()] or np.zeros(len(frame))
+    for rows in frame.groupby(codes).indices.values():
+        yield [f"{quote(name, '')}={_key(key[rows[0]])}" for name, key in keys.items()], rows
 
 
 def _key(value: Any) -> str:
@@ -115,15 +114,8 @@ def _described(frame: Any, options: Options) -> tuple[list[Column], dict[str, An
     index = frame.index
     if options.index is None and isinstance(index, pd.RangeIndex):
         name = index.name if isinstance(index.name, int | float | tuple) else _text(index.name)
-        levels = [
-            {
-                "kind": "range",
-                "name": name,
-                "start": index.start,
-                "stop": index.stop,
-                "step": index.step,
-            }
-        ]
+        bounds = {"start": index.start, "stop": index.stop, "step": index.step}
+        levels = [{"kind": "range", "name": name, **bounds}]
     elif options.index is None or options.index:
         for number, name in enumerate(map(_text, index.names)):
             taken = {None, *(field for field, _, _ in parts)}
@@ -140,12 +132,15 @@ def _described(frame: Any, options: Options) -> tuple[list[Column], dict[str, An
             for leaf in columns[-1].leaves() if options.coerce_timestamps else ():
                 _coerce_timestamps(leaf, options)
         except (TypeError, ValueError, OverflowError) as error:
-            raise type(error)(f"cannot write the column '{field}' as Parquet: {error}") from None
+            kind = TypeError if isinstance(error, TypeError) else ValueError
+            raise kind(f"cannot write the column '{field}' as Parquet: {error}") from None
         entries.append(_entry(name, field, _pandas_type(columns[-1], values), values))
     labels = getattr(frame.columns, "levels", [frame.columns]) if levels else []
     return columns, {
         "index_columns": levels,
-        "column_indexes": [_entry(it.name, it.name, _label_type(it), it.array) for it in labels],
+        "column_indexes": [
+            _entry(level.name, level.name, _label_type(level), level.array) for level in labels
+        ],
         "columns": entries,
         "attributes": frame.attrs,
         "creator": {"library": "polity"},
@@ -159,13 +154,9 @@ def _coerce_timestamps(column: Column, options: Options) -> None:
     if column.family == "Timestamp":
         moments = pd.array(column.values.view(column.storage))
         coerced = moments.as_unit(options.coerce_timestamps)
-        if (
-            not options.allow_truncated_timestamps
-            and ((coerced != moments) & ~moments.isna()).any()
-        ):
-            raise ValueError(
-                "coerce_timestamps would lose data; add allow_truncated_timestamps=True"
-            )
+        is_truncated = ((coerced != moments) & ~moments.isna()).any()
+        if is_truncated and not options.allow_truncated_timestamps:
+            raise ValueError("timestamps would lose digits; add allow_truncated_timestamps=True")
         column.kind = column.kind.replace(f"({moments.unit}", f"({coerced.unit}")
         column.values = coerced.asi8
 
