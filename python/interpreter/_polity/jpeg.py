@@ -6,7 +6,14 @@ from typing import Any
 import _polity_formats
 from PIL import Image, ImageChops, ImageFile
 
+from .notes import note
+
 _DEFAULT_QUALITY = 75
+# Pillow's arguments for an encoder.
+_ARGUMENTS = (
+    "rawmode quality progressive smooth optimize keep_rgb streamtype dpi subsampling "
+    "restart_marker_blocks restart_marker_rows qtables comment extra exif"
+)
 _EXIF_MARKER = b"\xff\xe1"
 _COMMENT_MARKER = b"\xff\xfe"
 
@@ -34,17 +41,22 @@ class _Decoder(ImageFile.PyDecoder):
 
 
 class _Encoder(ImageFile.PyEncoder):
-    """Ignores the options that only make a file smaller, such as `optimize` and `subsampling`."""
+    """Writes baseline files without subsampling, and names the options that it ignores."""
 
     _pushes_fd = True
 
     def encode(self, bufsize: int) -> tuple[int, int, bytes]:
-        _, quality, _, _, _, _, _, dpi, _, _, _, tables, comment, segments, exif = self.args
+        options = dict(zip(_ARGUMENTS.split(), self.args, strict=True))
+        used = ("rawmode", "quality", "dpi", "qtables", "comment", "extra", "exif")
+        _, quality, dpi, tables, comment, segments, exif = map(options.pop, used)
         if tables or self.mode == "CMYK":
             raise OSError(
                 "JPEG in CMYK or with quantization tables cannot be written here; "
                 "use .convert('RGB'), and a number as the quality"
             )
+        # A subsampling of -1 is the default, and 0 means none.
+        if ignored := [name for name, value in options.items() if value and value != -1]:
+            note(f"these options of JPEG have no effect here: {', '.join(ignored)}")
         mode = "L" if self.mode in ("1", "L") else "RGB"
         image = Image.Image()._new(self.im).convert(mode)  # type: ignore[arg-type]
         quality = _DEFAULT_QUALITY if quality < 0 else min(max(quality, 1), 100)

@@ -83,12 +83,29 @@ def test_files_of_pyarrow_give_its_frames_or_an_error_with_the_reason(run):
     )
     Path("data/damaged").write_bytes(damaged.replace(b"intact", b"broken"))
     Path("data/cut").write_bytes(damaged[:-20])
+    sample().set_index("month").dropna().to_parquet("data/months")
+    edges = {
+        "zero": [0.0, -0.0, 1.0],
+        "nan": [1.0, np.nan, 1.0],
+        "tenths": [Decimal("0.1"), Decimal("0.3"), Decimal("0.4")],
+        "ms": np.array([0, 1, 2], "M8[ms]"),
+        "ns": np.array([0, 1000, 2000], "M8[ns]"),
+    }
+    pq.write_table(pa.table(edges), "data/edges")
     cases = [(f"data/{name}", {}) for name in (*CODECS, "plain", "years", "map")] + [
         ("data/zstd", {"columns": ["level", "int"], "engine": "pyarrow"}),
         ("data/zstd", {"dtype_backend": "numpy_nullable"}),
         ("data/zstd", {"filters": [("bytes", "==", b"a\0")]}),
         ("data/zstd", {"filters": [[("text", "!=", "é")], [("level", "in", ["high"])]]}),
         ("data/years", {"filters": [("year", "<", 2021), ("int", ">", 2)]}),
+        ("data/years", {"partitioning": None}),
+        ("data/years", {"partitioning": "hive"}),
+        ("data/months", {"dtype_backend": "numpy_nullable"}),
+        ("data/edges", {"filters": [("zero", "not in", [0])]}),
+        ("data/edges", {"filters": [("nan", "!=", 2)]}),
+        ("data/edges", {"filters": [("tenths", "<=", 0.3)]}),
+        ("data/edges", {"filters": [("ms", "in", [pd.Timestamp(0), pd.Timestamp(1_100_000)])]}),
+        ("data/edges", {"filters": [("ns", "<", pd.Timestamp(1001))]}),
     ]
     mistakes = [
         ("data/damaged", {}, "checksum mismatch"),
@@ -97,8 +114,13 @@ def test_files_of_pyarrow_give_its_frames_or_an_error_with_the_reason(run):
         ("data/zstd", {"filters": [("int", "==", "1")]}, "cannot compare 'int'"),
         ("data/zstd", {"dtype_backend": "pyarrow"}, "use 'numpy_nullable'"),
         ("data/zstd", {"read_dictionary": ["text"]}, "'read_dictionary' is not supported"),
+        ("data/zstd", {"columns": ["record.x"]}, "nested field 'record.x' is not supported"),
+        ("data/edges", {"filters": [("nan", "!=", 1)]}, "depend on the file's statistics"),
+        ("data/edges", {"filters": [("tenths", "in", [0.3])]}, "give decimals"),
     ]
     script = f"""
+        from pandas import Timestamp
+
         for path, options, *_ in {cases + mistakes}:
             try:
                 print(json.dumps(described(pd.read_parquet(path, **options))))
@@ -151,13 +173,14 @@ def test_zstandard_and_jpeg_agree_with_other_programs(run):
         pd.read_csv("data/table.csv.zst").sum().to_csv("sum.csv.zst", header=False)
         picture = Image.open("data/picture.jpg")
         picture.save("decoded.png")
-        picture.save("encoded.jpg", quality=95, comment="kept")
+        picture.save("encoded.jpg", quality=95, comment="kept", subsampling=2)
         plt.figure(figsize=(2, 1)).savefig("figure.jpg", dpi=50)
         cut = open("data/picture.jpg", "rb").read()[:-100]
         Image.open(io.BytesIO(cut)).load()
     """
     (result,) = run(script, inputs=["data"])
     assert "the JPEG image is damaged" in result.stderr.splitlines()[-1]
+    assert "options of JPEG have no effect here: subsampling\n" in result.stderr
     compressed = pa.BufferReader(result.files["sum.csv.zst"].read())
     assert pa.CompressedInputStream(compressed, "zstd").read() == b"x,100000\n"
     decoded, encoded, figure = (

@@ -34,10 +34,14 @@ class Engine(BaseImpl):  # type: ignore[misc]
         """Reads a file, a list of files or a directory."""
         filters = options.pop("filters", None)
         backend = options.pop("dtype_backend", None)
+        partitioning = options.pop("partitioning", "hive")
+        if partitioning not in ("hive", None):
+            raise NotImplementedError("only partitioning='hive' and None are supported")
         _refuse(options)
         if backend == "pyarrow":
             raise ImportError("dtype_backend='pyarrow' is not supported; use 'numpy_nullable'")
-        return reading.read(path, columns, filters, is_nullable=backend == "numpy_nullable")
+        sources = [(file, keys if partitioning else {}) for file, keys in reading.sources_of(path)]
+        return reading.read(sources, columns, filters, is_nullable=backend == "numpy_nullable")
 
     def write(self, df: Any, path: Any, compression: Any = "snappy", **options: Any) -> None:
         """Writes a file, or a directory with `partition_cols`."""

@@ -2,6 +2,7 @@
 
 import datetime
 import decimal
+import math
 import numbers
 import operator
 from typing import Any
@@ -68,11 +69,10 @@ def matches(alternatives: Alternatives, columns: dict[str, Column], rows: int) -
 
 def _test(column: Column, name: str, relation: str, operand: Any) -> Any:
     """A null meets no comparison, and is in a set only if that has `None`."""
-    if relation == "not in":
-        return ~_test(column, name, "in", operand)
-    if relation == "in":
-        operand = list(operand)
-    result = np.full(column.length, relation == "in" and any(item is None for item in operand))
+    is_set = relation in ("in", "not in")
+    operand = list(operand) if is_set else operand
+    is_null_met = is_set and any(item is None for item in operand) == (relation == "in")
+    result = np.full(column.length, is_null_met)
     rows = slice(None) if column.valid is None else column.valid
     if operand is None or column.family == "Null" or not result[rows].size:
         return result
@@ -82,23 +82,79 @@ def _test(column: Column, name: str, relation: str, operand: Any) -> Any:
 
     if column.family == "Date32":
         values = column.values[rows].astype("M8[D]").astype("M8[s]")
-    elif column.values.dtype.kind == "f":
-        values = column.values[rows].astype(np.float64, copy=False)
     elif column.family in NUMBERS or column.family == "Boolean":
         values = column.values[rows]
+    elif column.family.startswith("Decimal") and isinstance(operand, float):
+        values = _decimals_as_floats(column, rows)
     else:
         values = to_pandas.array(column)[rows]
-    if relation == "in":
-        members = [_operand(column, name, item) for item in operand if item is not None]
-        if column.values.dtype.kind == "f":
-            members = np.array(members, column.values.dtype).tolist()
-        result[rows] = pd.Series(values, dtype=values.dtype, copy=False).isin(members)
+    if is_set:
+        if column.family.startswith("Decimal") and any(isinstance(item, float) for item in operand):
+            raise TypeError(f"a set of floats is not supported for '{name}'; give decimals")
+        operand = [_operand(column, name, item) for item in operand if item is not None]
+        met = _are_in(values, operand) == (relation == "in")
     else:
         operand = _operand(column, name, operand)
+        values = values.astype(np.float64, copy=False) if values.dtype.kind == "f" else values
         # numpy's own strings lose trailing zero bytes.
-        operand = np.array(operand, object) if values.dtype == object else operand
-        result[rows] = _COMPARISONS[relation](values, operand)
+        met = _COMPARISONS[relation](
+            values, np.array(operand, object) if values.dtype == object else operand
+        )
+    if values.dtype.kind == "f" and _depends_on_statistics(values, met, relation, operand):
+        raise NotImplementedError(
+            f"the filter {relation!r} on '{name}' is not supported for these floats, because "
+            "pyarrow's rows would depend on the file's statistics; filter the DataFrame instead"
+        )
+    result[rows] = met
     return result
+
+
+def _are_in(values: Any, members: list[Any]) -> Any:
+    """Gives the members the type of the values, so that no value is rounded."""
+    dtype = values.dtype
+    if dtype.kind == "f":
+        # pyarrow compares the bits, so the two zeros differ.
+        floats, bits = np.array(members, dtype), f"u{dtype.itemsize}"
+        are_nan = np.isnan(values) & np.isnan(floats).any()
+        return np.isin(values.view(bits), floats.view(bits)) | are_nan
+    if dtype.kind in "iu":
+        limits = np.iinfo(dtype)
+        possible = [item for item in members if limits.min <= item <= limits.max]
+        return np.isin(values, np.array([item for item in possible if item == int(item)], dtype))
+    if dtype.kind in "Mm":
+        exact = [item for item in members if item.astype(dtype) == item]
+        return np.isin(values, np.array(exact, dtype))
+    return pd.Series(values, dtype=dtype, copy=False).isin(members).to_numpy()
+
+
+def _depends_on_statistics(values: Any, met: Any, relation: str, operand: Any) -> bool:
+    """Whether rows pass although the minimum and maximum of their row group say that none can.
+
+    pyarrow skips such a group if the file has statistics. They leave out `nan`.
+    """
+    if relation not in ("!=", "in", "not in") or not met.any():
+        return False
+    are_numbers = ~np.isnan(values)
+    if not are_numbers.any():
+        return False
+    low, high = float(np.nanmin(values)), float(np.nanmax(values))
+    if relation == "in":
+        return not any(low <= float(member) <= high for member in operand)
+    return low == high and not met[are_numbers].any()
+
+
+def _decimals_as_floats(column: Column, rows: Any) -> Any:
+    """pyarrow multiplies by a rounded power of ten, so its 0.3 is more than the float 0.3."""
+    scale = int(column.arguments[1])
+    factor = float(f"1e{-scale}")
+
+    def converted(content: bytes) -> float:
+        number = int.from_bytes(content, "little", signed=True)
+        is_split = scale > 0 and abs(number) >= 2**53
+        whole, rest = divmod(abs(number), 10**scale) if is_split else (0, abs(number))
+        return math.copysign(whole + rest * factor, number)
+
+    return np.fromiter(map(converted, column.values[rows].tolist()), np.float64)
 
 
 def _operand(column: Column, name: str, operand: Any) -> Any:
@@ -114,11 +170,15 @@ def _operand(column: Column, name: str, operand: Any) -> Any:
                 f"a filter cannot compare '{name}' of type {column.kind} with {operand!r}; "
                 "give a time zone if and only if the column has one"
             )
-        return moment.to_datetime64()
+        return _as_numpy(moment, operand)
     if column.family == "Duration":
-        return pd.Timedelta(operand).to_timedelta64()
+        return _as_numpy(pd.Timedelta(operand), operand)
     if column.family == "Utf8":
         return operand.decode() if isinstance(operand, bytes) else operand
-    if column.family.startswith("Decimal") and isinstance(operand, float):
-        return decimal.Decimal(str(operand))
     return operand.encode() if isinstance(operand, str) else operand
+
+
+def _as_numpy(time: Any, operand: Any) -> Any:
+    """pyarrow keeps the nanoseconds only of numpy's scalars."""
+    is_cut = time is not pd.NaT and time.unit == "ns" and not isinstance(operand, np.generic)
+    return (time.as_unit("us") if is_cut else time).to_numpy()

@@ -51,7 +51,11 @@ def to_frame(
             columns = [column for column in columns if column.name != level]
             name = entries[level]["name"]
             is_unnamed = name == level and re.fullmatch(r"__index_level_\d+__", level)
-            values = to_pandas.series_values(found[0], None, is_nullable=is_nullable)
+            if is_nullable and found[0].extension.startswith("pandas."):
+                # pyarrow then leaves periods and intervals as they are stored.
+                values = to_pandas.array(found[0])
+            else:
+                values = to_pandas.series_values(found[0], None, is_nullable=is_nullable)
             levels.append(
                 pd.Index(pd.Series(values, dtype=values.dtype), name=None if is_unnamed else name)
             )

@@ -21,9 +21,8 @@ NULL_PARTITION = "__HIVE_DEFAULT_PARTITION__"
 Keys = dict[str, Any]
 
 
-def read(path: Any, names: Any, filters: Any, *, is_nullable: bool) -> Any:
+def read(sources: list[tuple[Any, Keys]], names: Any, filters: Any, *, is_nullable: bool) -> Any:
     """The first file gives the schema and the metadata of all files."""
-    sources = _sources(path)
     if not sources:
         return frames.to_frame([], 0, {}, is_nullable=is_nullable)
     first = File(sources[0][0])
@@ -41,6 +40,10 @@ def read(path: Any, names: Any, filters: Any, *, is_nullable: bool) -> Any:
     tested = filtering.names(alternatives)
     for name in (*names, *tested):
         if name not in fields:
+            if (outer := str(name).partition(".")[0]) in fields and fields[outer].children:
+                raise NotImplementedError(
+                    f"choosing the nested field {name!r} is not supported; read all of {outer!r}"
+                )
             raise ValueError(f"the Parquet file has no column {name!r}; choose from {list(fields)}")
 
     def load(file: File, keys: Keys, group: int, mask: Any, columns: list[Column]) -> None:
@@ -80,7 +83,7 @@ def read(path: Any, names: Any, filters: Any, *, is_nullable: bool) -> Any:
     return frames.to_frame(columns, total, first.metadata, is_nullable=is_nullable)
 
 
-def _sources(path: Any) -> list[tuple[Any, Keys]]:
+def sources_of(path: Any) -> list[tuple[Any, Keys]]:
     """Each file, with the keys that directories such as `year=2024` give it."""
     if isinstance(path, list):
         return [(os.fspath(file), _keys(Path(file))) for file in path]
