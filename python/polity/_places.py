@@ -40,7 +40,8 @@ def _warn_of_lost_path(paths: Mapping[str, str]) -> None:
         first = path.split("/")[0]
         if path == f"in/{name}" or (first not in _READ_ONLY and paths.get(path, path) == path):
             continue
-        reason = f"{first}/ belongs to the system" if first in _READ_ONLY else "its path is taken"
+        is_system = first in _READ_ONLY
+        reason = f"{first}/ belongs to the system" if is_system else "another input has that name"
         warnings.warn(
             f"The script finds {path} as /in/{name}, because {reason} in a task. To use the same "
             f"path in both places, rename {first}",

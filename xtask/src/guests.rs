@@ -1,7 +1,12 @@
 //! Builds and tests the programs in `examples/guests`.
 
 use crate::{
-    c_compiler::CCompiler, guest_tools, included::STAGES, project::Project, setup, steps::Steps,
+    c_compiler::CCompiler,
+    guest_tools,
+    included::{EXTENSIONS, STAGES},
+    project::Project,
+    setup,
+    steps::Steps,
 };
 use anyhow::Context as _;
 use std::{
@@ -90,9 +95,11 @@ pub(crate) fn test(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     steps.run("tests of the stages", &mut test)
 }
 
-/// The directories of all Rust crates that become WASI programs.
+/// The directories of all Rust crates that become WASI programs, or parts of one.
 pub(crate) fn rust_crates(project: &Project) -> anyhow::Result<Vec<PathBuf>> {
-    Ok([rust_sources(project)?, vec![project.root.join(STAGES.directory)]].concat())
+    let mut crates = rust_sources(project)?;
+    crates.extend(EXTENSIONS.iter().chain([&STAGES]).map(|it| project.root.join(it.directory)));
+    Ok(crates)
 }
 
 /// The directories of the guests that are Rust crates.

@@ -1,4 +1,4 @@
-//! The commands `stages` and `verifier`: they build the WebAssembly programs that `polity` includes.
+//! The commands `stages`, `extensions` and `verifier`: they build the WebAssembly that `polity` includes.
 //! The results are committed, so that a build of `polity` needs no second compiler run.
 
 use crate::{guests, project::Project, setup, steps::Steps};
@@ -37,6 +37,27 @@ pub(crate) const STAGES: Included = Included {
     built: "release/stages.wasm",
     committed: "crates/client/src/flow/stages.wasm",
     sources: &["src", "Cargo.toml", "Cargo.lock"],
+};
+
+/// The modules that are linked into the Python interpreter.
+pub(crate) const EXTENSIONS: [Included; 2] = [
+    Included {
+        directory: "python/extensions/speed",
+        built: "release/speed.wasm",
+        committed: "crates/execution/src/python/speed.wasm.gz",
+        ..EXTENSION
+    },
+    Included {
+        directory: "python/extensions/formats",
+        built: "release/formats.wasm",
+        committed: "crates/execution/src/python/formats.wasm.gz",
+        ..EXTENSION
+    },
+];
+const EXTENSION: Included = Included {
+    command: "extensions",
+    sources: &["src", "build.rs", ".cargo", "Cargo.toml", "Cargo.lock"],
+    ..STAGES
 };
 
 /// The program inside `verify.html`. `crates/execution/tests/verifier.rs` says when it is out of date.
@@ -123,18 +144,24 @@ fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{STAGES, read};
-    use std::path::PathBuf;
+    use super::{EXTENSIONS, STAGES};
+    use std::{path::PathBuf, process::Command};
 
     #[test]
-    fn the_stages_are_built_from_the_present_sources() -> anyhow::Result<()> {
+    fn the_stages_and_extensions_are_built_from_the_present_sources() -> anyhow::Result<()> {
         let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
         let root = here.join("..");
-        assert!(
-            read(&root.join(STAGES.committed))?.ends_with(&STAGES.digest_section(&root)?),
-            "{} is out of date; run: cargo xtask stages",
-            STAGES.committed
-        );
+        for included in EXTENSIONS.iter().chain([&STAGES]) {
+            // With `--force`, a file that is not compressed passes unchanged.
+            let mut gzip = Command::new("gzip");
+            gzip.args(["--decompress", "--force", "--stdout"]).arg(root.join(included.committed));
+            assert!(
+                gzip.output()?.stdout.ends_with(&included.digest_section(&root)?),
+                "{} is out of date; run: cargo xtask {}",
+                included.committed,
+                included.command
+            );
+        }
         Ok(())
     }
 }

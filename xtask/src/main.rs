@@ -56,13 +56,14 @@ Every project command.
     cargo xtask features        updates the list of features that the tests of all crates share
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
     cargo xtask stages          builds the ready-made stages of flows, which polity includes
+    cargo xtask extensions      builds the modules that are linked into the Python interpreter
     cargo xtask verifier        builds the program inside verify.html, which polity includes
     cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
     cargo xtask python          builds the interpreters for scripts, and checks Python's CID
     cargo xtask python --test   runs only the tests that need numpy and pandas
     cargo xtask python --released
-                                checks that the released interpreter can still be built
+                                checks that the released interpreters can still be built
     cargo xtask python --suites [LIBRARY]… [--minutes N] [--cases N] [--jobs N]
                                 runs the test suites of pandas, numpy, scipy and sklearn in it
     cargo xtask models [--pin]  builds and installs the model programs; checks or writes their CIDs
@@ -145,6 +146,11 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "features" => features::run(&project)?,
         "guests" => guests::run(&project, &mut steps)?,
         "stages" => included::STAGES.build(&project, &mut steps)?,
+        "extensions" => {
+            for extension in &included::EXTENSIONS {
+                extension.build(&project, &mut steps)?;
+            }
+        }
         "verifier" => included::VERIFIER.build(&project, &mut steps)?,
         "engines" => engines::run(&project, &mut steps, rest)?,
         "example" => example::run(&project, &mut steps, rest)?,

@@ -17,9 +17,12 @@ use std::{
 };
 
 const USAGE: &str = "usage: cargo xtask python [--test | --released | --suites [OPTION]…]";
-/// The CIDs of the interpreter and of the released one. The build is reproducible.
+/// The CIDs of the interpreter and of the released ones. The build is reproducible.
 const CID: &str = include_str!("../../python/interpreter/python.cid").trim_ascii();
-const RELEASED_CID: &str = include_str!("../../python/interpreter/f90a517/python.cid").trim_ascii();
+const RELEASED: [(&str, &str); 2] = [
+    ("python@74de154", include_str!("../../python/interpreter/released/74de154.cid")),
+    ("python@f90a517", include_str!("../../python/interpreter/released/f90a517.cid")),
+];
 /// The publisher's own runner for the unchanged interpreter needs this.
 const WASMTIME: &str = "wasmtime==49.0.0";
 
@@ -33,9 +36,12 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         }
         ["--released"] => {
             let maker = build_maker(project, steps)?;
-            let made = make(project, steps, &maker, "make-f90a517")?;
-            ensure!(made.cid == RELEASED_CID, "it is {}, so old receipts cannot rerun", made.cid);
-            Ok(fs::remove_file(made.path)?)
+            for (version, pinned) in RELEASED {
+                let Made { path, cid } = make(project, steps, &maker, version)?;
+                ensure!(cid == pinned.trim(), "{version} is {cid}, so its receipts cannot rerun");
+                fs::remove_file(path)?;
+            }
+            Ok(())
         }
         ["--suites", ..] => compare_suites(project, steps, &args[1..]),
         _ => bail!(USAGE),
@@ -74,7 +80,7 @@ fn build_maker(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> 
 
 /// Puts the interpreter where the programs of this target directory look for it.
 fn install(project: &Project, steps: &mut Steps, maker: &Path) -> anyhow::Result<()> {
-    let made = make(project, steps, maker, "make")?;
+    let made = make(project, steps, maker, "python")?;
     ensure!(
         made.cid == CID,
         "the interpreter is {}, but should be {CID} on every machine. If you changed it on purpose, \
@@ -93,15 +99,17 @@ struct Made {
     cid: String,
 }
 
-fn make(project: &Project, steps: &mut Steps, maker: &Path, verb: &str) -> anyhow::Result<Made> {
+fn make(project: &Project, steps: &mut Steps, maker: &Path, version: &str) -> anyhow::Result<Made> {
     let parts = project.target.join("python");
     let files = ["python.wasm", "python-stdlib.zip"];
     wheels::fetch_once(project, steps, &parts, "python.txt", &files)?;
     fs::create_dir_all(project.interpreters())?;
     let path = project.interpreters().join("python.made");
     let mut make = steps.command(maker);
-    let cid =
-        steps.output("the interpreter (some minutes)", make.arg(verb).arg(parts).arg(&path))?;
+    let cid = steps.output(
+        "the interpreter (some minutes)",
+        make.args(["make", version]).arg(parts).arg(&path),
+    )?;
     Ok(Made { path, cid: cid.trim().into() })
 }
 

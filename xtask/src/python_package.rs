@@ -19,8 +19,9 @@ const PYTHON: (u32, u32) = (3, 10);
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
-const SCRIPTS: [&str; 15] = [
+const SCRIPTS: [&str; 16] = [
     "../bench/models",
+    "../bench/programs",
     "../crates/client/src/training",
     "../crates/links/src",
     "../crates/node/tests/grpc",

@@ -2,14 +2,13 @@
 //! fetches the parts and runs this.
 
 use bytes::Bytes;
-use execution::{Config, is_packaged, make_python, make_python_f90a517, package};
+use execution::{Config, is_packaged, make_python, package};
 use std::{error::Error, fs, path::Path, process::ExitCode};
 
 const HELP: &str = "\
-interpreter make PARTS PROGRAM.wasm
-    Makes the interpreter of the files in the directory PARTS. Prints its CID.
-interpreter make-f90a517 PARTS PROGRAM.wasm
-    The same for the interpreter of that commit, with which old receipts rerun.
+interpreter make VERSION PARTS PROGRAM.wasm
+    Makes `python`, or a released version such as `python@74de154`, from the files in the
+    directory PARTS. Prints its CID.
 interpreter cid PROGRAM.wasm
     Prints the CID of a program.
 interpreter is-packaged POLITY CID
@@ -22,8 +21,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let done = match words.as_slice() {
-        ["make", parts, program] => store(make_python(Path::new(parts)), program),
-        ["make-f90a517", parts, program] => store(make_python_f90a517(Path::new(parts)), program),
+        ["make", version, parts, program] => store(make_python(version, Path::new(parts)), program),
         ["package", program, file] => fs::read(program)
             .map_err(Into::into)
             .and_then(|program| Ok(package(&Bytes::from(program), Path::new(file))?)),

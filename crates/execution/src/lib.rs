@@ -50,5 +50,5 @@ pub use packaged::{check_package_directory, is_packaged, package};
 pub use preinitialize::{Interpreter, preinitialize};
 pub use priority::ThreadPriority;
 pub use protocol::port::{ProgramInfo, RunOutput, RunRequest, RunResult};
-pub use python::{make_python, make_python_f90a517};
+pub use python::make_python;
 pub use wasi::GuestInterface;

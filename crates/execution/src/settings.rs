@@ -132,6 +132,9 @@ pub(crate) fn fingerprint(interface: GuestInterface) -> Digest {
     if interface.has_kernels() {
         guest_interface += &format!("\n{}", kernels::fingerprint());
     }
+    if interface.has_elementary_functions() {
+        guest_interface += &format!("\n{}", kernels::elementary_fingerprint());
+    }
     Digest::of(
         "polity engine",
         &[

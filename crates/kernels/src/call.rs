@@ -1,14 +1,20 @@
 //! Decodes and checks the argument block of a call.
 
 use crate::{
-    BLOCK_COLUMNS, MAX_QUANTIZED_COLUMNS, Quantization, functions::Function, matrix::Matrix,
-    number::Element, prices,
+    BLOCK_COLUMNS, MAX_QUANTIZED_COLUMNS, Quantization,
+    elementary::{Elementary, ElementaryCall},
+    functions::Function,
+    matrix::Matrix,
+    number::Element,
+    prices,
 };
 
 /// The descriptor that means the program's memory.
 pub const MEMORY: u64 = u64::MAX;
 /// A stop is noticed only between rows.
 const MAX_SOFTMAX_COLUMNS: u64 = 1 << 24;
+/// A stop is noticed only between calls.
+const MAX_ELEMENTARY_VALUES: u64 = 1 << 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kernel {
@@ -17,16 +23,17 @@ pub enum Kernel {
     Softmax,
     Gelu,
     Silu,
+    /// Only the newest engine has it, and programs cannot import it.
+    Elementary,
 }
 
 impl Kernel {
-    /// In the order of their numbers.
-    pub const ALL: [Self; 5] =
+    /// The kernels that programs can import, in the order of their numbers.
+    pub const IMPORTED: [Self; 5] =
         [Self::Product, Self::QuantizedProduct, Self::Softmax, Self::Gelu, Self::Silu];
 
-    /// The name that programs import.
     pub fn name(self) -> &'static str {
-        ["product", "quantized_product", "softmax", "gelu", "silu"][self as usize]
+        ["product", "quantized_product", "softmax", "gelu", "silu", "elementary"][self as usize]
     }
 }
 
@@ -50,6 +57,7 @@ pub(crate) enum Operation<'a> {
     Quantized(QuantizedProduct<'a>),
     /// Changes contiguous rows in place.
     Function(Function, Matrix<'a>),
+    Elementary(ElementaryCall),
 }
 
 #[derive(Clone, Copy)]
@@ -86,6 +94,7 @@ impl<'a> Call<'a> {
             Kernel::Softmax => decoder.softmax(),
             Kernel::Gelu => decoder.activation(Function::Gelu),
             Kernel::Silu => decoder.activation(Function::Silu),
+            Kernel::Elementary => decoder.elementary(),
         }?;
         Ok(Self { memory, operation })
     }
@@ -98,10 +107,12 @@ impl<'a> Call<'a> {
 
 impl Operation<'_> {
     pub(crate) fn has_outputs(&self) -> bool {
-        let (Self::Product(Product { c: output, .. })
-        | Self::Quantized(QuantizedProduct { output, .. })
-        | Self::Function(_, output)) = self;
-        !output.is_empty()
+        match self {
+            Self::Product(Product { c: output, .. })
+            | Self::Quantized(QuantizedProduct { output, .. })
+            | Self::Function(_, output) => !output.is_empty(),
+            Self::Elementary(call) => call.count > 0,
+        }
     }
 }
 
@@ -159,6 +170,19 @@ impl<'a> Decoder<'a, '_> {
     fn activation(&mut self, function: Function) -> Result<Operation<'a>, Refusal> {
         let [address, count] = self.words()?;
         Ok(Operation::Function(function, self.rows(address, 1, count, 0)?))
+    }
+
+    fn elementary(&mut self) -> Result<Operation<'a>, Refusal> {
+        let [number, count, addresses @ ..] = self.words::<5>()?;
+        let function = Elementary::ALL.into_iter().find(|&function| function as u64 == number);
+        let function =
+            function.filter(|_| count <= MAX_ELEMENTARY_VALUES).ok_or(Refusal::Invalid)?;
+        let last = (self.memory_bytes as u64).checked_sub(8 * count);
+        if addresses.iter().any(|&address| Some(address) > last) {
+            return Err(Refusal::OutOfBounds);
+        }
+        let [x, y, output] = addresses.map(|address| address as usize);
+        Ok(Operation::Elementary(ElementaryCall { function, count: count as usize, x, y, output }))
     }
 
     fn matrix(&mut self, counts: [u64; 3]) -> Result<Matrix<'a>, Refusal> {

@@ -1,9 +1,11 @@
 //! Fixed calls that show whether this machine computes the defined bits.
 
-use crate::{Call, Kernel, MEMORY, Processor, f32_to_bf16, f32_to_f16};
+use crate::{Call, Elementary, Kernel, MEMORY, Processor, f32_to_bf16, f32_to_f16};
 
 /// The digest of all outputs.
 pub(crate) const DIGEST: u64 = 0x84cf_3988_717c_5058;
+/// The same for the elementary functions, which came with a later engine.
+pub(crate) const ELEMENTARY_DIGEST: u64 = 0x0e6c_5b53_6274_c770;
 
 /// The address of the outputs, after the argument block.
 const OUTPUT: u64 = 192;
@@ -28,12 +30,32 @@ pub(crate) fn digest(processor: &Processor) -> u64 {
         memory.extend(&files[0][..OUTPUT_BYTES]);
         let call = Call::decode(kernel, &mut memory, 0, &|file| Some(&files[file as usize]));
         processor.run(call.expect("the calls are valid"), &|| false).expect("nothing stops them");
-        for word in memory.as_chunks().0 {
-            digest = (digest.rotate_left(29) ^ u64::from_le_bytes(*word))
-                .wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        }
+        digest = mix(digest, &memory);
     }
     digest
+}
+
+pub(crate) fn elementary_digest(processor: &Processor) -> u64 {
+    const SCALES: [f64; 7] = [1.0, 1e-3, 70.0, 1e-12, 3e4, 1e300, 1e-310];
+    let value = |i: usize| ((i * 7919 % 2003) as f64 - 1001.0) / 97.0 * SCALES[i % SCALES.len()];
+    let mut values: Vec<f64> = (0..200).map(value).collect();
+    values.extend([0.0, -0.0, 1.0, -1.0, 3.0, -2.0, 10.0, f64::INFINITY, f64::NAN, 0.5]);
+    // The exponents are the same values, one place further.
+    let (count, x) = (values.len() as u64 - 1, 40);
+    Elementary::ALL.into_iter().fold(0, |digest, function| {
+        let block = [function as u64, count, x, x + 8, x];
+        let words = block.into_iter().chain(values.iter().map(|value| value.to_bits()));
+        let mut memory: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
+        let call = Call::decode(Kernel::Elementary, &mut memory, 0, &|_| None);
+        processor.run(call.expect("the calls are valid"), &|| false).expect("nothing stops them");
+        mix(digest, &memory)
+    })
+}
+
+fn mix(digest: u64, memory: &[u8]) -> u64 {
+    memory.as_chunks().0.iter().fold(digest, |digest, word| {
+        (digest.rotate_left(29) ^ u64::from_le_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    })
 }
 
 fn calls() -> Vec<(Kernel, Vec<u64>)> {

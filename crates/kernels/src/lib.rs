@@ -1,10 +1,11 @@
 //! Matrix products, softmax and activations whose bits are equal on every processor.
 //!
-//! `scalar` and `functions` are the specification, and `vector` computes the same bits faster.
-//! Results, refusals and prices are part of an engine's fingerprint, so they never change. See
-//! docs/guests/kernels.md.
+//! `scalar`, `functions` and `elementary` are the specification, and `vector` computes the same bits
+//! faster. Results, refusals and prices are part of an engine's fingerprint, so they never
+//! change. See docs/guests/kernels.md.
 
 mod call;
+mod elementary;
 mod functions;
 mod half;
 mod known_answers;
@@ -18,8 +19,9 @@ mod threads;
 mod vector;
 
 pub use call::{Call, Kernel, MEMORY, Refusal};
+pub use elementary::Elementary;
 pub use half::{bf16_to_f32, f16_to_f32, f32_to_bf16, f32_to_f16};
-pub use prices::fingerprint;
+pub use prices::{elementary_fingerprint, fingerprint};
 pub use processor::{Form, Processor, Stopped};
 pub use quantization::{BLOCK_COLUMNS, GROUP_ROWS, MAX_QUANTIZED_COLUMNS, Quantization};
 pub use threads::Threads;

@@ -1,7 +1,7 @@
 //! The fuel that calls cost. One unit takes about as long as one WebAssembly instruction.
 
 use crate::{
-    GROUP_ROWS,
+    Elementary, GROUP_ROWS,
     call::{Operation, Product, QuantizedProduct},
     known_answers,
     matrix::Matrix,
@@ -16,6 +16,8 @@ const RUN: u128 = 16;
 const WRITE: u128 = 2;
 /// The same factor for softmax and the activations.
 const FUNCTION: u128 = 4;
+/// The price of one value of an elementary function. A power costs twice as much.
+const ELEMENTARY: u128 = 16;
 // Multiply-adds for one unit.
 const F64_STEPS: u128 = 8;
 const F32_STEPS: u128 = 16;
@@ -30,6 +32,11 @@ pub fn fingerprint() -> String {
          f32={F32_STEPS} quantized={QUANTIZED_STEPS} weights={WEIGHT_BYTES} answers={:x}",
         known_answers::DIGEST
     )
+}
+
+/// The same for an engine with the elementary functions.
+pub fn elementary_fingerprint() -> String {
+    format!("elementary value={ELEMENTARY} answers={:x}", known_answers::ELEMENTARY_DIGEST)
 }
 
 pub(crate) fn fuel(operation: &Operation) -> u64 {
@@ -47,6 +54,10 @@ pub(crate) fn fuel(operation: &Operation) -> u64 {
             START + arithmetic + reading + WRITE * (by_rows(input) + by_rows(output))
         }
         Operation::Function(_, values) => START + FUNCTION * by_rows(values),
+        Operation::Elementary(call) => {
+            let factor = if call.function == Elementary::Pow { 2 } else { 1 };
+            START + factor * ELEMENTARY * call.count as u128
+        }
     };
     u64::try_from(fuel).unwrap_or(u64::MAX)
 }

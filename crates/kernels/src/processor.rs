@@ -3,6 +3,7 @@
 use crate::{
     Call, Threads,
     call::Operation,
+    elementary,
     functions::{self, Function},
     known_answers,
     matrix::Matrix,
@@ -61,11 +62,15 @@ impl Processor {
     /// Runs every kernel on fixed inputs. Takes less than a millisecond.
     pub fn gives_known_answers(&self) -> bool {
         known_answers::digest(self) == known_answers::DIGEST
+            && known_answers::elementary_digest(self) == known_answers::ELEMENTARY_DIGEST
     }
 
     /// Asks `must_stop` between tiles of work.
     pub fn run(&self, call: Call, must_stop: &(dyn Fn() -> bool + Sync)) -> Result<(), Stopped> {
-        let threads = self.pool.available(call.fuel() / FUEL_PER_THREAD);
+        let threads = match call.operation {
+            Operation::Elementary(_) => 1,
+            _ => self.pool.available(call.fuel() / FUEL_PER_THREAD),
+        };
         let context = &Context { pool: &self.pool, threads, must_stop };
         let Call { memory, operation } = call;
         match (&operation, &self.routines) {
@@ -85,6 +90,13 @@ impl Processor {
             }
             (Operation::Function(function, values), _) => {
                 self.apply(*function, values, memory, context)
+            }
+            (Operation::Elementary(call), routines) => {
+                match routines {
+                    Some(routines) => routines.elementary(call, memory),
+                    None => elementary::run(call, memory),
+                }
+                Ok(())
             }
         }
     }

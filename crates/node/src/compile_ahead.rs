@@ -1,6 +1,6 @@
 //! Makes and compiles interpreters for `polity install`. Progress is in thousandths.
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use bytes::Bytes;
 use execution::{Config, with_progress};
 use node_core::engine_settings::with_packaged_programs;
@@ -17,14 +17,9 @@ pub fn make_python(
     parts: &Path,
     on_progress: &dyn Fn(u16),
 ) -> anyhow::Result<Vec<u8>> {
-    let make = match version {
-        "python" => execution::make_python,
-        "python@f90a517" => execution::make_python_f90a517,
-        _ => bail!("this program cannot make {version}"),
-    };
     let module = parts.join("python.wasm");
     let module = fs::read(&module).with_context(|| module.display().to_string())?;
-    Ok(with_progress(&module, on_progress, || make(parts))?)
+    Ok(with_progress(&module, on_progress, || execution::make_python(version, parts))?)
 }
 
 /// Compiles a program into a file that nodes load.

@@ -1,7 +1,7 @@
 //! Lays the module out so that it can be linked into the interpreter.
 
 /// The module uses the interpreter's memory, table and stack. Its data and its table entries begin
-/// where those of the interpreter end.
+/// 512 KiB and 512 entries above those of the module `speed`, which is linked first.
 const LINKER_ARGUMENTS: [&str; 6] = [
     "--import-memory",
     "--import-table",

@@ -62,7 +62,7 @@ class _Encoder(ImageFile.PyEncoder):
         quality = _DEFAULT_QUALITY if quality < 0 else min(max(quality, 1), 100)
         file = _polity_formats.jpeg_encode(image.tobytes(), mode, *image.size, quality, *dpi)
         segments = _segment(_EXIF_MARKER, exif) + segments + _segment(_COMMENT_MARKER, comment)
-        # Two markers open the file, and the second has a segment with its length.
+        # They follow the SOI marker and the JFIF segment, whose length is at offset 4.
         start = 4 + struct.unpack_from(">H", file, 4)[0]
         file = file[:start] + segments + file[start:]
         return len(file), 1, file

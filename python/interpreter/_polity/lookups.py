@@ -1,4 +1,4 @@
-"""Watches which files a script looks for, because it may go on without them and exit with 0."""
+"""Records the files that a script looks for, because it may succeed without them."""
 
 import functools
 import glob
@@ -12,12 +12,12 @@ from typing import Any
 from .builtin_functions import set_functions
 from .callers import called_by_script, is_script
 from .notes import list_names, note
-from .working_directory import lists_system, unlisted_names
+from .working_directory import is_earlier_engine, unlisted_names
 
 # The maximum number of paths and of patterns that are recorded and reported, and their length.
 _MAX_RECORDS, _MAX_REPORTED, _MAX_CHARS = 256, 16, 160
-# Modules whose functions look for the path that their caller gives them.
-_GO_BETWEENS = frozenset(["genericpath", "os", "pathlib", "_polity.builtin_functions"])
+# Modules that only pass on their caller's path.
+_WRAPPER_MODULES = frozenset(["genericpath", "os", "pathlib", "_polity.builtin_functions"])
 _SYSTEM = ("tmp/", "dev/", "usr/")
 
 _iglob = glob.iglob
@@ -25,8 +25,8 @@ _paths: set[str] = set()
 _patterns: set[str] = set()
 # Patterns that begin with a wildcard in the working directory.
 _top_patterns: set[str] = set()
-# Whether the script has listed the working directory (true), and another one (false).
-_listed: set[bool] = set()
+# The kinds of directory that the script has listed: "top", the working directory, and "other".
+_listed: set[str] = set()
 
 
 def missed_paths() -> list[str]:
@@ -41,11 +41,11 @@ def missed_patterns() -> list[str]:
 
 
 def explain_listings() -> None:
-    """Prints a note if the working directory lists other things than the script may expect."""
-    if True not in _listed and not _top_patterns:
+    """Prints a note if the script may expect a different listing of the working directory."""
+    if "top" not in _listed and not _top_patterns:
         return
-    if lists_system():
-        if True in _listed or any(it.partition("/")[0] in ("*", "**") for it in _top_patterns):
+    if is_earlier_engine():
+        if "top" in _listed or any(it.partition("/")[0] in ("*", "**") for it in _top_patterns):
             note(
                 "the working directory also lists in/, out/, tmp/, dev/ and usr/, so a search "
                 "can find each input twice, and files of libraries; search in a directory of your "
@@ -53,15 +53,17 @@ def explain_listings() -> None:
             )
         return
     # A script that goes into the directories finds the inputs there.
-    patterns = [it for it in _top_patterns if "**" not in it] + ["*"] * (_listed == {True})
+    patterns = [it for it in _top_patterns if "**" not in it]
+    if _listed == {"top"}:
+        patterns.append("*")
     if patterns and (names := unlisted_names()):
         found = {path for it in patterns for path in _iglob(it, root_dir="/in")}
         moved = [it for it in found if it.partition("/")[0] in names and Path("/in", it).is_file()]
         if moved:
             note(
-                f"a search in the working directory did not find {list_names(sorted(moved))}, "
-                "because inputs are listed under the paths that you gave, such as data/a.csv; "
-                "if the script needs them, let it search there"
+                f"a search of the working directory missed {list_names(sorted(moved))}, because "
+                "inputs keep the paths that you gave, such as data/a.csv; if the script needs "
+                "them, add their directory to the search"
             )
 
 
@@ -78,7 +80,7 @@ def _record(records: set[str], path: str | None) -> None:
 
 def _is_asked_by_script() -> bool:
     frame: FrameType | None = sys._getframe(2)
-    while frame and frame.f_globals.get("__name__") in _GO_BETWEENS:
+    while frame and frame.f_globals.get("__name__") in _WRAPPER_MODULES:
         frame = frame.f_back
     return frame is not None and is_script(frame)
 
@@ -107,7 +109,7 @@ def _watch_listing(function: Callable[..., Any]) -> Callable[..., Any]:
                 _record(_paths, _below_top(path))
             raise
         if len(_listed) < 2 and _is_asked_by_script():
-            _listed.add(_below_top(path or ".") == "")
+            _listed.add("other" if _below_top(path or ".") else "top")
         return entries
 
     return listing

@@ -11,7 +11,7 @@ from typing import Any
 
 from .imports import after_import
 from .notes import list_names, note
-from .working_directory import is_unchanged_input, lists_system
+from .working_directory import has_input_ctime, is_earlier_engine
 
 # Caches of libraries in the home directory. All others have hidden names.
 _CACHES = frozenset(["scikit_learn_data", "statsmodels_data", "seaborn-data", "__pycache__"])
@@ -40,7 +40,7 @@ def _in_tmp(top: Path) -> Iterator[str]:
     for directory, directories, files in os.walk(top):
         directories[:] = sorted(name for name in directories if not _is_scratch(name))
         for name in sorted(files):
-            if not _is_scratch(name) and not is_unchanged_input(Path(directory, name)):
+            if not _is_scratch(name) and not has_input_ctime(Path(directory, name)):
                 yield f"{directory[1:]}/{name}"
 
 
@@ -54,7 +54,7 @@ def _hidden_by_out() -> Iterator[str]:
     for preferred in _files(Path("/out")):
         path = preferred.relative_to("/out")
         is_system = path.parts[0] in ("in", "out", "tmp", "dev", "usr")
-        if not is_system and not is_unchanged_input(preferred):
+        if not is_system and not has_input_ctime(preferred):
             hidden.update(_files("/" / path))
             hidden.update(above for above in ("/" / path).parents if above.is_file())
     return (str(path)[1:] for path in sorted(hidden) if not _is_unchanged_input(path))
@@ -67,8 +67,8 @@ def _files(top: Path) -> list[Path]:
 
 
 def _is_unchanged_input(path: Path) -> bool:
-    if not lists_system():
-        return is_unchanged_input(path)
+    if not is_earlier_engine():
+        return has_input_ctime(path)
     original = Path(f"/in{path}")
     if not original.is_file():
         return False

@@ -1,7 +1,7 @@
 """Tells the client which files a script missed, and which variables it did not read.
 
-Only the client knows which of them are files on the user's machine, or parameters. It takes the
-line out of stderr: see crates/client/src/job/task_report.rs.
+Only the client knows which of them are files on the user's machine, or parameters. The client
+removes the report from stderr: see crates/client/src/job/task_report.rs.
 """
 
 import contextlib
@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from . import lookups
-from .working_directory import lists_system
+from .working_directory import is_earlier_engine
 
 # Variables that the interpreter reads without `os.environ`, or that a script need not read.
 _NEVER_REPORTED = ("HOME", "TZ", "each", "index")
@@ -46,7 +46,7 @@ def write() -> None:
         "unread": unread,
     }
     # Services and commands to devices run in an earlier engine, and no client reads their reports.
-    if any(parts.values()) and not lists_system():
+    if any(parts.values()) and not is_earlier_engine():
         line = json.dumps({key: part for key, part in parts.items() if part}, ensure_ascii=False)
         # A script may have closed the stream, and the report must not change how it ends.
         with contextlib.suppress(OSError):
@@ -54,7 +54,7 @@ def write() -> None:
 
 
 def _is_unread_parameter(name: str) -> bool:
-    """Leaves out values that arrive in an argument, so that such a sweep prints no reports."""
+    """A value that also appears in an argument counts as read, so such sweeps print no report."""
     if not (name.isascii() and name.isidentifier()) or name.startswith("PYTHON"):
         return False
     value = _environ[name]

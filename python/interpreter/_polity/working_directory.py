@@ -17,8 +17,8 @@ _fill_cache = FileFinder._fill_cache  # type: ignore[attr-defined]
 
 
 @functools.cache
-def lists_system() -> bool:
-    """Whether this is one of the earlier engines."""
+def is_earlier_engine() -> bool:
+    """The earlier engines list the system's directories in the working directory."""
     return "usr" in posix.listdir("/")
 
 
@@ -28,9 +28,11 @@ def unlisted_names() -> set[str]:
     return {name for name in names if os.access(f"/{name}", os.F_OK)}
 
 
-def is_unchanged_input(path: os.PathLike[str]) -> bool:
-    """Only the engine for scripts gives a new time to every file that becomes a result."""
-    return not lists_system() and posix.lstat(path).st_ctime_ns == posix.stat("/in").st_ctime_ns
+def has_input_ctime(path: os.PathLike[str]) -> bool:
+    """The engine for scripts updates the ctime of each result. Always false in earlier engines."""
+    return (
+        not is_earlier_engine() and posix.lstat(path).st_ctime_ns == posix.stat("/in").st_ctime_ns
+    )
 
 
 def _fill_cache_with_inputs(finder: Any) -> None:

@@ -1,4 +1,4 @@
-"""Files of Zstandard, behind the part of the package `zstandard` that pandas uses."""
+"""Implements the part of the package `zstandard` that pandas uses."""
 
 import builtins
 import io
@@ -21,7 +21,7 @@ class ZstdCompressor:
 
 
 class _Stream(io.RawIOBase):
-    """Closes the compressed file only if it has opened it."""
+    """Closes the compressed file only if this stream opened it."""
 
     def __init__(self, target: Any, mode: str) -> None:
         self._own = builtins.open(target, mode) if isinstance(target, str) else None  # noqa: PTH123, SIM115

@@ -132,9 +132,9 @@ IDIOMS = {
     "drop": lambda: table().drop(columns=["kind", "day"]),
     "loc": lambda: table().loc[lambda t: t["mass"] > 2, ["site", "double"]],
     "groupby": lambda: table().groupby("site").mean(numeric_only=True),
-    "aggregate": lambda: table()
-    .groupby(["site", "kind"])
-    .agg(n=("lab", "size"), s=("count", "sum")),
+    "aggregate": lambda: (
+        table().groupby(["site", "kind"]).agg(n=("lab", "size"), s=("count", "sum"))
+    ),
     "transform": lambda: table().groupby("site")["count"].transform("cumsum") ** 2,
     "cumcount": lambda: (table().groupby("site").cumcount(), table().groupby("kind").ngroup()),
     "merge": lambda: table().merge(table().assign(x=1), on="kind")[["count_x", "count_y", "x"]],
@@ -171,15 +171,17 @@ IDIOMS = {
         it[[0, 1, -1]]
         for it in pd.Index(np.arange(50_000) // 2).get_indexer_non_unique(range(50_000))
     ],
-    "many categorical labels": lambda: pd.Series(1, pd.Index([*range(50_000), 0, None], "Int64"))
-    .loc[pd.CategoricalIndex([*range(50_000), None])]
-    .shape,
+    "many categorical labels": lambda: (
+        pd.Series(1, pd.Index([*range(50_000), 0, None], "Int64"))
+        .loc[pd.CategoricalIndex([*range(50_000), None])]
+        .shape
+    ),
     "nlargest": lambda: [
         pd.Series([-(2**31), 5, 2**31 - 1, 0], dtype=kind).nlargest(2) for kind in ("i4", "Int32")
     ],
-    "large merge": lambda: ratings()
-    .merge(ratings().reset_index(), left_on="y", right_on="index")
-    .shape,
+    "large merge": lambda: (
+        ratings().merge(ratings().reset_index(), left_on="y", right_on="index").shape
+    ),
     "spearman": lambda: ratings().corr("spearman"),
     "to_csv": lambda: table().to_csv(),
     # numpy's integers

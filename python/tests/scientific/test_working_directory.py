@@ -107,7 +107,7 @@ def test_a_search_for_the_name_of_a_placed_input_gets_a_note(write, search):
     write("old.py", f"import glob, os\n{search}")
     (result,) = polity.run("old.py", inputs="data/a.csv", progress=False).results()
     (note,) = result.check().notes
-    assert "did not find a.csv" in note
+    assert "missed a.csv" in note
 
 
 def test_only_a_parameter_that_no_task_reads_is_named(write):

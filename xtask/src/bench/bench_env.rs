@@ -23,6 +23,8 @@ pub(crate) struct BenchEnv {
     pub(crate) examples: PathBuf,
     /// Whether `polity` finds the Python interpreter.
     pub(crate) has_python: bool,
+    /// The scripts of the bench `programs`.
+    pub(super) scripts: PathBuf,
     /// A directory that stays from one run to the next.
     pub(crate) cache: PathBuf,
     /// A temporary directory for the output of short commands.
@@ -83,6 +85,7 @@ impl BenchEnv {
             polity,
             examples: release.join("examples"),
             has_python: project.interpreters().join("python.wasm").is_file(),
+            scripts: project.root.join("bench/programs"),
             cache: project.target.join("bench"),
             scratch,
             quick,

@@ -15,8 +15,10 @@ const LINES_MAX: usize = 600;
 const LIST_OF_REQUESTS: &str = "crates/api/src/request/list.rs";
 const TUNED_KERNELS: &str =
     "detected vector instructions, on matrices whose bounds and overlap safe code has checked";
+const REPLACEMENTS: &str =
+    "in a guest: replaces C functions of the interpreter, which pass pointers";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 18] = [
+pub(crate) const UNSAFE_FILES: [(&str, &str); 24] = [
     (
         "bench/erasure/src/isal.rs",
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
@@ -64,6 +66,12 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 18] = [
         "python/extensions/formats/src/python.rs",
         "in a guest: calls the C API of Python, and allocates with the interpreter's C library",
     ),
+    ("python/extensions/speed/src/allocator.rs", REPLACEMENTS),
+    ("python/extensions/speed/src/arithmetic.rs", REPLACEMENTS),
+    ("python/extensions/speed/src/elementary.rs", REPLACEMENTS),
+    ("python/extensions/speed/src/lib.rs", REPLACEMENTS),
+    ("python/extensions/speed/src/operand.rs", REPLACEMENTS),
+    ("python/extensions/speed/src/sorting.rs", REPLACEMENTS),
 ];
 
 #[test]

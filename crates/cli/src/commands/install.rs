@@ -35,14 +35,16 @@ Examples:
   polity install python
   polity install javascript
   polity install models
-  polity install python@f90a517    for receipts of that earlier release";
+  polity install python@74de154    for receipts of that earlier release";
+
+const LANGUAGES: [&str; 5] = ["python", "javascript", "models", "python@74de154", "python@f90a517"];
 
 /// `polity install`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
     /// A script language, 'models', or an earlier interpreter for reruns
-    #[arg(value_name = "LANGUAGE", value_parser = ["python", "javascript", "models", "python@f90a517"])]
+    #[arg(value_name = "LANGUAGE", value_parser = LANGUAGES)]
     language: String,
     /// For models: a directory with llama.wasm and onnx.wasm
     #[arg(long, value_name = "DIR")]

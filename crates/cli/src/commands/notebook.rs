@@ -25,8 +25,7 @@ pub(super) struct Args {
     /// A Jupyter notebook in Python
     #[arg(value_name = "FILE.ipynb")]
     file: PathBuf,
-    /// Print the script of a job with parameters, which sets those of the cell with the tag
-    /// 'parameters'
+    /// Print the script as sent with --param, which overrides the cell tagged 'parameters'
     #[arg(long)]
     with_parameters: bool,
 }

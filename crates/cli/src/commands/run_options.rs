@@ -60,7 +60,7 @@ pub(super) struct TaskOptions {
     pub(super) input: Vec<PathBuf>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
     /// follow: 1..10, 0..100:5, 0.1..0.5:0.1. The program reads x from its environment; {x} in
-    /// --arg stands for its value; a notebook gets it after its cell with the tag 'parameters'
+    /// --arg stands for its value; in a notebook, it overrides x in the cell tagged 'parameters'
     #[arg(long, value_name = "x=1..10,y=a,b")]
     pub(super) param: Vec<String>,
     /// Run one task for each row of a CSV file, whose first row names the parameters. Empty rows

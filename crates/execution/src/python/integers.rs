@@ -7,10 +7,10 @@
 use crate::Error;
 
 /// The offset of instructions in the module, the instructions, and as many bytes in their place.
-type Change = (usize, &'static [u8], &'static [u8]);
+pub(super) type Change = (usize, &'static [u8], &'static [u8]);
 
 /// The instructions that choose the default type. Numpy's types have numbers: 7 is `long`, with 32
-/// bits, and 9 `longlong`. The interpreter of f90a517 is made with this list, too.
+/// bits, and 9 `longlong`. Released interpreters are made with these lists, too.
 pub(super) const DEFAULT_TYPE: &[Change] = &[
     // PyArray_ArangeObj
     (0x4c_02d0, LONG, LONGLONG),

@@ -1,4 +1,4 @@
-;; Replaces functions of the published interpreter; `overrides.rs` links them in by name. An import
+;; Replaces functions of the published interpreter; `link` puts them in by name. An import
 ;; always means the published function, also where an export replaces it.
 ;;
 ;; Positions and counts have numpy's types `long` and `int`, with 32 bits. These functions raise

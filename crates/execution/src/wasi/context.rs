@@ -58,7 +58,11 @@ impl WasiContext {
         files: &ProgramFiles,
         interface: GuestInterface,
     ) -> Option<Self> {
-        let places = InputPlace::take_from(&mut request.env);
+        // The earlier versions refuse places, because their variables have a zero byte.
+        let places = match interface {
+            GuestInterface::V6 => InputPlace::take_from(&mut request.env),
+            _ => Vec::new(),
+        };
         let env: Vec<_> =
             request.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let zero = request.args.iter().chain(&env).any(|text| text.contains('\0'));

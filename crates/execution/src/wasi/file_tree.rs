@@ -182,6 +182,22 @@ impl FileTree {
         Ok(found.map(|(name, &node)| self.described(name, node)))
     }
 
+    /// How many unlisted entries [`Self::entry_after`] passes. They cost fuel like listed ones.
+    pub(crate) fn unlisted_after(
+        &self,
+        directory: NodeId,
+        after: Option<&str>,
+    ) -> Result<usize, Errno> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let later = self.node(directory).entries()?.range::<str, _>((start, Bound::Unbounded));
+        Ok(later.take_while(|(_, node)| !self.is_listed(**node)).count())
+    }
+
+    /// The number of all entries of a directory, listed or not.
+    pub(crate) fn entry_count(&self, directory: NodeId) -> Result<usize, Errno> {
+        Ok(self.node(directory).entries()?.len())
+    }
+
     fn described(&self, name: &Arc<str>, node: NodeId) -> DirectoryEntry {
         DirectoryEntry { name: name.clone(), node, kind: self.kind(node) }
     }

@@ -66,6 +66,10 @@ impl GuestInterface {
         if self == Self::V3 { self } else { Self::V6 }
     }
 
+    pub(crate) fn has_elementary_functions(self) -> bool {
+        self == Self::V6
+    }
+
     pub(crate) fn has_kernels(self) -> bool {
         matches!(self, Self::V5 | Self::V6)
     }

@@ -20,7 +20,8 @@ const THREADS_VARIABLE: &str = "POLITY_KERNEL_THREADS";
 
 /// The type of a kernel as text; `None` if there is no kernel of this name.
 pub(crate) fn signature(name: &str) -> Option<String> {
-    Kernel::ALL.iter().any(|kernel| kernel.name() == name).then(|| signature_text("i32", "i32"))
+    let exists = Kernel::IMPORTED.iter().any(|kernel| kernel.name() == name);
+    exists.then(|| signature_text("i32", "i32"))
 }
 
 /// Adds the kernels to a linker of preview 1.
@@ -32,7 +33,7 @@ pub(crate) fn link(mut linker: Linker<StoreData>, config: &Config) -> Result<Lin
     let processor =
         choose(variable(FORM_VARIABLE).as_deref(), threads, Processor::gives_known_answers)?;
     let processor = processor.map(|(_, processor)| Arc::new(processor));
-    for kernel in Kernel::ALL {
+    for kernel in Kernel::IMPORTED {
         let processor = processor.clone();
         let function = move |mut caller: Caller<'_, StoreData>, block: u32| {
             enter(&mut caller, |call| call.kernel(processor.as_deref(), kernel, block.into()))
@@ -46,8 +47,10 @@ pub(crate) fn link(mut linker: Linker<StoreData>, config: &Config) -> Result<Lin
                     call.check_right(fd, rights::FD_ADVISE)?;
                     return call.fd_advise(fd, offset, len, advice);
                 }
-                let kernel =
-                    Kernel::ALL.into_iter().find(|&kernel| kernel as u64 == len && advice == 0);
+                let newest = call.context.interface.has_elementary_functions();
+                let mut kernels =
+                    Kernel::IMPORTED.into_iter().chain(newest.then_some(Kernel::Elementary));
+                let kernel = kernels.find(|&kernel| kernel as u64 == len && advice == 0);
                 call.kernel(processor.as_deref(), kernel.ok_or(Errno::Inval)?, offset)
             })
         };

@@ -81,7 +81,7 @@ impl Call<'_> {
         let node = directory.base.directory;
         let listing = self.context.tree.listing(node)?;
         self.context.descriptors.may_list(listing.len())?;
-        self.charge(listing.len(), cost::ENTRY)?;
+        self.charge(self.context.tree.entry_count(node)?, cost::ENTRY)?;
         self.context.descriptors.get_mut(fd)?.directory_mut()?.listing = Some(listing);
         Ok(())
     }

@@ -97,6 +97,16 @@ async fn only_version_5_has_kernels() {
 }
 
 #[tokio::test]
+async fn only_version_6_has_the_elementary_functions() {
+    let call = "(call $advise (i32.const -2) (i64.const 0) (i64.const 5) (i32.const 0))";
+    // The base 2 logarithm of the block's last word.
+    let request = calling(call, &[2, 1, 40, 40, 208, 8f64.to_bits()]);
+    let done = output(GuestInterface::V6, request.clone()).await;
+    assert_eq!((done.end, &done.stdout[..]), (End::Exit(0), &3f64.to_le_bytes()[..]));
+    assert_eq!(output(GuestInterface::V5, request).await.end, End::Exit(28));
+}
+
+#[tokio::test]
 async fn a_refused_call_gives_an_error_number_and_writes_nothing() {
     let with = |index: usize, word| {
         let mut block = block();

@@ -52,6 +52,8 @@ macro_rules! routines {
                 (values: &[Value], blocks: &mut [InputBlock])),
             apply: compiled!($features, functions::apply::<true>,
                 (function: Function, values: &mut [Value], columns: usize, first_row: usize)),
+            elementary: compiled!($features, crate::elementary::run,
+                (call: &crate::elementary::ElementaryCall, memory: &mut [u8])),
         }
     }};
 }
@@ -85,6 +87,7 @@ mod x86;
 
 use crate::{
     Form,
+    elementary::ElementaryCall,
     functions::{Function, InputBlock, Value},
     matrix::Matrix,
     number::{Element, Number},
@@ -97,6 +100,7 @@ pub(crate) struct Routines {
     quantized: unsafe fn(&quantized::Group),
     round_inputs: unsafe fn(&[Value], &mut [InputBlock]),
     apply: unsafe fn(Function, &mut [Value], usize, usize),
+    elementary: unsafe fn(&ElementaryCall, &mut [u8]),
 }
 
 impl Routines {
@@ -121,6 +125,11 @@ impl Routines {
     ) {
         // SAFETY: this is safe code, compiled for instructions that were detected.
         unsafe { (self.apply)(function, values, columns, first_row) }
+    }
+
+    pub(crate) fn elementary(&self, call: &ElementaryCall, memory: &mut [u8]) {
+        // SAFETY: this is safe code, compiled for instructions that were detected.
+        unsafe { (self.elementary)(call, memory) }
     }
 }
 

@@ -4,5 +4,6 @@
 
 mod checks;
 mod definitions;
+mod elementary;
 mod forms;
 mod support;

@@ -392,6 +392,11 @@ impl Home {
                 "the order and its task table disagree on whether the job is private",
             ));
         }
+        if !table.common().places.is_empty() && job.engine != script_fingerprint() {
+            return Err(refused(
+                "the task table gives inputs other paths, which only the engine for scripts does",
+            ));
+        }
         let is_public =
             |root: &Cid| table.private().is_none_or(|terms| terms.public.contains(root));
         let mut roots = table.roots();

@@ -30,7 +30,7 @@ pub struct Common {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<Box<PrivateTerms>>,
     /// The inputs that the working directory does not list under their names, sorted by name.
-    /// Engines before the one for scripts ignore it.
+    /// Engines before the one for scripts refuse a task with places.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub places: Vec<InputPlace>,
 }

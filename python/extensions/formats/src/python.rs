@@ -231,7 +231,7 @@ extern "C" fn call<const INDEX: usize>(_module: Raw, arguments: Raw) -> Raw {
         Ok(result) => return std::mem::ManuallyDrop::new(result).raw(),
         Err(error) => {
             if let Ok(text) = check().and_then(|()| Object::text(error.to_string())) {
-                // SAFETY: both lookups borrow, and Python refuses a kind that is no exception.
+                // SAFETY: both lookups borrow, and Python refuses a type that is not an exception.
                 unsafe {
                     let kind = PyDict_GetItemString(PyEval_GetBuiltins(), c"ValueError".as_ptr());
                     PyErr_SetObject(kind, text.raw());
@@ -267,7 +267,7 @@ extern "C" fn define_module() -> Raw {
         methods: methods.leak().as_ptr(),
         slots_and_hooks: [0; 4],
     });
-    // SAFETY: the definition lives for ever, and its methods end with an empty one.
+    // SAFETY: the definition is never freed, and its methods end with an empty one.
     unsafe { PyModuleDef_Init(Box::leak(module)) }
 }
 

@@ -31,7 +31,7 @@ const BATCH_ROWS: usize = 1 << 16;
 const SHARED_STRINGS_MAX: usize = 1 << 16;
 const SHARED_STRING_BYTES_MAX: usize = 256;
 
-/// The objects that the strings of one top-level column have got, as text and as bytes.
+/// The objects already made for the strings of one top-level column: `str`, and `bytes`.
 type SharedStrings = [HashMap<Box<[u8]>, Object>; 2];
 
 /// `parquet_open(read, size)` returns a handle, the fields by their Parquet types, the fields of the
@@ -132,7 +132,7 @@ pub(crate) fn categories(arguments: &Object) -> Result<Object> {
     Ok(categories)
 }
 
-/// Old writers store 0 as the rows of the file, and the crate would believe them.
+/// Old writers store a row count of 0 in the footer, and the crate would trust it.
 fn recounted(metadata: &ParquetMetaData) -> ParquetMetaData {
     let file = metadata.file_metadata();
     let rows = metadata.row_groups().iter().map(RowGroupMetaData::num_rows).sum();
@@ -140,7 +140,7 @@ fn recounted(metadata: &ParquetMetaData) -> ParquetMetaData {
     ParquetMetaData::new(file, metadata.row_groups().to_vec())
 }
 
-/// Spark lets the day of a very late timestamp overflow, and every reader makes another time of it.
+/// Spark overflows the day of a very late timestamp, and readers disagree on the result.
 fn check_int96(source: &Source, group: &RowGroupMetaData, chosen: &ProjectionMask) -> Result<()> {
     const PROBLEM: &str = "INT96 timestamps with a negative day are not supported; leave them out";
     for (leaf, chunk) in group.columns().iter().enumerate() {
@@ -179,7 +179,7 @@ fn first_leaf(metadata: &ParquetMetaData, field: usize) -> Option<usize> {
     (0..schema.num_columns()).find(|&leaf| schema.get_column_root_idx(leaf) == field)
 }
 
-/// The crate would build the dictionary of other pages itself, and add an empty string for null.
+/// Whether all pages use the dictionary. Otherwise the crate builds one, with "" for null.
 fn has_only_codes(metadata: &ParquetMetaData, field: usize) -> bool {
     let leaf = first_leaf(metadata, field);
     let is_code =

@@ -49,10 +49,10 @@ class Column:
         self._codes: dict[Any, int] = {}
 
     @classmethod
-    def described(cls, description: list[Any]) -> "Column":
+    def from_description(cls, description: list[Any]) -> "Column":
         """Takes a field from `parquet_open`."""
         name, kind, children, *extension = description
-        return cls(name, kind, map(cls.described, children), *extension)
+        return cls(name, kind, map(cls.from_description, children), *extension)
 
     @property
     def family(self) -> str:
@@ -90,10 +90,10 @@ class Column:
         self.valid = None if valid is None or valid.all() else np.ascontiguousarray(valid)
         return self
 
-    def emptied(self, capacity: int = 0) -> "Column":
+    def empty_like(self, capacity: int = 0) -> "Column":
         """A column of the same type, with room for some rows."""
         room = capacity if self.family == "Struct" else 0
-        children = [child.emptied(room) for child in self.children]
+        children = [child.empty_like(room) for child in self.children]
         column = Column(self.name, self.kind, children, self.extension, self.parameters)
         column.values = np.empty(capacity, self.storage)
         return column
@@ -191,7 +191,7 @@ class Column:
         self.length = end
 
     def finish(self) -> "Column":
-        """Gives back the room that no row took."""
+        """Frees the unused capacity."""
         self._resize(self.length)
         for child in self.children:
             child.finish()

@@ -25,14 +25,14 @@ class File:
                 raise ValueError("encryption is not supported; decrypt the file on your machine")
             footer = _polity_formats.parquet_open(read, size)
         self._handle, fields, stored, groups, metadata, extensions = footer
-        self.fields = [Column.described(field) for field in fields]
+        self.fields = [Column.from_description(field) for field in fields]
         self.positions = {field.name: position for position, field in enumerate(self.fields)}
         self.group_rows: list[int] = groups
         self.metadata: dict[str, str] = dict(metadata)
         leaves = [leaf for field in self.fields for leaf in field.leaves()]
         for leaf, extension in zip(leaves, extensions, strict=False):
             leaf.extension = extension
-        _restore(self.fields, [Column.described(field) for field in stored])
+        _restore(self.fields, [Column.from_description(field) for field in stored])
 
     def read(self, group: int, mask: Any, columns: list[Column]) -> None:
         """Appends the rows of a row group that `mask` chooses, or all of them."""
@@ -78,6 +78,7 @@ class File:
                 name = f"'{self._source}'" if isinstance(self._source, str) else "the file"
                 problem = str(error).removeprefix("Parquet argument error: ")
                 problem = problem.removeprefix("Parquet error: ")
+                # Our own messages already give advice, after a semicolon.
                 if ";" not in problem:
                     problem = (
                         f"it is damaged, is encrypted or uses an unsupported feature ({problem}); "

@@ -168,7 +168,7 @@ def _operand(column: Column, name: str, operand: Any) -> Any:
         if column.family == "Timestamp" and bool(column.arguments[1:]) != bool(moment.tz):
             raise TypeError(
                 f"a filter cannot compare '{name}' of type {column.kind} with {operand!r}; "
-                "give a time zone if and only if the column has one"
+                "either both or neither must have a time zone"
             )
         return _as_numpy(moment, operand)
     if column.family == "Duration":

@@ -27,14 +27,16 @@ def read(sources: list[tuple[Any, Keys]], names: Any, filters: Any, *, is_nullab
         return frames.to_frame([], 0, {}, is_nullable=is_nullable)
     first = File(sources[0][0])
     if len(first.positions) != len(first.fields):
-        raise ValueError("several columns of one name are not supported in Parquet; rename them")
+        raise ValueError("duplicate column names are not supported in Parquet; rename the columns")
     partitions = _partitions([keys for _, keys in sources], first)
     fields = {field.name: field for field in first.fields} | partitions
     if isinstance(names, str):
         raise TypeError(f"columns must be a list; write columns=['{names}']")
     names = list(fields if names is None else names)
     if len(set(names)) != len(names):
-        raise ValueError("reading a column twice is not supported; name each one once in columns=")
+        raise ValueError(
+            "reading a column twice is not supported; remove the duplicate from columns="
+        )
     names += [name for name in frames.index_names(first.metadata) if name in fields.keys() - names]
     alternatives = filtering.parse(filters)
     tested = filtering.names(alternatives)
@@ -57,7 +59,7 @@ def read(sources: list[tuple[Any, Keys]], names: Any, filters: Any, *, is_nullab
     chosen = []
     total = 0
     for number, (source, keys) in enumerate(sources):
-        constants = {name: partitions[name].emptied() for name in tested if name in partitions}
+        constants = {name: partitions[name].empty_like() for name in tested if name in partitions}
         for name, column in constants.items():
             _append_key(column, keys.get(name), 1)
         if not filtering.matches(alternatives, constants, 1)[0]:
@@ -66,7 +68,7 @@ def read(sources: list[tuple[Any, Keys]], names: Any, filters: Any, *, is_nullab
         for group, rows in enumerate(file.group_rows):
             mask = None
             if len(tested) > len(constants):
-                operands = {name: fields[name].emptied(rows) for name in tested}
+                operands = {name: fields[name].empty_like(rows) for name in tested}
                 load(file, keys, group, None, list(operands.values()))
                 mask = filtering.matches(alternatives, operands, rows)
                 rows = int(np.count_nonzero(mask))
@@ -74,7 +76,7 @@ def read(sources: list[tuple[Any, Keys]], names: Any, filters: Any, *, is_nullab
                 chosen.append((file, keys, group, mask))
                 total += rows
 
-    result = {name: fields[name].emptied(total) for name in names}
+    result = {name: fields[name].empty_like(total) for name in names}
     for name in result.keys() & partitions.keys() if total else ():
         result[name].codes_of(partitions[name].children[0].values.tolist())
     for part in chosen:
@@ -114,7 +116,7 @@ def _partitions(keys: list[Keys], first: File) -> dict[str, Column]:
         for own in known if are_integers else ():
             own[name] = _int32(own[name])
         categories = Column("", "Int32" if are_integers else "Utf8")
-        partitions[name] = Column(name, "Dictionary", [categories]).emptied()
+        partitions[name] = Column(name, "Dictionary", [categories]).empty_like()
         partitions[name].codes_of([own[name] for own in known])
         partitions[name].finish()
     return partitions

@@ -133,7 +133,7 @@ def _objects(column: Column, rows: Any, in_record: bool) -> Iterable[Any]:
         import uuid
 
         return (uuid.UUID(bytes=value) for value in values)
-    # Decimals are written in Python here, so equal numbers share one.
+    # This interpreter's Decimal is pure Python and slow, so equal values share one object.
     exponent = -int(column.arguments[1])
     raw = values.tolist()
     integers = {value: int.from_bytes(value, "little", signed=True) for value in set(raw)}

@@ -46,7 +46,7 @@ class Options(NamedTuple):
 def write(frame: Any, path: Any, compression: Any, options: Options) -> None:
     """Equal frames give equal bytes."""
     if not isinstance(compression, str | None):
-        raise NotImplementedError("a compression for each column is not supported; name one codec")
+        raise NotImplementedError("per-column compression is not supported; name one codec")
     columns, description = _described(frame, options)
     metadata = {"pandas": json.dumps(description)}
     if frame.attrs:
@@ -156,7 +156,7 @@ def _coerce_timestamps(column: Column, options: Options) -> None:
         coerced = moments.as_unit(options.coerce_timestamps)
         is_truncated = ((coerced != moments) & ~moments.isna()).any()
         if is_truncated and not options.allow_truncated_timestamps:
-            raise ValueError("timestamps would lose digits; add allow_truncated_timestamps=True")
+            raise ValueError("timestamps would lose precision; add allow_truncated_timestamps=True")
         column.kind = column.kind.replace(f"({moments.unit}", f"({coerced.unit}")
         column.values = coerced.asi8
 

@@ -65,14 +65,24 @@ pub const INTERPRETERS: [Interpreter; 2] = [
             name: "python",
             cid: include_str!("../../../../../python/interpreter/python.cid").trim_ascii(),
         },
-        earlier: &[(
-            Version {
-                name: "python@f90a517",
-                cid: include_str!("../../../../../python/interpreter/f90a517/python.cid")
-                    .trim_ascii(),
-            },
-            180_461_042,
-        )],
+        earlier: &[
+            (
+                Version {
+                    name: "python@74de154",
+                    cid: include_str!("../../../../../python/interpreter/released/74de154.cid")
+                        .trim_ascii(),
+                },
+                181_206_129,
+            ),
+            (
+                Version {
+                    name: "python@f90a517",
+                    cid: include_str!("../../../../../python/interpreter/released/f90a517.cid")
+                        .trim_ascii(),
+                },
+                180_461_042,
+            ),
+        ],
     },
     Interpreter {
         name: "javascript",
@@ -114,9 +124,9 @@ pub fn published_name(program: objects::Cid) -> Option<&'static str> {
     all.find(|version| version.cid == cid).map(|version| version.name)
 }
 
-/// Whether this is the interpreter whose numpy uses the kernels where the engine has them.
+/// Whether this is an interpreter whose numpy uses the kernels where the engine has them.
 pub fn prefers_kernels(program: objects::Cid) -> bool {
-    Interpreter::named("python").is_some_and(|python| python.current.cid == program.to_string())
+    matches!(published_name(program), Some("python" | "python@74de154"))
 }
 
 /// Whether this is an interpreter in its version for new jobs.

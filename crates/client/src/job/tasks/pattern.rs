@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The longest pattern that is not trusted.
+/// The maximum length of an untrusted pattern.
 const UNTRUSTED_BYTES: usize = 1024;
 
 /// One component of a pattern.

@@ -65,6 +65,8 @@ impl Call<'_> {
         self.charge(1, cost::ENTRY)?;
         let DirectoryStream { node, last } = self.get(&stream);
         let entry = self.context.tree.entry_after(*node, last.as_deref())?;
+        let passed = self.context.tree.unlisted_after(*node, last.as_deref())?;
+        self.charge(passed, cost::ENTRY)?;
         let Some(file_tree::DirectoryEntry { name, kind, .. }) = entry else { return Ok(None) };
         self.charge(name.len(), cost::PATH_BYTE)?;
         self.get_mut(&stream).last = Some(name.clone());

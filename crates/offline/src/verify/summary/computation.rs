@@ -8,8 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
 /// The programs of all releases. A test asks for a new row when a pin changes.
-const PROGRAMS: [(&str, Runtime, &str); 5] = [
-    ("bafybeigcowdzdws6ft5kh64ngkyixmaygafg2v5u5eun5l27k2bfih4wny", Runtime::Python, PYTHON),
+const PROGRAMS: [(&str, Runtime, &str); 6] = [
+    (
+        "bafybeigcowdzdws6ft5kh64ngkyixmaygafg2v5u5eun5l27k2bfih4wny",
+        Runtime::Python,
+        "Python 3.15.0, in the earlier build python@74de154",
+    ),
+    ("NEW_PYTHON_CID", Runtime::Python, PYTHON),
     (
         "bafybeidopvhlxlb5zj46hlva3ee43oddz3w5rirxmwqxejezqisdw2mtlq",
         Runtime::Python,
@@ -56,6 +61,8 @@ const CODE_SUFFIXES: [&str; 13] = [
 ];
 /// The runner's files, and files that could replace the interpreter's own.
 const CODE_PREFIXES: [&str; 2] = ["_polity", "usr/"];
+/// The directories of a task that take no inputs.
+const READ_ONLY: [&str; 3] = ["in/", "dev/", "usr/"];
 /// Variables that interpreters and their libraries read, without a trace in the script.
 const SETTING_PREFIXES: [&str; 11] = [
     "PYTHON",
@@ -110,6 +117,9 @@ pub(super) struct Computation {
     environments: BTreeSet<Vec<(String, String)>>,
     /// The names of inputs that the working directory lists elsewhere or not at all.
     pub(super) places: BTreeSet<(String, Option<String>)>,
+    /// Paths that places ask for, but that belong to the system or to another input. The script may
+    /// find other bytes there than the place suggests.
+    pub(super) contested_paths: BTreeSet<String>,
     /// The places of each table.
     layouts: BTreeSet<Vec<(String, Option<String>)>>,
     /// Tasks that are not named after their files and parameters, with the name that would fit.
@@ -182,6 +192,7 @@ impl Computation {
         self.places.extend(layout.iter().cloned());
         self.layouts.insert(layout);
         let places: BTreeMap<_, _> = places.iter().map(|it| (it.name.as_str(), it)).collect();
+        self.contested_paths.extend(contested_paths(table, &places));
 
         let mut importable: BTreeSet<&str> = BTreeSet::new();
         let params = table.rows().iter().flat_map(|row| &row.params);
@@ -223,6 +234,27 @@ impl Computation {
             self.inputs.insert(SignedInput { role: Role::Data, name, cid, size_bytes: None });
         }
     }
+}
+
+fn contested_paths(table: &TaskTable, places: &BTreeMap<&str, &InputPlace>) -> BTreeSet<String> {
+    let mut contents = BTreeMap::<String, BTreeSet<Cid>>::new();
+    let mut placed = BTreeSet::new();
+    for input in table.inputs().filter(|_| !places.is_empty()) {
+        let path = InputPlace::path_of(&input.name, |above| places.get(above).copied());
+        placed.extend(path.clone().filter(|path| *path != input.name));
+        for path in path.into_iter().chain([input.name.clone()]) {
+            contents.entry(path).or_default().insert(input.cid);
+        }
+    }
+    placed.retain(|path| {
+        let directory = format!("{path}/");
+        let first_below = contents.range::<String, _>(&directory..).next();
+        contents[path].len() > 1
+            || READ_ONLY.iter().any(|system| directory.starts_with(system))
+            || first_below.is_some_and(|(below, _)| below.starts_with(&directory))
+            || path.match_indices('/').any(|(end, _)| contents.contains_key(&path[..end]))
+    });
+    placed
 }
 
 /// The name of a task and the one that would fit, unless Polity itself names such a task so.
@@ -310,10 +342,31 @@ mod tests {
     }
 
     #[test]
+    fn a_place_that_may_not_apply_is_contested() {
+        let contested = |path: &str| {
+            let input = |name: &str| Input {
+                name: name.into(),
+                cid: Cid::of(Codec::Raw, name.as_bytes()),
+                size_bytes: 1,
+            };
+            let inputs = ["fit.py", "raw/b.csv", "real.csv"].map(input).into();
+            let task = TaskSpec { name: "task".into(), inputs, stdin: None, params: Vec::new() };
+            let place = InputPlace { name: "real.csv".into(), path: Some(path.into()) };
+            let table = TaskTable::of(vec!["fit.py".into()], vec![task]);
+            !contested_paths(&table, &[("real.csv", &place)].into()).is_empty()
+        };
+        assert!(
+            ["fit.py", "fit.py/a", "raw", "raw/b.csv", "usr/a", "in"].into_iter().all(contested)
+        );
+        assert!(!["raw/real.csv", "fit", "out/a", "input/a"].into_iter().any(contested));
+    }
+
+    #[test]
     fn every_pinned_program_has_a_name() {
         for pin in [
             include_str!("../../../../../python/interpreter/python.cid"),
-            include_str!("../../../../../python/interpreter/f90a517/python.cid"),
+            include_str!("../../../../../python/interpreter/released/74de154.cid"),
+            include_str!("../../../../../python/interpreter/released/f90a517.cid"),
             include_str!("../../../../../python/interpreter/javascript.cid"),
             include_str!("../../../../../models/llama.cid"),
             include_str!("../../../../../models/onnx.cid"),

@@ -190,6 +190,10 @@ impl Wording<'_> {
                 self.inputs(Role::Code),
             ),
             (
+                "Several files claim these paths, so the script may not have read the one named below",
+                self.names(computation.contested_paths.iter()),
+            ),
+            (
                 "These variables change what the interpreter does",
                 self.names(computation.settings()),
             ),
