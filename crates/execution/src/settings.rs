@@ -208,5 +208,9 @@ mod tests {
             fingerprint(GuestInterface::V5).to_string(),
             "djogh7stpu3kkymn5qgutykopqq4mrn2drrljnk7dm2muuniwiqq"
         );
+        assert_eq!(
+            fingerprint(GuestInterface::V6).to_string(),
+            "q2zi6h2rqch345b7ys27jf7caeds7e7wlits42ytn535dbeedvnq"
+        );
     }
 }

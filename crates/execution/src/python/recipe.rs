@@ -135,7 +135,7 @@ mod tests {
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         assert_eq!(
             digest(Some(include_bytes!("../../../../python/interpreter/python.cid")), "python"),
-            "3g6zhljbffa63pyvvab6ojv3owqgbem4a65avfbsxc3g77u2pzyq",
+            "b7grkwfdtlunff5tc53eeiggxnccggrjkltbhbwsoairqzzc5kna",
             "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
              and this digest here"
         );

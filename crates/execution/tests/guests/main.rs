@@ -13,6 +13,7 @@ mod host;
 mod inspection;
 mod kernels;
 mod outcomes;
+mod places;
 mod rust_std;
 mod script;
 mod support;
