@@ -70,6 +70,6 @@ async fn one_engine_runs_each_interface_as_an_engine_of_its_own_does() {
             successes.push(matches!(result, RunResult::Done(done) if done.end.is_success()));
         }
     }
-    assert_eq!(successes, [true, true, true, false, false, false]);
+    assert_eq!(successes, [true, true, true, true, true, false, false, false]);
     assert_eq!(shared.other_engine(Default::default()).err(), Some(NoResult::OtherEngine));
 }
