@@ -17,11 +17,14 @@ use std::{
 };
 
 const USAGE: &str = "usage: cargo xtask python [--test | --released | --suites [OPTION]…]";
-/// The CIDs of the interpreter and of the released ones. The build is reproducible.
-const CID: &str = include_str!("../../python/interpreter/python.cid").trim_ascii();
-const RELEASED: [(&str, &str); 2] = [
-    ("python@74de154", include_str!("../../python/interpreter/released/74de154.cid")),
-    ("python@f90a517", include_str!("../../python/interpreter/released/f90a517.cid")),
+/// The name and the CID of a version. The build is reproducible.
+type Version = (&'static str, &'static str);
+const CURRENT: Version =
+    ("python", include_str!("../../python/interpreter/python.cid").trim_ascii());
+/// The latest comes first.
+const RELEASED: [Version; 2] = [
+    ("python@74de154", include_str!("../../python/interpreter/released/74de154.cid").trim_ascii()),
+    ("python@f90a517", include_str!("../../python/interpreter/released/f90a517.cid").trim_ascii()),
 ];
 /// The publisher's own runner for the unchanged interpreter needs this.
 const WASMTIME: &str = "wasmtime==49.0.0";
@@ -30,7 +33,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => {
             let maker = build_maker(project, steps)?;
-            install(project, steps, &maker)?;
+            install(project, steps, &maker, CURRENT)?;
             let javascript = small_interpreters::fetch(project, steps)?.join(JAVASCRIPT);
             copy(&javascript, &project.interpreters().join("javascript.wasm"))
         }
@@ -38,7 +41,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             let maker = build_maker(project, steps)?;
             for (version, pinned) in RELEASED {
                 let Made { path, cid } = make(project, steps, &maker, version)?;
-                ensure!(cid == pinned.trim(), "{version} is {cid}, so its receipts cannot rerun");
+                ensure!(cid == pinned, "{version} is {cid}, so its receipts cannot rerun");
                 fs::remove_file(path)?;
             }
             Ok(())
@@ -48,27 +51,45 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     }
 }
 
-/// Builds the interpreter for the debug build of `polity`, unless the target directory has one that
-/// this engine runs.
+/// Builds the interpreters for the debug build of `polity`, unless the target directory has them for
+/// this engine: the current one, and that of the last release, whose receipts the tests rerun.
 pub(crate) fn install_if_outdated(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     debug_build::example(project, steps, "script")?;
-    let [runner, arguments @ ..] = script_runner(project);
+    let (released, released_cid) = RELEASED[0];
+    if !program(project, released).is_file() && runs(project, steps, released_cid) {
+        // The target directory is from before the release.
+        for ending in ["aot", "wasm"] {
+            let path = |version| program(project, version).with_extension(ending);
+            fs::rename(path(CURRENT.0), path(released)).context("the earlier interpreter")?;
+        }
+    }
+    for (version, cid) in [CURRENT, RELEASED[0]] {
+        if !(program(project, version).is_file() && runs(project, steps, cid)) {
+            let maker = debug_build::example(project, steps, "interpreter")?;
+            install(project, steps, &maker, (version, cid))?;
+        }
+    }
+    Ok(())
+}
+
+fn program(project: &Project, version: &str) -> PathBuf {
+    project.interpreters().join(format!("{version}.wasm"))
+}
+
+/// Whether this engine finds an interpreter compiled ahead.
+fn runs(project: &Project, steps: &Steps, cid: &str) -> bool {
+    let [runner, arguments @ ..] = script_runner(project, cid);
     let (inputs, bytes_and_fuel) = (project.root.join("python/suites"), (1 << 30).to_string());
     let mut trial = steps.command(runner);
     trial.args(arguments).args([&bytes_and_fuel; 2]).arg(inputs).args(["-c", "pass"]);
-    if project.interpreters().join("python.wasm").is_file() && succeeds(trial.stdin(Stdio::null()))
-    {
-        return Ok(());
-    }
-    let maker = debug_build::example(project, steps, "interpreter")?;
-    install(project, steps, &maker)
+    succeeds(trial.stdin(Stdio::null()))
 }
 
 /// The command that runs a script without a node. The caller appends the limits.
-fn script_runner(project: &Project) -> [PathBuf; 3] {
+fn script_runner(project: &Project, cid: &str) -> [PathBuf; 3] {
     // The runner finds the installed files from any path beside `polity`.
     let beside_polity = project.target.join("debug/xtask");
-    [project.target.join("debug/examples/script"), beside_polity, CID.into()]
+    [project.target.join("debug/examples/script"), beside_polity, cid.into()]
 }
 
 /// An optimised build of the program that makes and compiles interpreters.
@@ -79,15 +100,20 @@ fn build_maker(project: &Project, steps: &mut Steps) -> anyhow::Result<PathBuf> 
 }
 
 /// Puts the interpreter where the programs of this target directory look for it.
-fn install(project: &Project, steps: &mut Steps, maker: &Path) -> anyhow::Result<()> {
-    let made = make(project, steps, maker, "python")?;
+fn install(
+    project: &Project,
+    steps: &mut Steps,
+    maker: &Path,
+    (version, cid): Version,
+) -> anyhow::Result<()> {
+    let made = make(project, steps, maker, version)?;
     ensure!(
-        made.cid == CID,
-        "the interpreter is {}, but should be {CID} on every machine. If you changed it on purpose, \
-         write the new CID into python/interpreter/python.cid",
+        made.cid == cid,
+        "{version} is {}, but should be {cid} on every machine. If you changed the current \
+         interpreter on purpose, write the new CID into python/interpreter/python.cid",
         made.cid
     );
-    let program = project.interpreters().join("python.wasm");
+    let program = program(project, version);
     fs::rename(&made.path, &program).with_context(|| program.display().to_string())?;
     let mut package = steps.command(maker);
     package.arg("package").arg(&program).arg(program.with_extension("aot"));
@@ -122,7 +148,11 @@ fn compare_suites(project: &Project, steps: &mut Steps, options: &[String]) -> a
     let tools = python_package::environment(steps, &directory.join("tools"), &requirements)?;
     let mut compare = steps.command(tools.join("python"));
     compare.args(["-B", "python/suites/compare.py"]).args(options);
-    compare.arg("--directory").arg(&directory).arg("--runner").args(script_runner(project));
+    compare
+        .arg("--directory")
+        .arg(&directory)
+        .arg("--runner")
+        .args(script_runner(project, CURRENT.1));
     steps.run("the libraries' own tests", &mut compare)
 }
 

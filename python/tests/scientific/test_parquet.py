@@ -1,5 +1,6 @@
 """A task reads and writes Parquet as pandas does with pyarrow, and knows Zstandard and JPEG."""
 
+import contextlib
 import datetime
 import inspect
 import io
@@ -66,8 +67,9 @@ def run(node, tmp_path, monkeypatch):
         Path("script.py").write_text(shared + textwrap.dedent(text))
         return polity.run("script.py", progress=False, **options)
 
-    # The default of the interpreter's pandas.
-    with pd.option_context("future.infer_string", True):
+    # The interpreter's pandas infers strings. pandas 2 needs an option for that.
+    is_old = pd.__version__.startswith("2.")
+    with pd.option_context("future.infer_string", True) if is_old else contextlib.nullcontext():
         yield run_text
 
 

@@ -31,9 +31,11 @@ const EXTENSIONS: [&[u8]; 2] = [include_bytes!("speed.wasm.gz"), include_bytes!(
 /// The functions with the largest shares in the profiles of `bench/programs`, one on each line.
 const HOT_FUNCTIONS: &str = include_str!("hot_functions.txt");
 
-const CHANGES: &[&[Change]] = &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW];
+type Changes = &'static [&'static [Change]];
+
+const CHANGES: Changes = &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW];
 /// The interpreters of releases. Receipts name their CIDs, so their archives never change.
-const RELEASED: [(&str, &[&[Change]], &[u8]); 2] = [
+const RELEASED: [(&str, Changes, &[u8]); 2] = [
     (
         "python@74de154",
         &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW],
@@ -48,7 +50,7 @@ const RELEASED: [(&str, &[&[Change]], &[u8]); 2] = [
 
 #[derive(Default)]
 pub(super) struct Recipe {
-    pub(super) changes: &'static [&'static [Change]],
+    pub(super) changes: Changes,
     /// The modules to link in, in this order.
     pub(super) extensions: Vec<Vec<u8>>,
     /// The functions to inline into each other afterwards.
@@ -86,7 +88,7 @@ impl Recipe {
 
     /// An archive has `start.py`, `hot_functions.txt`, the extensions in `link/` and the files in `lib/`, each in their
     /// order. Other entries are sources of the extensions.
-    fn unpack(changes: &'static [&'static [Change]], archive: &[u8]) -> io::Result<Self> {
+    fn unpack(changes: Changes, archive: &[u8]) -> io::Result<Self> {
         let mut recipe = Self { changes, ..Self::default() };
         for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
             let mut entry = entry?;
