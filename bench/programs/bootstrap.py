@@ -10,5 +10,5 @@ for _ in range(1_200):
     chosen = random.integers(0, x.size, x.size)
     medians.append(np.median(x[chosen]))
     ranks = [np.argsort(np.argsort(column[chosen])) for column in (x, y)]
-    correlations.append(np.corrcoef(ranks)[0, 1])
+    correlations.append(np.corrcoef(ranks[0], ranks[1])[0, 1])
 print(np.percentile(medians, [2.5, 97.5]).round(6), np.round(np.mean(correlations), 3))

@@ -12,7 +12,8 @@ def infected(days: np.ndarray, contact: float, recovery: float) -> np.ndarray:
         new = contact * people[0] * people[1]
         return [-new, new - recovery * people[1]]
 
-    return solve_ivp(change, (0, days[-1]), [0.999, 0.001], t_eval=days, rtol=1e-8).y[1]
+    solution = solve_ivp(change, (0, days[-1]), [0.999, 0.001], t_eval=days, rtol=1e-8)
+    return np.asarray(solution.y[1])
 
 
 days = np.arange(120.0)

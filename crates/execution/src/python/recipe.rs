@@ -137,7 +137,7 @@ mod tests {
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         assert_eq!(
             digest(Some(include_bytes!("../../../../python/interpreter/python.cid")), "python"),
-            "b7grkwfdtlunff5tc53eeiggxnccggrjkltbhbwsoairqzzc5kna",
+            "qm734iogmqnltnq3mgvnsjrkfcuvjdglwbxrmbfmexnhchkwzwoa",
             "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
              and this digest here"
         );

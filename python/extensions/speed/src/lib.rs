@@ -33,6 +33,7 @@ mod operand;
 mod sorting;
 mod strings;
 
+#[cfg(not(test))]
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
     core::arch::wasm32::unreachable()
