@@ -119,7 +119,7 @@ impl Scripts<'_> {
     fn measure(&self, script: &Path, options: &[&str]) -> anyhow::Result<(String, [Sample; 2])> {
         let source = fs::read_to_string(script).with_context(|| script.display().to_string())?;
         let title = source.lines().next().unwrap_or_default().trim_matches('"');
-        let is_import = |line: &&str| line.starts_with("import ") || line.starts_with("from ");
+        let is_import = |line: &&str| line.starts_with("import ") || line.contains(" import");
         let imports: Vec<_> = source.lines().filter(is_import).collect();
         let idle = self.write("idle.py", &imports.join("\n"))?;
         // Afterwards both sides have their files in memory.
