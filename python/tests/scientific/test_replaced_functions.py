@@ -28,3 +28,10 @@ print(values[0])
     )
     [result] = polity.run(script, fuel=5 * 10**8, progress=False).results()
     assert result.stdout == "0.0\n", result.stderr
+
+
+def test_sorting_many_indices_needs_no_more_memory_than_numpy(node, tmp_path):
+    script = tmp_path / "many.py"
+    script.write_text("import numpy\nprint(numpy.arange(15_000_000).argsort()[-1])\n")
+    [result] = polity.run(script, memory="290M", progress=False).results()
+    assert result.stdout == "14999999\n", result.stderr

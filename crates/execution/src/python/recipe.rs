@@ -137,7 +137,7 @@ mod tests {
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         assert_eq!(
             digest(Some(include_bytes!("../../../../python/interpreter/python.cid")), "python"),
-            "qm734iogmqnltnq3mgvnsjrkfcuvjdglwbxrmbfmexnhchkwzwoa",
+            "xq6w4v4gormxtvtwbgfwvun6r7krla3rnhil3qric2sktlzgbfua",
             "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
              and this digest here"
         );

@@ -5,6 +5,9 @@ use core::slice;
 
 /// Below this, numpy's insertion sort is faster.
 const MIN_COUNT: usize = 32;
+/// Sorting indices takes 8 bytes more for each. A task that exceeds its memory limit ends, so above
+/// 32 MiB numpy sorts in place.
+const MAX_INDICES: usize = 4 << 20;
 
 trait Number: Copy {
     /// Equal numbers have equal keys, and NaN has the largest.
@@ -120,7 +123,7 @@ unsafe fn argsort<T: Number>(values: *const T, indices: *mut u32, count: usize) 
     let sort = |packed: &mut [u64]| {
         sort_indices(values, slice::from_raw_parts_mut(indices, count), packed);
     };
-    count >= MIN_COUNT && with_scratch(count, sort).is_some()
+    (MIN_COUNT..=MAX_INDICES).contains(&count) && with_scratch(count, sort).is_some()
 }
 
 // The compiler has removed the results of the quicksorts, which were always 0.

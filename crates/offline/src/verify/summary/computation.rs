@@ -14,7 +14,7 @@ const PROGRAMS: [(&str, Runtime, &str); 6] = [
         Runtime::Python,
         "Python 3.15.0, in the earlier build python@74de154",
     ),
-    ("bafybeie6ahskrhryp4w4dvnsdtgoa552fb76mpmok54yoa5rn5qq6e4m34", Runtime::Python, PYTHON),
+    ("bafybeihk6r2uyx7n7thptwaefboznrev4zsuyemjkqfscgupyq2zrs5uhi", Runtime::Python, PYTHON),
     (
         "bafybeidopvhlxlb5zj46hlva3ee43oddz3w5rirxmwqxejezqisdw2mtlq",
         Runtime::Python,
