@@ -6,13 +6,13 @@ use bytes::Bytes;
 use futures::executor::block_on;
 
 #[allow(dead_code)]
-#[path = "../crates/storage/src/bitswap/message.rs"]
+#[path = "../crates/core/storage/src/bitswap/message.rs"]
 mod message;
 #[allow(dead_code)]
-#[path = "../crates/storage/src/bitswap/name.rs"]
+#[path = "../crates/core/storage/src/bitswap/name.rs"]
 mod name;
 #[allow(dead_code)]
-#[path = "../crates/storage/src/bitswap/protobuf.rs"]
+#[path = "../crates/core/storage/src/bitswap/protobuf.rs"]
 mod protobuf;
 
 use message::{MAX_CANCELLED, MAX_ITEMS, MESSAGE_BYTES, Message, read_body, read_length};

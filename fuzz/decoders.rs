@@ -6,7 +6,7 @@ mod api_list;
 pub(crate) mod bitswap;
 #[path = "../crates/protocol/tests/decoders/list.rs"]
 mod list;
-#[path = "../crates/storage/tests/packs/list.rs"]
+#[path = "../crates/core/storage/tests/packs/list.rs"]
 mod packs;
 
 use list::Decoder;

@@ -2,7 +2,7 @@
 //! `cargo run --example seeds` in this directory.
 
 mod decoders;
-#[path = "../crates/storage/tests/packs/specimens.rs"]
+#[path = "../crates/core/storage/tests/packs/specimens.rs"]
 mod packs_specimens;
 #[path = "../crates/protocol/tests/decoders/specimens.rs"]
 mod specimens;

@@ -36,7 +36,7 @@ class Interpreter(Protocol):
 class Polity:
     """The users' interpreter in Polity's engine."""
 
-    # The command of `crates/execution/examples/script.rs`, up to the CID.
+    # The command of `crates/core/execution/examples/script.rs`, up to the CID.
     command: list[str]
 
     def run(self, directory: Path, script: str, stdin: bytes) -> Output:

@@ -44,13 +44,13 @@ pub(crate) const EXTENSIONS: [Included; 2] = [
     Included {
         directory: "python/extensions/speed",
         built: "release/speed.wasm",
-        committed: "crates/execution/src/python/speed.wasm.gz",
+        committed: "crates/core/execution/src/python/speed.wasm.gz",
         ..EXTENSION
     },
     Included {
         directory: "python/extensions/formats",
         built: "release/formats.wasm",
-        committed: "crates/execution/src/python/formats.wasm.gz",
+        committed: "crates/core/execution/src/python/formats.wasm.gz",
         ..EXTENSION
     },
 ];
@@ -60,7 +60,7 @@ const EXTENSION: Included = Included {
     ..STAGES
 };
 
-/// The program inside `verify.html`. `crates/execution/tests/verifier.rs` says when it is out of date.
+/// The program inside `verify.html`. `crates/core/execution/tests/verifier.rs` says when it is out of date.
 pub(crate) const VERIFIER: Included = Included {
     command: "verifier",
     directory: "crates",

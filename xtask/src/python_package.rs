@@ -23,7 +23,7 @@ const SCRIPTS: [&str; 16] = [
     "../bench/models",
     "../bench/programs",
     "../crates/client/src/training",
-    "../crates/links/src",
+    "../crates/base/links/src",
     "../crates/node/tests/grpc",
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const INTERPRETER: &str = "../../python/interpreter";
+const INTERPRETER: &str = "../../../python/interpreter";
 
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap());

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use std::{fmt::Write as _, fs, path::Path, process::Command, time::Duration};
 
 /// Package and name of the example that measures the engine; see
-/// `crates/execution/examples/engine_bench.rs`.
+/// `crates/core/execution/examples/engine_bench.rs`.
 pub(crate) const EXAMPLE: (&str, &str) = ("execution", "engine_bench");
 const LIMIT: Duration = Duration::from_secs(300);
 /// Number of functions of the program that takes long to compile.

@@ -24,38 +24,38 @@ pub(crate) const UNSAFE_FILES: [(&str, &str); 24] = [
         "calls ISA-L, a C library, for a comparison; no released program contains this file",
     ),
     (
-        "crates/execution/src/aot.rs",
+        "crates/core/execution/src/aot.rs",
         "wasmtime loads compiled programs only through an unsafe function; the keyed digest of each \
          file proves that this node wrote it, and only the user and those who could replace the \
          running program can have written what is installed",
     ),
     (
-        "crates/execution/src/mapped_input.rs",
+        "crates/core/execution/src/mapped_input.rs",
         "maps a file read-only that has no name, so that nothing can change it",
     ),
     (
-        "crates/execution/src/warm_images/mapping.rs",
+        "crates/core/execution/src/warm_images/mapping.rs",
         "moves the memory image of a program between its instances with `mremap`; see decision 60",
     ),
     (
-        "crates/execution/tests/guests/file_system.rs",
+        "crates/core/execution/tests/guests/file_system.rs",
         "the source of a guest there calls `symlink` of the C library, because the standard library \
          has no stable function for it",
     ),
-    ("crates/kernels/src/threads.rs", "lends a closure to threads that outlive the call"),
-    ("crates/kernels/src/vector/loops.rs", TUNED_KERNELS),
-    ("crates/kernels/src/vector/mod.rs", TUNED_KERNELS),
-    ("crates/kernels/src/vector/neon.rs", TUNED_KERNELS),
-    ("crates/kernels/src/vector/product.rs", TUNED_KERNELS),
-    ("crates/kernels/src/vector/quantized.rs", TUNED_KERNELS),
-    ("crates/kernels/src/vector/x86.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/threads.rs", "lends a closure to threads that outlive the call"),
+    ("crates/base/kernels/src/vector/loops.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/vector/mod.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/vector/neon.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/vector/product.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/vector/quantized.rs", TUNED_KERNELS),
+    ("crates/base/kernels/src/vector/x86.rs", TUNED_KERNELS),
     (
         "crates/node/src/memory.rs",
         "two calls of the C library: one limits the number of allocator arenas, one returns free \
          memory to the system",
     ),
     (
-        "crates/storage/src/erasure/kernel.rs",
+        "crates/core/storage/src/erasure/kernel.rs",
         "vector loads and stores, each on an array of their length, and calls of functions for \
          processor features that the program has detected before",
     ),

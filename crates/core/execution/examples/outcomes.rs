@@ -12,8 +12,8 @@ use std::{error::Error, fs, path::Path};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const HELP: &str = "outcomes GUEST_DIRECTORY PYTHON.wasm JAVASCRIPT.wasm";
-const WEATHER: &[u8] = include_bytes!("../../../examples/data/JFK-2013-W07.csv");
-const IDIOMS: &str = include_str!("../../../python/tests/scientific/idioms.py");
+const WEATHER: &[u8] = include_bytes!("../../../../examples/data/JFK-2013-W07.csv");
+const IDIOMS: &str = include_str!("../../../../python/tests/scientific/idioms.py");
 const JAVASCRIPT: &str = "console.log(JSON.stringify([...Array(999).keys()].map(Math.sin).sort()))";
 
 #[tokio::main(flavor = "current_thread")]

@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_wasmtime_version_matches_the_lock_file() {
-        let lock = include_str!("../../../Cargo.lock");
+        let lock = include_str!("../../../../Cargo.lock");
         let version = EQUIVALENT_WASMTIME_VERSIONS.last().expect("at least one version");
         let entry = format!("name = \"wasmtime\"\nversion = \"{version}\"\n");
         assert!(lock.contains(&entry), "see 'Update wasmtime' in CONTRIBUTING.md");

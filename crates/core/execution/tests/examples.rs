@@ -25,7 +25,7 @@ fn guest(name: &str) -> Bytes {
 
 fn data(name: &str) -> Bytes {
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap());
-    fs::read(here.join("../../examples/data").join(name)).unwrap().into()
+    fs::read(here.join("../../../examples/data").join(name)).unwrap().into()
 }
 
 fn request(guest_name: &str, args: &[&str], inputs: Vec<(String, Bytes)>) -> RunRequest {

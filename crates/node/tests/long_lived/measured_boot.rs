@@ -1,6 +1,6 @@
 //! Jobs that ask for measured boot, through enrolment and a kernel update. The TPMs are `swtpm`.
 
-#[path = "../../../tpm/tests/swtpm/software_tpm.rs"]
+#[path = "../../../products/trust/tpm/tests/swtpm/software_tpm.rs"]
 pub(crate) mod software_tpm;
 
 use super::{join, key, verify};

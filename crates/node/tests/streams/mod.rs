@@ -8,10 +8,10 @@ mod failures;
 mod flow_client;
 mod lifetime;
 mod measurements;
-#[path = "../../../dataflow/tests/connectors/servers/mosquitto.rs"]
+#[path = "../../../products/streams/dataflow/tests/connectors/servers/mosquitto.rs"]
 pub(crate) mod mosquitto;
 mod nginx;
-#[path = "../../../dataflow/tests/connectors/servers/postgres.rs"]
+#[path = "../../../products/streams/dataflow/tests/connectors/servers/postgres.rs"]
 pub(crate) mod postgres;
 mod sinks;
 

@@ -12,7 +12,7 @@ pub(crate) fn python() -> PathBuf {
 }
 
 pub(crate) fn proto() -> PathBuf {
-    super::crate_dir().join("../grpc-endpoint/proto/polity.proto")
+    super::crate_dir().join("../core/grpc-endpoint/proto/polity.proto")
 }
 
 fn installed(path: &str) -> PathBuf {

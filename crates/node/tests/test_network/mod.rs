@@ -7,7 +7,7 @@ pub(crate) mod grpc_tools;
 pub(crate) mod namespace;
 pub(crate) mod nat_network;
 pub(crate) mod planted;
-#[path = "../../../dataflow/tests/connectors/servers/ports.rs"]
+#[path = "../../../products/streams/dataflow/tests/connectors/servers/ports.rs"]
 pub(crate) mod ports;
 pub(crate) mod split_network;
 pub(crate) mod star_network;

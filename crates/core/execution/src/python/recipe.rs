@@ -7,17 +7,17 @@ use flate2::read::GzDecoder;
 use std::io::{self, Read};
 
 /// What the interpreter does before its memory is stored.
-const START: &str = include_str!("../../../../python/interpreter/start.py");
+const START: &str = include_str!("../../../../../python/interpreter/start.py");
 /// The modules that run calls of an executor, as `python/polity/_program.py` names them.
 const CALL_MODULES: [(&str, &str); 8] = [
-    ("_polity_attributes.py", include_str!("../../../../python/polity/_attributes.py")),
-    ("_polity_call.py", include_str!("../../../../python/polity/_call.py")),
-    ("_polity_instances.py", include_str!("../../../../python/polity/_instances.py")),
-    ("_polity_objects.py", include_str!("../../../../python/polity/_objects.py")),
-    ("_polity_parts.py", include_str!("../../../../python/polity/_parts.py")),
-    ("_polity_scientific.py", include_str!("../../../../python/polity/_scientific.py")),
-    ("_polity_tables.py", include_str!("../../../../python/polity/_tables.py")),
-    ("_polity_values.py", include_str!("../../../../python/polity/_values.py")),
+    ("_polity_attributes.py", include_str!("../../../../../python/polity/_attributes.py")),
+    ("_polity_call.py", include_str!("../../../../../python/polity/_call.py")),
+    ("_polity_instances.py", include_str!("../../../../../python/polity/_instances.py")),
+    ("_polity_objects.py", include_str!("../../../../../python/polity/_objects.py")),
+    ("_polity_parts.py", include_str!("../../../../../python/polity/_parts.py")),
+    ("_polity_scientific.py", include_str!("../../../../../python/polity/_scientific.py")),
+    ("_polity_tables.py", include_str!("../../../../../python/polity/_tables.py")),
+    ("_polity_values.py", include_str!("../../../../../python/polity/_values.py")),
 ];
 /// The package that `START` imports: each file with its path below `python/interpreter`.
 const PACKAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/python_package.rs"));
@@ -39,12 +39,12 @@ const RELEASED: [(&str, Changes, &[u8]); 2] = [
     (
         "python@74de154",
         &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW],
-        include_bytes!("../../../../python/interpreter/released/74de154.tar.gz"),
+        include_bytes!("../../../../../python/interpreter/released/74de154.tar.gz"),
     ),
     (
         "python@f90a517",
         &[integers::DEFAULT_TYPE, integers::SAME_KIND_CASTS],
-        include_bytes!("../../../../python/interpreter/released/f90a517.tar.gz"),
+        include_bytes!("../../../../../python/interpreter/released/f90a517.tar.gz"),
     ),
 ];
 
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         assert_eq!(
-            digest(Some(include_bytes!("../../../../python/interpreter/python.cid")), "python"),
+            digest(Some(include_bytes!("../../../../../python/interpreter/python.cid")), "python"),
             "xq6w4v4gormxtvtwbgfwvun6r7krla3rnhil3qric2sktlzgbfua",
             "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
              and this digest here"
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_texts_of_the_released_interpreters_never_change() {
-        let cid = include_bytes!("../../../../python/interpreter/released/74de154.cid");
+        let cid = include_bytes!("../../../../../python/interpreter/released/74de154.cid");
         assert_eq!(
             digest(Some(cid), "python@74de154"),
             "3g6zhljbffa63pyvvab6ojv3owqgbem4a65avfbsxc3g77u2pzyq"

@@ -2,13 +2,13 @@
 
 macro_rules! files {
     ($($path:literal),* $(,)?) => {
-        &[$(($path, include_bytes!(concat!("../../../../web/", $path)))),*]
+        &[$(($path, include_bytes!(concat!("../../../../../web/", $path)))),*]
     };
 }
 
 /// Far more segments than the path of any screen has.
 const MAX_DEPTH: usize = 16;
-const PAGE: &str = include_str!("../../../../web/view/index.html");
+const PAGE: &str = include_str!("../../../../../web/view/index.html");
 
 /// The page for every path that names no file. Its links are relative to that path, so they also
 /// hold behind a proxy that serves the view below a prefix.
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn every_file_of_the_view_is_served_and_all_stay_small() {
-        let web = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../web");
+        let web = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../../web");
         let list = |dir: &'static str| {
             let names = fs::read_dir(web.join(dir)).unwrap().map(|it| it.unwrap().file_name());
             names.map(move |name| format!("{dir}/{}", name.to_str().unwrap()))

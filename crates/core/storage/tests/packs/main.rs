@@ -2,7 +2,7 @@
 #![allow(missing_docs)]
 
 mod list;
-#[path = "../../../protocol/tests/decoders/mutate.rs"]
+#[path = "../../../../protocol/tests/decoders/mutate.rs"]
 mod mutate;
 mod specimens;
 

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../protocol/tests/fixture/mod.rs"]
+#[path = "../../../../protocol/tests/fixture/mod.rs"]
 mod fixture;
 
 use accounts::{Accounts, Delivery};

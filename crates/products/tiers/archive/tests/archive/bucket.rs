@@ -1,6 +1,6 @@
 //! Buckets on the S3 server of the connectors' tests, and on servers that fail.
 
-#[path = "../../../dataflow/tests/connectors/servers/s3.rs"]
+#[path = "../../../../streams/dataflow/tests/connectors/servers/s3.rs"]
 mod server;
 
 use crate::{
