@@ -1,4 +1,4 @@
-# An image with the program and the compiled interpreters (docs/containers.md). It compiles nothing:
+# An image with the program and the compiled interpreters (docs/operate/kubernetes.md). It compiles nothing:
 # the context is cargo's target directory after `cargo xtask python` and `cargo xtask package`.
 #
 #     buildah build -f Containerfile -t polity target

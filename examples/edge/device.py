@@ -1,4 +1,4 @@
-"""An edge device for Linux: runs the Python scripts that its node relays. See docs/edge.md."""
+"""An edge device for Linux: runs the Python scripts that its node relays. See docs/reference/edge.md."""
 
 import argparse
 import ctypes
@@ -237,7 +237,7 @@ class _Device:
         return None
 
     def _answer(self, command: Map) -> Map | None:
-        """Follows the table "What a device does" of docs/edge.md."""
+        """Follows the table "What a device does" of docs/reference/edge.md."""
         job, started = command["job"], command["started"]
         path = self.args.dir / _cid_text(job)
         entry: Map = cbor2.loads(path.read_bytes()) if path.exists() else {}

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The program of a tier that stores with Filecoin providers, through the core library of the
-// Synapse SDK. It keeps no state: the chain has each piece's name. See docs/filecoin.md.
+// Synapse SDK. It keeps no state: the chain has each piece's name. See docs/reference/tiers.md.
 
 import { calibration, mainnet } from "@filoz/synapse-core/chains";
 import { getPiecesWithMetadata } from "@filoz/synapse-core/pdp-verifier";

@@ -1,4 +1,4 @@
-# Three machines of one owner: docs/containers.md. The namespace is not among the resources, so
+# Three machines of one owner: docs/operate/kubernetes.md. The namespace is not among the resources, so
 # that `kubectl delete -k` leaves the volumes with the nodes' keys.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -1,4 +1,4 @@
-# Alerts for Polity. docs/metrics.md explains the metrics.
+# Alerts for Polity. docs/reference/metrics.md explains the metrics.
 # After a change, run: promtool test rules polity.test.yml
 groups:
   - name: polity-node

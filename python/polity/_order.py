@@ -1,4 +1,4 @@
-"""The parts of an order that every kind of job has: see docs/api.md, "The order"."""
+"""The parts of an order that every kind of job has: see docs/reference/api.md, "The order"."""
 
 from __future__ import annotations
 

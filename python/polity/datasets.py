@@ -1,4 +1,4 @@
-"""Statistics about a dataset that stays at its sites. See docs/statistics.md."""
+"""Statistics about a dataset that stays at its sites. See docs/reference/statistics.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Trains models on a dataset that stays at its sites. See docs/federated.md.
+"""Trains models on a dataset that stays at its sites. See docs/guides/federated.md.
 
 Each site's operator approves the learner first. Totals have no noise and spend no budget, so
 training does not protect individual people.

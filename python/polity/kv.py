@@ -1,4 +1,4 @@
-"""Keys, sets and locks that an owner's programs share. See docs/python.md."""
+"""Keys, sets and locks that an owner's programs share. See docs/guides/python.md."""
 
 from __future__ import annotations
 

@@ -279,7 +279,7 @@ def test_a_trial_needs_no_node_and_shows_the_traceback(script, monkeypatch):
 
 
 def test_the_examples_of_the_manual_run(sites, script, tmp_path, monkeypatch):
-    page = (Path(__file__).parents[2] / "docs/federated.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/guides/federated.md").read_text()
     Path(script).write_text(re.search(r"```python train.py\n(.*?)```", page, re.DOTALL)[1])
     approve(sites, script)
     approve(sites, "logistic", "--columns=age,stage,died")

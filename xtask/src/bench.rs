@@ -1,5 +1,5 @@
 //! The command `bench`: measures the performance of release builds, and writes the figures to
-//! `bench/README.md`, and with `--summary` the headline figures to `docs/benchmarks.md`.
+//! `bench/README.md`, and with `--summary` the headline figures to `docs/reference/benchmarks.md`.
 //!
 //! Each bench has a file. All of them use `bench_env` (programs and directories), `local_network`
 //! (nodes as processes), `process` (runs and times a program), `figure` and `table` (the results as
@@ -265,7 +265,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             table::replace(old, order.as_flattened(), &section, &rows)
         })?;
         if options.summary {
-            let page = project.root.join("docs/benchmarks.md");
+            let page = project.root.join("docs/reference/benchmarks.md");
             table::update(&page, |old| summary::replace(old, &origin, name, &figures))?;
         }
     }

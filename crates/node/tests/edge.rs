@@ -476,7 +476,8 @@ fn client_and_command_outlive_a_restart_of_the_broker() {
 #[test]
 fn node_device_and_flow_use_a_broker_with_its_own_authority_and_client_certificates() {
     let files = TempDir::with_prefix("a; b").unwrap();
-    let script = include_str!("../../products/streams/dataflow/tests/connectors/servers/certificates.sh");
+    let script =
+        include_str!("../../products/streams/dataflow/tests/connectors/servers/certificates.sh");
     let made = Command::new("sh").args(["-c", script]).current_dir(&files).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     let dir = files.path().display();

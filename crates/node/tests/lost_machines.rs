@@ -12,10 +12,10 @@ use test_network::{
     Node, crate_dir, fast_blocks, found, free_address, inputs, polity, program, until, up_all,
 };
 
-/// The arguments of the command in docs/operate.md that brings an owner back, with its files in
+/// The arguments of the command in docs/operate/node.md that brings an owner back, with its files in
 /// `dir`.
 fn documented_args(dir: &Path) -> Vec<String> {
-    let page = crate_dir().join("../../docs/operate.md");
+    let page = crate_dir().join("../../docs/operate/node.md");
     let page = fs::read_to_string(page).unwrap();
     let line = page.lines().find_map(|line| line.trim().strip_prefix("polity up --owner-key"));
     let words = format!("--owner-key{}", line.expect("the page has the command"));

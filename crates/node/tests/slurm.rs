@@ -77,13 +77,14 @@ impl LoginNode {
         node
     }
 
-    /// Runs the commands of docs/slurm.md, and compares their output.
+    /// Runs the commands of docs/operate/slurm.md, and compares their output.
     fn follow_guide(&self) {
         fs::copy(self.dir.join("count.wasm"), self.dir.join("sweep.wasm")).unwrap();
         fs::create_dir(self.dir.join("data")).unwrap();
         fs::write(self.dir.join("data/a.csv"), "1\n").unwrap();
         let crate_dir = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap());
-        let steps = steps(&fs::read_to_string(crate_dir.join("../../docs/slurm.md")).unwrap());
+        let steps =
+            steps(&fs::read_to_string(crate_dir.join("../../docs/operate/slurm.md")).unwrap());
         assert!(steps.len() > 2, "the guide has no steps");
         for step in steps {
             let Step::Typed { command, expected } = step else { panic!("the guide has a file") };

@@ -1,4 +1,4 @@
-//! The table of headline figures in `docs/benchmarks.md`. All its rows come from one commit and one
+//! The table of headline figures in `docs/reference/benchmarks.md`. All its rows come from one commit and one
 //! kind of machine.
 
 use super::figure::Figure;

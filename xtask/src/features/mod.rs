@@ -15,7 +15,7 @@ use tree::{Features, Package};
 pub(crate) const DIRECTORY: &str = "test-features";
 /// The added features bring in further libraries, which may need features in turn.
 const MAX_ROUNDS: usize = 10;
-const HEADER: &str = r#"# `cargo xtask features` writes this file; see docs/decisions/0048-the-debug-build.md.
+const HEADER: &str = r#"# `cargo xtask features` writes this file; see docs/dev/decisions/0048-the-debug-build.md.
 [package]
 name = "test-features"
 version = "0.0.0"

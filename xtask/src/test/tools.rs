@@ -12,7 +12,8 @@ use crate::{
 use anyhow::Context as _;
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
-const S3_REQUIREMENTS: &str = "crates/products/streams/dataflow/tests/connectors/servers/s3-requirements.txt";
+const S3_REQUIREMENTS: &str =
+    "crates/products/streams/dataflow/tests/connectors/servers/s3-requirements.txt";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tool {

@@ -2,7 +2,7 @@
 //!
 //! `scalar`, `functions` and `elementary` are the specification, and `vector` computes the same bits
 //! faster. Results, refusals and prices are part of an engine's fingerprint, so they never
-//! change. See docs/guests/kernels.md.
+//! change. See docs/reference/kernels.md.
 
 mod call;
 mod elementary;

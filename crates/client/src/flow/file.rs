@@ -1,4 +1,4 @@
-//! Reads flow files. `docs/flow-file.md` lists their keys.
+//! Reads flow files. `docs/reference/flow-file.md` lists their keys.
 
 use super::{
     addresses::{self, STDIN, STDOUT, absolute},

@@ -83,7 +83,8 @@ impl Verifier {
     fn new() -> Self {
         let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap());
         let mut gzip = Command::new("gzip");
-        gzip.args(["--decompress", "--stdout"]).arg(here.join("../../../web/verify/verifier.wasm.gz"));
+        gzip.args(["--decompress", "--stdout"])
+            .arg(here.join("../../../web/verify/verifier.wasm.gz"));
         let output = gzip.output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let engine = Engine::new(&Config { threads: 1, ..Config::default() }, None).unwrap();

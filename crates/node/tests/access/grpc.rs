@@ -1,4 +1,4 @@
-//! gRPC with real clients: Python's grpcio and grpcurl. The test of docs/grpc.md runs a job with
+//! gRPC with real clients: Python's grpcio and grpcurl. The test of docs/reference/grpc.md runs a job with
 //! grpcurl, too.
 
 use super::tokens::{Holder, token_of};

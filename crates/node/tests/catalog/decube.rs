@@ -1,4 +1,4 @@
-//! The routes of the DeCube paper: their proofs hold, and bad input gets its status. `docs/decube.md`,
+//! The routes of the DeCube paper: their proofs hold, and bad input gets its status. `docs/reference/decube.md`,
 //! which a test follows, has the good requests.
 
 use crate::{

@@ -33,11 +33,11 @@ fn the_pages_for_three_owners_work() {
 #[test]
 fn the_pages_for_one_owner_work() {
     let user = Newcomer::new();
-    user.follow("docs/anonymize.md");
-    user.follow("docs/consistency.md");
+    user.follow("docs/guides/anonymize.md");
+    user.follow("docs/reference/kv.md");
     let _endpoint = S3Endpoint::serve(&user, &[]);
-    user.follow("docs/s3.md");
-    user.follow("docs/buckets.md");
+    user.follow("docs/reference/buckets.md");
+    user.follow("docs/guides/buckets.md");
 }
 
 #[test]
@@ -52,8 +52,8 @@ fn the_pages_on_tiers_work() {
         -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD \
         -X PUT $AWS_ENDPOINT_URL/archive";
     CommandOutput::from(user.command("sh").args(["-c", create_bucket]).output().unwrap()).ok();
-    user.follow("docs/filecoin.md");
-    user.follow("docs/tiers.md");
+    user.follow("docs/reference/tiers.md");
+    user.follow("docs/operate/tiers.md");
 }
 
 /// Founds and starts a network. Each owner is a data directory in the user's home, and a name.

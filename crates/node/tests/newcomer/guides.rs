@@ -21,17 +21,17 @@ fn the_readme_commands_work() {
 #[test]
 fn the_quickstart_works() {
     // This user's node compiles the interpreter itself. The other tests find it compiled ahead.
-    Newcomer::with_own_program().follow("docs/quickstart.md");
+    Newcomer::with_own_program().follow("docs/start/quickstart.md");
 }
 
 #[test]
 fn the_fleet_page_works() {
-    Newcomer::new().follow("docs/fleet.md");
+    Newcomer::new().follow("docs/guides/fleet.md");
 }
 
 #[test]
 fn the_api_page_works() {
-    Newcomer::new().follow("docs/api.md");
+    Newcomer::new().follow("docs/reference/api.md");
 }
 
 #[test]
@@ -44,49 +44,49 @@ fn grpcurl_and_grpcio_run_the_jobs_of_the_grpc_page() {
     fs::write(newcomer.at("bin/python"), python).unwrap();
     fs::set_permissions(newcomer.at("bin/python"), fs::Permissions::from_mode(0o755)).unwrap();
     fs::copy(grpc_tools::proto(), newcomer.at("work/polity.proto")).unwrap();
-    newcomer.follow("docs/grpc.md");
+    newcomer.follow("docs/reference/grpc.md");
 }
 
 #[test]
 fn the_page_on_grants_works() {
-    Newcomer::new().follow("docs/grants.md");
+    Newcomer::new().follow("docs/operate/grants.md");
 }
 
 #[test]
 fn the_page_on_names_works() {
-    Newcomer::new().follow("docs/names.md");
+    Newcomer::new().follow("docs/guides/names.md");
 }
 
 #[test]
 fn the_page_on_proofs_works() {
-    Newcomer::new().follow("docs/proofs.md");
+    Newcomer::new().follow("docs/guides/proofs.md");
 }
 
 #[test]
 fn the_page_on_services_works() {
-    Newcomer::new().follow("docs/services.md");
+    Newcomer::new().follow("docs/guides/services.md");
 }
 
 #[test]
 fn the_api_of_the_decube_paper_works_from_top_to_bottom() {
-    Newcomer::new().follow("docs/decube.md");
+    Newcomer::new().follow("docs/reference/decube.md");
 }
 
 #[test]
 fn the_rust_guide_works() {
-    Newcomer::new().follow("docs/guests/rust.md");
+    Newcomer::new().follow("docs/guides/compiled-programs.md");
 }
 
 #[test]
 fn the_c_guide_works() {
-    Newcomer::new().follow("docs/guests/c.md");
+    Newcomer::new().follow("docs/reference/c.md");
 }
 
 #[test]
 fn the_assemblyscript_guide_works() {
     let newcomer = Newcomer::new();
     // The packages that `npm install` on the page gives, at the versions that the page names.
-    let page = fs::read_to_string(root().join("docs/guests/assemblyscript.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/reference/assemblyscript.md")).unwrap();
     let package = root().join("examples/guests/assemblyscript/package.json");
     let package: serde_json::Value = serde_json::from_slice(&fs::read(package).unwrap()).unwrap();
     for (name, version) in package["devDependencies"].as_object().unwrap() {
@@ -94,5 +94,5 @@ fn the_assemblyscript_guide_works() {
         assert!(page.contains(&format!(" {name}@{version}")), "the page installs another {name}");
     }
     symlink(tools().join("node_modules"), newcomer.at("work/node_modules")).unwrap();
-    newcomer.follow("docs/guests/assemblyscript.md");
+    newcomer.follow("docs/reference/assemblyscript.md");
 }

@@ -94,5 +94,5 @@ fn scripts_share_values_and_take_turns() {
 
 #[test]
 fn the_page_on_keys_works() {
-    Newcomer::new().follow("docs/kv.md");
+    Newcomer::new().follow("docs/guides/kv.md");
 }

@@ -17,15 +17,15 @@ fn with_settings(settings: &str) -> Newcomer {
 
 #[test]
 fn the_page_on_sweeps_works() {
-    Newcomer::new().follow("docs/sweeps.md");
+    Newcomer::new().follow("docs/guides/sweeps.md");
 }
 
 #[test]
 fn the_pages_on_programs_and_kernels_work() {
     let user = Newcomer::new();
-    user.follow("docs/programs.md");
+    user.follow("docs/concepts/programs.md");
     fs::remove_dir_all(user.at("work/out")).unwrap();
-    user.follow("docs/guests/kernels.md");
+    user.follow("docs/reference/kernels.md");
 }
 
 /// They share a node, which compiles the ready-made stages once.
@@ -40,12 +40,12 @@ fn the_pages_on_flows_work() {
 #[test]
 fn the_page_on_boxes_works() {
     // The user who runs the tests may have no control groups.
-    with_settings("[boxes]\nwithout_limits = true\n").follow("docs/boxes.md");
+    with_settings("[boxes]\nwithout_limits = true\n").follow("docs/guides/boxes.md");
 }
 
 #[test]
 fn the_page_on_device_access_works() {
-    Newcomer::new().follow("docs/device-access.md");
+    Newcomer::new().follow("docs/reference/device-access.md");
 }
 
 #[test]
@@ -60,5 +60,5 @@ fn the_page_on_edge_devices_works() {
     fs::create_dir(user.at("bin")).unwrap();
     fs::write(&python, "#!/bin/sh\nexec timeout 300 /usr/bin/python3 \"$@\"\n").unwrap();
     fs::set_permissions(python, fs::Permissions::from_mode(0o755)).unwrap();
-    user.follow("docs/edge.md");
+    user.follow("docs/reference/edge.md");
 }

@@ -1,4 +1,4 @@
-//! The messages between a node and its edge devices. `docs/edge.md` describes their bytes.
+//! The messages between a node and its edge devices. `docs/reference/edge.md` describes their bytes.
 //!
 //! The node repeats an [`Instruction`] until the ledger shows its effect, and the device answers
 //! each one from its journal. So the broker may drop, repeat and reorder messages, and a device

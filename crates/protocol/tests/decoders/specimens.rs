@@ -137,7 +137,9 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         "proof_of_name" => canonical::encode(&proofs::files()[0]),
         "proof_of_possession" => canonical::encode(&proofs::files()[3]),
         "question_receipt" => {
-            let file = include_bytes!("../../../products/datasets/statistics/tests/golden/shares/receipt.polity");
+            let file = include_bytes!(
+                "../../../products/datasets/statistics/tests/golden/shares/receipt.polity"
+            );
             let receipt = protocol::datasets::receipt::QuestionReceipt::decode(file);
             canonical::encode(&receipt.expect("a genuine receipt"))
         }

@@ -1,4 +1,4 @@
-//! The results are the ones that docs/guests/kernels.md promises.
+//! The results are the ones that docs/reference/kernels.md promises.
 
 use crate::support::{FILE, Guest, Random, product};
 use kernels::{Kernel, Quantization, bf16_to_f32, f16_to_f32, f32_to_bf16, f32_to_f16};

@@ -11,13 +11,13 @@ use std::{env, fs, mem, path::PathBuf};
 fn every_command_in_the_manual_parses() {
     let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../..");
     let mut pages = vec![root.join("README.md"), root.join("SECURITY.md")];
-    for directory in ["docs", "docs/guests"] {
-        let entries = fs::read_dir(root.join(directory)).unwrap();
+    for directory in ["start", "concepts", "guides", "operate", "reference", "dev"] {
+        let entries = fs::read_dir(root.join("docs").join(directory)).unwrap();
         pages.extend(entries.map(|entry| entry.unwrap().path()));
     }
     // The reference is generated, and has usage lines instead of commands.
     pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
-    pages.retain(|page| !page.ends_with("reference.md"));
+    pages.retain(|page| !page.ends_with("commands.md"));
     let (mut count, mut invalid) = (0, Vec::new());
     for page in pages {
         for line in shell_lines(&fs::read_to_string(&page).unwrap()) {

@@ -1,4 +1,4 @@
-//! `docs/reference.md` lists every command with its options, as the program's own help describes
+//! `docs/reference/commands.md` lists every command with its options, as the program's own help describes
 //! them. `UPDATE_REFERENCE=1` writes the page.
 
 use crate::commands::Cli;
@@ -19,12 +19,12 @@ fn the_reference_page_is_the_help_of_this_version() {
     let mut page = HEAD.to_string();
     describe(&root, "polity", &[], &mut page);
     let crate_dir = env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets the crate's directory");
-    let path = PathBuf::from(crate_dir).join("../../docs/reference.md");
+    let path = PathBuf::from(crate_dir).join("../../docs/reference/commands.md");
     if env::var_os("UPDATE_REFERENCE").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == page, "regenerate docs/reference.md with UPDATE_REFERENCE=1");
+    assert!(written == page, "regenerate docs/reference/commands.md with UPDATE_REFERENCE=1");
 }
 
 /// Adds a command and everything below it.

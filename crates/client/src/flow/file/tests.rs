@@ -186,9 +186,9 @@ fn no_error_repeats_a_password() {
 
 #[test]
 fn the_manual_has_every_key() {
-    let manual = include_str!("../../../../../docs/flow-file.md");
+    let manual = include_str!("../../../../../docs/reference/flow-file.md");
     for key in [&FLOW_KEYS[..3], SOURCE_KEYS, STAGE_KEYS, SINK_KEYS].concat() {
-        assert!(manual.contains(&format!("`{key}`")), "docs/flow-file.md lacks {key}");
+        assert!(manual.contains(&format!("`{key}`")), "docs/reference/flow-file.md lacks {key}");
     }
 }
 

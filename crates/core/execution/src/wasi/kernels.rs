@@ -1,4 +1,4 @@
-//! Offers the kernels to modules: as imports, and through `fd_advise`. See docs/guests/kernels.md.
+//! Offers the kernels to modules: as imports, and through `fd_advise`. See docs/reference/kernels.md.
 
 use super::{
     MODULE, StoreData,

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn every_file_of_the_view_is_served_and_all_stay_small() {
-        let web = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../../web");
+        let web =
+            PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../../web");
         let list = |dir: &'static str| {
             let names = fs::read_dir(web.join(dir)).unwrap().map(|it| it.unwrap().file_name());
             names.map(move |name| format!("{dir}/{}", name.to_str().unwrap()))

@@ -5,7 +5,7 @@
 //! its changes reach the disk after a successful end (`write_back`). A native program runs in a
 //! [`NativeRuntime`] (`process`), and the kernel keeps it to the same paths (`confinement`).
 //!
-//! `docs/device-access.md` is the manual for operators.
+//! `docs/reference/device-access.md` is the manual for operators.
 
 mod access_rules;
 mod acl;

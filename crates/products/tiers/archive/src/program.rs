@@ -1,5 +1,5 @@
 //! An archive behind an outside program, such as a tape library's tool or a Filecoin client.
-//! `docs/filecoin.md` describes its four calls.
+//! `docs/reference/tiers.md` describes its four calls.
 
 use crate::{
     PieceCid, bundle_store::not_kept, check_name, directory, offload, process,

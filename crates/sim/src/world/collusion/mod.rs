@@ -1,5 +1,5 @@
 //! An author and its accomplices try to get a false result witnessed, or to keep a true one from
-//! it. A script drives a [`World`] step by step, and checks the guarantee of `docs/collusion.md`.
+//! it. A script drives a [`World`] step by step, and checks the guarantee of `docs/concepts/collusion.md`.
 //!
 //! The world itself checks after every block that no honest owner has a finding or a sanction.
 

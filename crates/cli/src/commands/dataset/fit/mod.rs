@@ -18,7 +18,7 @@ use std::{
 const AFTER: &str = "\
 Each site's operator must approve the learner first; a refusal says how. You
 get totals over at least three sites. They have no noise, so training
-does not protect individual people. See docs/federated.md.
+does not protect individual people. See docs/guides/federated.md.
 
 A script defines initial(), which returns the model as numbers, arrays, lists or
 dicts, and train(model, path), which returns (model, rows) or

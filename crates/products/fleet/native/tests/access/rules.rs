@@ -98,7 +98,7 @@ fn invalid_rules_are_refused_with_their_number() {
 
 #[test]
 fn the_example_of_the_manual_is_valid_and_typing_errors_are_not() {
-    let page = include_str!("../../../../../../docs/device-access.md");
+    let page = include_str!("../../../../../../docs/reference/device-access.md");
     let example = page.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
     let config: toml::Table = toml::from_str(example).unwrap();
     let rules: Vec<AccessRule> = config["fleet"]["access"].clone().try_into().unwrap();

@@ -28,7 +28,7 @@ pub(super) fn cost(manifest: &Manifest, model: &Llama, options: &Options, item_b
     let cache_bytes = (cached + 32.0) * model.cache_bytes_per_token() as f64;
     let stop_bytes: f64 = options.stop.iter().map(|stop| stop.len() as f64 + 2.0).sum();
 
-    // The prices of products are in docs/guests/kernels.md. The other factors are measured.
+    // The prices of products are in docs/reference/kernels.md. The other factors are measured.
     let is_quantized = |name: &str, precision| {
         matches!(precision, Precision::Int8 | Precision::Int4)
             || name.ends_with("norm.weight")

@@ -9,7 +9,7 @@ use protocol::port::ArchiveError;
 
 #[tokio::test]
 async fn the_program_in_the_manual_is_an_archive() {
-    let page = include_str!("../../../../../../docs/filecoin.md");
+    let page = include_str!("../../../../../../docs/reference/tiers.md");
     let text = page.split_once("```sh tape.sh\n").unwrap().1.split_once("```").unwrap().0;
     let dir = tempfile::tempdir().unwrap();
     contract::check(&script(&text.replace("/mnt/tape", dir.path().to_str().unwrap()))).await;
