@@ -1,5 +1,13 @@
 //! Requests to a node and their answers: types, error codes, HTTP paths, and a client.
 //!
+//! ```
+//! // `client::connect::running` returns such a node.
+//! async fn describe(node: &impl api::NodeApi) -> Result<String, api::ApiError> {
+//!     let status = node.status().await?;
+//!     Ok(format!("{} peers in {}", status.peers, status.network_name))
+//! }
+//! ```
+//!
 //! [`request::list`] has a row for each request that a program can make of a node, and
 //! [`request::call`] sends one. [`NodeApi`] has methods for the older ones, and for streams. `node`
 //! implements it, `gateway` offers it over HTTP, and [`Client`] implements it again on top of HTTP,

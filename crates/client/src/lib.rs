@@ -1,6 +1,19 @@
 //! What a program needs to use a node: prepare and follow jobs, put and get content, verify
 //! receipts.
 //!
+//! ```no_run
+//! use client::{DataDir, Session, job::order::Plan};
+//! use std::path::Path;
+//!
+//! # async fn example() -> Result<(), client::Failure> {
+//! let plan = Plan::sweep(Path::new("cycles.wasm"), &["{}"], &["data/*.csv".to_string()])?;
+//! let session = Session::connect(&DataDir::select()?).await?;
+//! let options = session.default_options()?;
+//! let job = session.run(plan, &options, Path::new("results"), &mut ()).await?;
+//! println!("the receipt is {}", job.receipt.display());
+//! # Ok(()) }
+//! ```
+//!
 //! [`data`] is the directory that a node shares with its owner's programs, and [`connect`] reaches
 //! the node that runs there. A [`Session`] submits jobs to it, and [`run`] orders only the tasks
 //! that are neither known nor running. [`job`] turns files into a signed order and its results back

@@ -1,5 +1,12 @@
 //! Keys, signatures, canonical bytes, `Signed<T>`, and the verifiable random function.
 //!
+//! ```
+//! let key = identity::SecretKey::from_seed([7; 32]); // Use random bytes for a real key.
+//! let signature = key.sign(b"yes");
+//! assert!(key.public().verify(b"yes", &signature));
+//! assert!(!key.public().verify(b"no", &signature));
+//! ```
+//!
 //! A node signs every statement as canonical bytes ([`canonical`]), together with a domain, a
 //! version and the network for which it is meant ([`Signed`]). Signatures are Ed25519 under the
 //! verification rule of ZIP-215 ([`PublicKey`]), so that a batch and a single check never disagree.

@@ -1,5 +1,16 @@
 //! Starts and connects all parts of a node, and stops them.
 //!
+//! ```no_run
+//! # async fn example() -> anyhow::Result<()> {
+//! let data = client::DataDir::at("embedded-node");
+//! client::founding::found_alone(&data)?;
+//! let mut node = node::Node::start(node::NodeOptions::new(data)).await?;
+//! let ended = node.run(async { /* The node runs until this work is done. */ }).await;
+//! node.stop().await?;
+//! ended?;
+//! # Ok(()) }
+//! ```
+//!
 //! `start` starts all parts of a node from top to bottom and stops them in the reverse order.
 //! `node_core` has the chain, the home and the worker, and each further crate `node_…` is a
 //! capability. `rerun` runs disputed and audited tasks again, `maintenance` looks after the store,

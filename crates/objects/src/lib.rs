@@ -1,5 +1,12 @@
 //! Content as pure values: CIDs, DAG-CBOR, UnixFS files and directories, CAR streams.
 //!
+//! ```
+//! let content = vec![7_u8; objects::CHUNK_BYTES + 1];
+//! let (root, blocks) = objects::file(&content.into());
+//! assert_eq!(blocks.len(), 3); // Two chunks, and the root that links them.
+//! assert!(root.cid.check(&blocks[2].bytes).is_ok());
+//! ```
+//!
 //! Files and directories follow the profile `unixfs-v1-2025` (IPIP-499): CIDv1, raw leaves, chunks
 //! of 1 MiB, balanced trees with at most 1,024 links per node, directories sharded above 256 KiB.
 //! Nothing here does I/O: a [`FileBuilder`] turns bytes into blocks, and a [`FileWalker`] names the

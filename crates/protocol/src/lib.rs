@@ -1,6 +1,16 @@
 //! Every noun that crosses a wire or a disk, with its canonical versioned bytes, offline
 //! verification, and the ports.
 //!
+//! ```
+//! use protocol::{Receipt, ReceiptError};
+//!
+//! /// Verifies a receipt of a network that you trust, and counts its settled tasks.
+//! fn settled(file: &[u8], network: identity::NetworkId) -> Result<usize, ReceiptError> {
+//!     let report = Receipt::decode(file)?.verify(Some(network))?;
+//!     Ok(report.settled.len())
+//! }
+//! ```
+//!
 //! The crate defines every message, document and proof that nodes exchange or store, and the traits
 //! ([`port`]) through which the rest of the program reaches the network, the disk and the clock.
 //! Read it in this order: [`Genesis`] founds a network, and [`Admission`] lets owners and nodes
@@ -125,7 +135,7 @@ pub use table::{
     Axis, Case, Common, Input, InputPlace, Range, Step, TaskSpec, TaskTable, case_at, case_name,
     combinations, is_param_name, is_variable_name,
 };
-pub use time::Time;
+pub use time::{DAY_MS, Time};
 
 /// The earlier name of [`Scheduling`].
 #[deprecated(note = "use `Scheduling`")]
