@@ -8,7 +8,7 @@
 use crate::failure::Failure;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _};
 use identity::{Digest, PublicKey, SecretKey};
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, date_time_ymd,
@@ -23,9 +23,9 @@ use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
 /// How long the certificate of a node is valid.
-pub const CERTIFICATE_LIFETIME_MS: u64 = 30 * 86_400_000;
+pub const CERTIFICATE_LIFETIME_MS: u64 = 30 * DAY_MS;
 /// It begins a day early, for clients whose clock is behind.
-const BACKDATED_MS: u64 = 86_400_000;
+const BACKDATED_MS: u64 = DAY_MS;
 /// An `ECPrivateKey` of RFC 5915 for P-256, before and after the 32 bytes of the key.
 const KEY_START: [u8; 7] = [0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20];
 const KEY_END: [u8; 12] = [0xa0, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];

@@ -74,7 +74,7 @@ pub(super) fn parse(bytes: &[u8], kind: &str) -> Result<KeyFile, &'static str> {
     let mut lines = text.lines();
     let head = lines.next().unwrap_or_default();
     if !head.starts_with(&format!("polity {kind} key 1:")) {
-        return Err("its first line is not that of such a key (version 1)");
+        return Err("its first line is not the header of this kind of key (version 1)");
     }
     let public: PublicKey = lines
         .next()
@@ -99,7 +99,7 @@ pub(super) fn parse(bytes: &[u8], kind: &str) -> Result<KeyFile, &'static str> {
     if key.public() == public {
         Ok(KeyFile { key, inherited })
     } else {
-        Err("its public key is not that of its secret")
+        Err("its public key does not match its secret")
     }
 }
 
