@@ -132,7 +132,7 @@ impl Config {
         if self.executors > 1 && genesis.params.distinct != Distinct::Nodes {
             bail!(
                 "config.toml says executors = {}, but here replicas of one task go to different \
-                 owners: more than one is of use only in a polity of one owner",
+                 owners: several executors are useful only in a network with a single owner",
                 self.executors
             );
         }

@@ -55,12 +55,11 @@ pub(crate) async fn admit(
         return Ok(());
     }
     let owner = owner.context(
-        "further executors are admitted with the owner's key, and owner.key is not here; take \
-         'executors' out of config.toml",
+        "additional executors need the owner's key, and owner.key is not here; remove 'executors' from config.toml",
     )?;
     let record = ledger.owner_of_key(&owner.public()).and_then(|owner| roster.owner(&owner));
     let name = record.map(|record| record.name.clone());
-    let name = name.context("the owner is not admitted yet; its executors cannot be")?;
+    let name = name.context("the owner is not admitted yet, so its executors cannot join")?;
     let mut admissions = Vec::with_capacity(missing.len());
     for key in missing {
         let line = join::invite_own(chain, clock, owner)?;

@@ -251,7 +251,7 @@ impl Node {
                 Ok(reason) => bail!("{}", reason.clone().unwrap_or_default()),
                 Err(_) => bail!("the queue of jobs stopped"),
             },
-            () = self.service.ended() => bail!("the connection to other nodes ended by itself"),
+            () = self.service.ended() => bail!("the connection to other nodes ended unexpectedly"),
             ended = self.tasks.ended() => Err(ended),
         }
     }

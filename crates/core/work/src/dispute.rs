@@ -21,7 +21,8 @@ impl Work {
         if record.has_contest(task) {
             return;
         }
-        let (ruled, is_private) = (record.ruling(task), record.order.payload.kind.is_private());
+        let ruled = record.ruling(task);
+        let is_private = record.order.payload.kind.is_private();
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
         let mut outcomes = attempts.revealed_outcomes();
         outcomes.extend(ruled);

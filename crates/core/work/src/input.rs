@@ -1,6 +1,9 @@
 //! The inputs of a home: everything that changes its state.
 
-use crate::{Reservation, Window, flow::FlowInput, service::ServiceInput};
+use crate::{
+    Reservation, Window,
+    products::{flow::FlowInput, service::ServiceInput},
+};
 use identity::{Digest, PublicKey, Signed};
 use objects::Cid;
 use protocol::{
@@ -212,14 +215,14 @@ pub enum Input {
     /// The record of a service changes.
     Service(ServiceInput),
     /// A machine takes calls or bytes from a licence, or returns unused ones.
-    LicenceCount(crate::service::CountInput),
+    LicenceCount(crate::products::service::CountInput),
     /// A bucket changes. Earlier versions cannot read this, so buckets wait for new rules.
-    Bucket(crate::buckets::BucketInput),
+    Bucket(crate::products::buckets::BucketInput),
     /// Earlier versions cannot read this, so guests wait for new rules.
-    Guest(crate::guests::GuestInput),
+    Guest(crate::products::guests::GuestInput),
     /// Keys, locks or commits change. Earlier versions cannot read this, so keys wait for new
     /// rules.
-    Kv(crate::kv::KvInput),
+    Kv(crate::products::kv::KvInput),
     /// As [`Self::Led`], with the home's previous own node. Written by versions without clusters of
     /// several nodes.
     Lead,

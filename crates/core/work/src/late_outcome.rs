@@ -84,12 +84,13 @@ impl Work {
     fn has_late_outcome(&self, record: &JobRecord, task: TaskIndex, node: &PublicKey) -> bool {
         let Some(attempts) = record.attempts(task).filter(|_| self.wide_area) else { return false };
         let reason = record.candidate(node).and_then(|candidate| attempts.skips.get(&candidate));
-        matches!(reason, Some(SkipReason::Lost | SkipReason::Busy))
-            && record.replica_on(task, node).is_some_and(|replica| {
-                replica.commit.is_some() && (replica.shown.is_some() || attempts.sets.is_empty())
-            })
-            && !attempts.dissent
-            && self.workers.is_up(node)
-            && self.is_eligible(record, node)
+        let was_given_up = matches!(reason, Some(SkipReason::Lost | SkipReason::Busy));
+        if !was_given_up || attempts.dissent {
+            return false;
+        }
+        let can_reveal = record.replica_on(task, node).is_some_and(|replica| {
+            replica.commit.is_some() && (replica.shown.is_some() || attempts.sets.is_empty())
+        });
+        can_reveal && self.workers.is_up(node) && self.is_eligible(record, node)
     }
 }

@@ -33,10 +33,8 @@ pub(crate) fn lease_ms(
     job: &Job,
 ) -> u64 {
     let max_ms = job.limits.wall_ms.saturating_add(config.lease_ms);
-    let (mean, longest) = (
-        runtime_stats.expected_ms(&job.program, class),
-        runtime_stats.longest_ms(&job.program, class),
-    );
+    let mean = runtime_stats.expected_ms(&job.program, class);
+    let longest = runtime_stats.longest_ms(&job.program, class);
     let (Some(mean), Some(longest)) = (mean, longest) else { return max_ms };
     let expected_ms = mean.saturating_mul(MEAN_FACTOR).max(longest.saturating_mul(LONGEST_FACTOR));
     expected_ms.saturating_add(config.lease_ms).min(max_ms)

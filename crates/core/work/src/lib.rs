@@ -1,15 +1,14 @@
-//! Runs jobs at their home: placement, leases, retries, comparison, and an outbox to the ledger.
+//! The replicated state of a cluster: its jobs from the queue to the ledger, and the records
+//! of products.
 //!
 //! [`Work`] is a state machine: it takes [`Input`]s and returns [`Effect`]s. It assigns replicas of
 //! every task to K nodes of different parties and collects their commitments. It then shows each
 //! node all commitments and compares the outcomes that the nodes reveal. Each agreement stays in
 //! the outbox until the ledger has accepted it.
 //!
-//! `queue_snapshot` decides which job gets a free slot, `dispatch` assigns tasks to slots,
-//! `eligibility` decides which nodes may run a job, `score` ranks them, and `place` follows the
-//! draw. `runtime_stats` measures programs and nodes. [`Work::placement`], [`Work::position`] and
-//! [`Work::node`] explain these decisions to users. [`flow`] has the streams, whose steps are
-//! tasks.
+//! `queue` decides which task runs next, and where. [`Work::placement`], [`Work::position`] and
+//! [`Work::node`] explain these decisions to users. `products` has the state of streams, services,
+//! keys and the like, because the same log orders their changes.
 //!
 //! Rules between a home and its workers:
 //!
@@ -35,45 +34,24 @@
 mod absence;
 mod accuse;
 mod advance;
-pub mod buckets;
-mod budget;
 mod clock;
 mod config;
-mod dispatch;
 mod dispute;
 mod effect;
-mod eligibility;
 mod error;
-mod first_replica;
-pub mod flow;
-pub mod guests;
 mod handle;
 mod input;
-mod judgements;
 mod keyed_nonce;
-pub mod kv;
 mod late_outcome;
 mod lease;
-mod locality;
 mod majority;
 mod outbox;
-mod place;
-mod preemption;
-mod probe;
-mod queue_snapshot;
-mod quota;
-mod reliability;
+mod products;
+mod queue;
 mod reopen;
-mod reservation;
-mod runtime_stats;
-mod score;
-pub mod service;
 mod settle;
 mod state;
 mod step;
-mod temporary;
-mod transfers;
-mod unconnected;
 mod view;
 
 pub use config::Config;
@@ -82,10 +60,13 @@ pub use error::Error;
 pub use input::Input;
 pub use keyed_nonce::{have_same_key, is_keyed_nonce, keyed_nonce};
 pub use lease::REPORT_INTERVAL_MS;
-pub use locality::LargeInputs;
-pub use queue_snapshot::FAIR_TURN;
-pub use reservation::Reservation;
-pub use score::{Score, Weights};
+pub use products::{buckets, flow, guests, kv, service};
+pub use queue::{
+    locality::LargeInputs,
+    reservation::Reservation,
+    score::{Score, Weights},
+    snapshot::FAIR_TURN,
+};
 pub use state::{
     Counts, JobRecord, JobTimes, NodeHistory, Progress, Summary, TaskTimes, UnfinishedTask,
     WASTE_BYTES, Window,
@@ -95,6 +76,7 @@ pub use view::{Included, NodeView, PlacementView, QueueView, ScoredNode, TaskSta
 
 use identity::{Digest, NetworkId, PublicKey};
 use protocol::{Attempt, Height, JobId, Machine, Quota, Roster, TaskIndex, Time, pairs};
+use queue::locality::Locality;
 use serde::{Deserialize, Serialize};
 use state::{AddedTasks, RuntimeStats, Timers, Workers};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -156,13 +138,13 @@ pub struct Work {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     wide_area: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    judgements: Option<judgements::Judgements>,
+    judgements: Option<products::judgements::Judgements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     verdict_fuel: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     validator_owners: Option<protocol::ValidatorOwners>,
-    #[serde(default, skip_serializing_if = "locality::Locality::is_empty")]
-    locality: locality::Locality,
+    #[serde(default, skip_serializing_if = "Locality::is_empty")]
+    locality: Locality,
     /// Nodes that made room for a critical job, and the turn until which background jobs wait
     /// there.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
@@ -215,7 +197,7 @@ impl Work {
             judgements: None,
             verdict_fuel: None,
             validator_owners: None,
-            locality: locality::Locality::default(),
+            locality: Locality::default(),
             yielding: BTreeMap::new(),
             flows: flow::Flows::default(),
             services: service::ServiceTable::default(),

@@ -5,7 +5,7 @@
 
 use crate::{
     Work,
-    budget::ReplicaCount,
+    products::budget::ReplicaCount,
     state::{CandidateIndex, CommitmentSet, JobRecord, Readiness, Replica, Timer},
     step::StepContext,
 };

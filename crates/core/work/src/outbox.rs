@@ -64,7 +64,8 @@ impl Work {
                 self.timers.set(record.gather_until, Timer::Gather(job));
                 return;
             }
-            let (max_tasks, max_bytes) = (self.config.batch_tasks, self.config.tx_bytes);
+            let max_tasks = self.config.batch_tasks;
+            let max_bytes = self.config.tx_bytes;
             let Some(record) = self.jobs.get_mut(&job) else { return };
             if record.is_of_flow() {
                 record.keep_covered(max_tasks, max_bytes);
@@ -259,7 +260,8 @@ impl<'a> TxBuilder<'a> {
         if record.addition_of(task) != last {
             size_bytes += ADDITION_BYTES;
         }
-        let (mut committed, mut revealed) = (BTreeSet::new(), BTreeSet::new());
+        let mut committed = BTreeSet::new();
+        let mut revealed = BTreeSet::new();
         for number in settlement.commits.difference(&self.commits) {
             size_bytes += record.commits.size_bytes(*number);
             for leaf in &record.commits.get(*number).leaves {

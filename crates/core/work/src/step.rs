@@ -165,7 +165,9 @@ impl Work {
     ) -> Vec<ToWorker> {
         let Some(record) = self.jobs.get(&job) else { return Vec::new() };
         let mut messages = Vec::new();
-        let (mut sets, mut batches, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+        let mut sets = Vec::new();
+        let mut batches = BTreeSet::new();
+        let mut bytes = 0;
         let flush = |sets: &mut Vec<_>, batches: &mut BTreeSet<u32>| ToWorker::Sets {
             job: id,
             sets: std::mem::take(sets),

@@ -1,53 +1,22 @@
 //! Answers the requests that belong to no capability: about jobs, grants, storage, the cluster and
 //! the ledger. Each file registers the requests that it answers.
 
-mod add_tasks;
-mod cluster;
-mod compilations;
-pub(crate) mod disputes;
-mod downloads;
-mod evidence;
-mod expulsions;
-pub(crate) mod finished_job;
-mod grants;
 mod guests;
-mod history;
-mod interpreters;
-mod invitations;
 pub(crate) mod jobs;
-mod keyed_orders;
-mod listed_tables;
-pub(crate) mod live_job;
-mod live_view;
-mod log_proofs;
-mod machines;
-mod maintenance;
-mod object_store;
-mod order_job;
-mod owner;
-mod placement;
-mod private_jobs;
-mod programs;
-mod quorum_metrics;
-mod reach;
-mod recovery;
-mod results;
-mod results_archive;
-mod revocations;
+pub(crate) mod members;
 mod router;
 mod status;
-mod validators;
-pub(crate) mod witnesses;
+mod storage;
 
-pub(crate) use downloads::serve as serve_downloads;
 pub(crate) use guests::{GuestConfig, Guests};
-pub(crate) use interpreters::StoredInterpreters;
-pub(crate) use keyed_orders::KeyedOrders;
-pub(crate) use log_proofs::serve as serve_log_proofs;
-pub(crate) use programs::ProgramNames;
-pub(crate) use revocations::RevocationQuota;
+pub(crate) use jobs::downloads::serve as serve_downloads;
+pub(crate) use jobs::interpreters::StoredInterpreters;
+pub(crate) use jobs::keyed_orders::KeyedOrders;
+pub(crate) use jobs::programs::ProgramNames;
+pub(crate) use members::log_proofs::serve as serve_log_proofs;
+pub(crate) use members::revocations::RevocationQuota;
 pub(crate) use router::Router;
-pub(crate) use status::admitted_nodes;
+pub(crate) use status::overview::admitted_nodes;
 
 use crate::{load_history::LoadHistory, maintenance::Maintenance};
 use api::{ApiError, Code};
@@ -90,32 +59,10 @@ pub(crate) struct ApiService {
 }
 
 fn routes(routes: &mut RoutesTo<'_, ApiService>) {
-    add_tasks::routes(routes);
-    cluster::routes(routes);
-    compilations::routes(routes);
-    disputes::routes(routes);
-    downloads::routes(routes);
-    evidence::routes(routes);
-    grants::routes(routes);
-    history::routes(routes);
-    expulsions::routes(routes);
-    invitations::routes(routes);
     jobs::routes(routes);
-    live_view::routes(routes);
-    log_proofs::routes(routes);
-    machines::routes(routes);
-    object_store::routes(routes);
-    order_job::routes(routes);
-    owner::routes(routes);
-    private_jobs::routes(routes);
-    programs::routes(routes);
-    reach::routes(routes);
-    recovery::routes(routes);
-    results::routes(routes);
-    revocations::routes(routes);
+    members::routes(routes);
     status::routes(routes);
-    validators::routes(routes);
-    witnesses::routes(routes);
+    storage::routes(routes);
 }
 
 impl ApiService {

@@ -1,6 +1,6 @@
 //! The whole API of a node, as the gateway and the capabilities see it.
 
-use super::{ApiService, guests::GuestView, maintenance, results_archive};
+use super::{ApiService, guests::GuestView, jobs::results_archive, storage::maintenance};
 use api::{
     ApiError, ArchiveBytes, BackupBytes, Blocks, ChangeEvents, ClusterApi, GrantToken, JobEvents,
     MaintenanceEvents, MaintenanceTask, NodeApi, Received, Reply, StorageApi, Submission,

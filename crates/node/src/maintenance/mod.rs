@@ -13,6 +13,7 @@ use node_core::{
     home::Home,
 };
 use objects::Cid;
+use protocol::DAY_MS;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use storage::{GcOptions, Pin, PinMode, ScrubOptions, exchange::FetchError};
@@ -46,10 +47,10 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Self {
-            scrub_pause_ms: 7 * 86_400_000,
+            scrub_pause_ms: 7 * DAY_MS,
             scrub_bytes_per_second: 16 << 20,
             repair_pause_ms: 600_000,
-            grace_ms: 86_400_000,
+            grace_ms: DAY_MS,
             state_grace_ms: 20_000,
         }
     }

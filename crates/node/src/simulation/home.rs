@@ -2,7 +2,11 @@
 
 use super::{job_logs::JobLogs, unsupported};
 use crate::{
-    api_service::{admitted_nodes, finished_job, live_job, not_admitted},
+    api_service::{
+        admitted_nodes,
+        jobs::{finished_job, live_job},
+        not_admitted,
+    },
     changes::of_watch,
 };
 use api::{

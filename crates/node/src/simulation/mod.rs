@@ -8,7 +8,7 @@ mod judgement;
 mod tests;
 
 use crate::{
-    api_service::{disputes, jobs},
+    api_service::{jobs, members::disputes},
     changes::paced,
 };
 use api::{

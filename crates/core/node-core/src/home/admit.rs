@@ -104,20 +104,23 @@ impl OrderChecker<'_> {
 
     /// Checks that the job may be on this node, and that enough parties may run it.
     fn check_private(&self, order: &Signed<Job>) -> Result<(), ApiError> {
-        let (roster, job) = (self.chain.ledger().roster().clone(), &order.payload);
+        let roster = self.chain.ledger().roster().clone();
+        let job = &order.payload;
         let is_own = roster.owner_of(&self.me) == Some(Job::submitter(order));
         if !is_own || !Job::is_open_to(order, &roster, &self.me) {
             return Err(refused("this node is not allowed to hold this private job")
                 .next("submit it to a node of your own, with the class internal"));
         }
-        if let Some(owner) = job.terms.needs.owners.iter().find(|it| roster.owner(it).is_none()) {
+        if let Some(owner) =
+            job.terms.needs.owners.iter().find(|owner| roster.owner(owner).is_none())
+        {
             return Err(refused(format!("{owner} is not an owner in this network"))
                 .next("see the owners with: polity node list"));
         }
         let open = roster.nodes().filter(|(node, _)| Job::is_open_to(order, &roster, node));
         let parties: BTreeSet<_> = open.map(|(node, _)| roster.party_of_node(node)).collect();
         let asked = Some(job.verification);
-        client::job::private::verification(asked, parties.len())
+        data_dir::job::private::verification(asked, parties.len())
             .map(drop)
             .map_err(|failure| refused(failure.message).next(failure.next.unwrap_or_default()))
     }
@@ -190,7 +193,8 @@ impl OrderChecker<'_> {
     }
 
     fn check_times(&self, job: &Job) -> Result<(), ApiError> {
-        let (ledger, clock) = (self.chain.ledger(), self.clock.now());
+        let ledger = self.chain.ledger();
+        let clock = self.clock.now();
         let now = ledger.next_time(clock);
         let lifetime_ms = ledger.params().job_lifetime_ms;
         if job.expires <= now && job.expires > clock {
@@ -249,7 +253,8 @@ impl Home {
         }
         let admitted = self.with_checker(|checker| checker.check(submission.order))?;
         let id = admitted.order().payload.id();
-        let (tasks, by) = (admitted.order().payload.tasks, Job::submitter(admitted.order()));
+        let tasks = admitted.order().payload.tasks;
+        let by = Job::submitter(admitted.order());
         let deadline = admitted.order().payload.terms.deadline;
         let now = self.clock.now();
         let after = submission.after;
@@ -490,7 +495,8 @@ pub async fn store_blobs(
     store: &dyn Blobs,
     mut blobs: protocol::port::Events<Result<(Cid, Bytes), ApiError>>,
 ) -> Result<(), ApiError> {
-    let (mut batch, mut size_bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut size_bytes = 0;
     while let Some(next) = blobs.next().await {
         let (cid, bytes) = next?;
         size_bytes += bytes.len();
@@ -513,8 +519,8 @@ fn block_time_ahead(block: Time, clock: Time) -> ApiError {
          then every order that ends earlier counts as expired"
     );
     ApiError::new(Code::Expired, message).next(
-        "if this clock is behind, set it; if it is right, those of the validators were ahead: submit \
-         it again when that time has come, or found the network anew with 'polity found'",
+        "if this clock is behind, set it; if it is right, the validators' clocks were ahead: submit \
+         it again when that time has come, or found a new network with 'polity found'",
     )
 }
 
@@ -612,7 +618,7 @@ mod tests {
             let refused = refusal(&chain, order).err();
             assert_eq!(refused.as_ref().map(|r| r.code), (owners == 2).then_some(Code::Expired));
             let said = refused.map(|r| format!("{} {}", r.message, r.next.unwrap()));
-            let expected = ["1970-01-02T00:00", "set it", "found the network anew"];
+            let expected = ["1970-01-02T00:00", "set it", "found a new network"];
             assert!(said.is_none_or(|said| expected.iter().all(|part| said.contains(part))));
         }
     }

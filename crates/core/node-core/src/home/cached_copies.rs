@@ -6,13 +6,12 @@ use super::{Home, HomeError, mirror::request_copies};
 use concurrency::lock;
 use identity::PublicKey;
 use objects::Cid;
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use std::{collections::HashMap, sync::Mutex};
 use tokio::sync::Notify;
 
 /// The reads in one day at which content gets its first, second and third copy.
 const READS: [u32; 3] = [4, 8, 16];
-const DAY_MS: u64 = 24 * 3_600_000;
 /// The maximum number of CIDs whose reads are counted, and of pending copies.
 const MAX_CIDS: usize = 65_536;
 const MIN_BYTES: u64 = 256 << 10;
@@ -83,7 +82,8 @@ impl Home {
 
     pub(super) async fn make_cached_copies(self) -> Result<(), HomeError> {
         loop {
-            let (mut others, connected) = (self.other_members(), self.streams.peers());
+            let mut others = self.other_members();
+            let connected = self.streams.peers();
             others.retain(|member| connected.contains(member));
             let (members, _) = self.cluster.read_local(|work| {
                 let with_space =

@@ -51,8 +51,8 @@ impl Home {
 
     async fn submit_verdict_fuel(&self) -> Result<(), HomeError> {
         let ledger = self.chain.ledger();
-        let (fuel, is_readable) =
-            (ledger.params().verdict_fuel, ledger.rules() >= protocol::trust::TRUST_RULES);
+        let fuel = ledger.params().verdict_fuel;
+        let is_readable = ledger.rules() >= protocol::trust::TRUST_RULES;
         let is_known = |work: &Work| work.are_members_updated() && work.verdict_fuel() == fuel;
         if is_readable && !self.cluster.read_local(is_known).0 {
             self.submit_input(Input::VerdictFuel(fuel)).await?;
@@ -117,7 +117,8 @@ impl Home {
         let Some(admitted) = admitted else { return Ok(drawn) };
         // A job without a draw in this state may have been drawn in a newer state that was lost.
         let admitted = Time(admitted.0.saturating_sub(MAX_CLOCK_SKEW_MS));
-        let (mut low, mut high) = (Height(self.chain.first_block().0 - 1), head);
+        let mut low = Height(self.chain.first_block().0 - 1);
+        let mut high = head;
         while low < high {
             let middle = Height(low.0 + (high.0 - low.0).div_ceil(2));
             match self.chain.block(middle).await? {
@@ -158,7 +159,8 @@ impl Home {
             else {
                 continue;
             };
-            let (beacon, roster) = (*beacon, roster.without_removed_nodes());
+            let beacon = *beacon;
+            let roster = roster.without_removed_nodes();
             self.submit_input(Input::Drawn { job, drawn, beacon, roster }).await?;
         }
         Ok(())

@@ -29,7 +29,8 @@ impl Home {
         {
             FileWalker::new(root, limit_bytes).give(root, bytes).map_err(refused)?;
         }
-        let (mut walk, mut is_cold) = (self.store.walk(vec![root]), false);
+        let mut walk = self.store.walk(vec![root]);
+        let mut is_cold = false;
         while let Some(page) = walk.next_page().await.map_err(blob_error)? {
             if page.iter().any(|block| !block.is_present()) {
                 return Ok(false);

@@ -58,7 +58,8 @@ impl EffectRunner {
                 }
                 Effect::Keep { job, outcome, from } => {
                     let is_ordinary = |work: &Work| {
-                        work.job(&job).is_some_and(|it| !it.order().payload.kind.is_private())
+                        work.job(&job)
+                            .is_some_and(|record| !record.order().payload.kind.is_private())
                     };
                     let apart = (!self.home.cluster.read_local(is_ordinary).0).then_some(job);
                     let is_new = last_agreed.take() == Some((job, outcome.task));

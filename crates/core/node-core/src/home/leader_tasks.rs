@@ -84,7 +84,8 @@ async fn watch_profiles(
     chain: Chain,
     cluster: Cluster<Work>,
 ) -> Result<(), HomeError> {
-    let (mut own_profiles, mut peer_changes) = (own.watch(), peers.updates());
+    let mut own_profiles = own.watch();
+    let mut peer_changes = peers.updates();
     let mut roster_changes = RosterWatcher::of(&chain);
     loop {
         peer_changes.borrow_and_update();
@@ -122,7 +123,8 @@ pub(super) struct RosterWatcher {
 
 impl RosterWatcher {
     pub(super) fn of(chain: &Chain) -> Self {
-        let (head, since) = (chain.head(), chain.ledger().roster_since());
+        let head = chain.head();
+        let since = chain.ledger().roster_since();
         Self { chain: chain.clone(), head, since }
     }
 

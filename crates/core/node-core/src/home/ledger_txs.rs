@@ -23,7 +23,8 @@ impl Home {
         mut agreements: Box<Agreements>,
     ) -> Result<(), HomeError> {
         let job = agreements.order.payload.id();
-        let (home, me) = (agreements.order.payload.home, self.key.public());
+        let home = agreements.order.payload.home;
+        let me = self.key.public();
         let digest = agreements.unsigned_digest();
         if self.chain.ledger().rules_of_next_block() >= PROOF_RULES {
             agreements.sign(&self.key);
@@ -89,7 +90,9 @@ impl Home {
 
     /// Files a dispute, or tells `work` that the ledger will never take one.
     pub(super) async fn file_dispute(self, dispute: Box<Dispute>) -> Result<(), HomeError> {
-        let (order, job, task) = (dispute.order.payload.id(), dispute.statement_id(), dispute.task);
+        let order = dispute.order.payload.id();
+        let job = dispute.statement_id();
+        let task = dispute.task;
         let tx = Tx::Dispute(Box::new(Signed::new(*dispute, self.chain.network(), &self.key)));
         match self.submit_tx_for_job(order, Step::Dispute, tx.clone()).await {
             None => self.resubmit_late_claim((job, task), tx).await,
@@ -135,7 +138,8 @@ impl Home {
         contradiction: Box<Contradiction>,
         accused_job: Box<AccusedJob>,
     ) -> Result<(), HomeError> {
-        let (network, job) = (self.chain.network(), Some(accused_job.statement_id().to_string()));
+        let network = self.chain.network();
+        let job = Some(accused_job.statement_id().to_string());
         let against = match contradiction.check(network) {
             Ok((against, _)) => against,
             Err(error) => {
@@ -184,7 +188,8 @@ impl Home {
         job: Option<String>,
         tx: Tx,
     ) -> (Option<Refusal>, Result<(), String>) {
-        let (tip, refusal) = (self.chain.ledger().tip().height, self.refusal_of(&tx));
+        let tip = self.chain.ledger().tip().height;
+        let refusal = self.refusal_of(&tx);
         if refusal.is_none() {
             self.chain.peer_heights().expect_block_after(tip);
         }

@@ -206,8 +206,10 @@ pub(super) async fn serve(
                 if !chain.acts_for(&next.peer, &streams.me()) {
                     continue;
                 }
-                let (streams, fetcher) = (streams.clone(), fetcher.clone());
-                let (store, stores) = (store.clone(), stores.clone());
+                let streams = streams.clone();
+                let fetcher = fetcher.clone();
+                let store = store.clone();
+                let stores = stores.clone();
                 permits_of.retain(|_, permits| Arc::strong_count(permits) > 1);
                 let new_permits = || Arc::new(Semaphore::new(REQUESTS_AT_ONCE));
                 let permits = permits_of.entry(next.peer).or_insert_with(new_permits).clone();
@@ -250,7 +252,7 @@ async fn answer(
             Some(order) => stores.open(order).await?,
             None => None,
         };
-        copy_from(&[peer], &roots, store.as_ref().map_or(fetcher, |it| &it.fetcher)).await
+        copy_from(&[peer], &roots, store.as_ref().map_or(fetcher, |store| &store.fetcher)).await
     };
     let reply = match copied.await {
         Ok(()) => MirrorReply::Here,

@@ -72,7 +72,8 @@ impl Home {
                 return Ok(());
             }
         };
-        let (private, fetcher) = (private.as_deref(), self.fetcher_of(private.as_deref()));
+        let private = private.as_deref();
+        let fetcher = self.fetcher_of(private);
         // Most outputs are one block, and one request fetches many of them.
         let roots: Vec<Cid> = outcomes.iter().flat_map(|(_, outcome)| outcome.objects()).collect();
         let incoming = private.is_none().then(|| self.incoming_outputs.begin(roots.clone()));
@@ -113,7 +114,8 @@ impl Home {
     ) -> BTreeSet<PublicKey> {
         let mut unreachable = BTreeSet::new();
         for (job, outcome) in outcomes {
-            let (job, task) = (*job, outcome.task);
+            let job = *job;
+            let task = outcome.task;
             let mut failed = None;
             let is_complete = |root: &Cid| has_roots && root.codec() == Codec::Raw;
             for root in outcome.objects().filter(|root| !is_complete(root)) {

@@ -52,7 +52,7 @@ struct Retry {
 
 /// What a round has to do.
 #[derive(Default)]
-struct Plan {
+struct DialPlan {
     probe: Vec<PublicKey>,
     disconnected: Vec<PublicKey>,
     unconnected: Vec<PublicKey>,
@@ -73,7 +73,8 @@ impl Home {
         let mut former_leader = former_leader.filter(|node| *node != self.key.public());
         let mut former_leader_timeout = self.clock.pause(FORMER_LEADER_MS);
         let mut watcher = PeerWatcher::new(self.clone(), peer_info);
-        let (mut pause, mut is_on_demand) = (MIN_PAUSE, false);
+        let mut pause = MIN_PAUSE;
+        let mut is_on_demand = false;
         loop {
             if !is_on_demand && self.chain.ledger().rules() >= ON_DEMAND_RULES {
                 self.report_unconnected().await?;
@@ -175,7 +176,8 @@ impl Home {
     }
 
     fn other_nodes(&self) -> Vec<PublicKey> {
-        let (ledger, me) = (self.chain.ledger(), self.key.public());
+        let ledger = self.chain.ledger();
+        let me = self.key.public();
         ledger.roster().nodes().map(|(node, _)| *node).filter(|node| *node != me).collect()
     }
 }
@@ -197,13 +199,14 @@ impl PeerWatcher {
         while let Some(ended) = self.probes.try_join_next() {
             self.on_probe_ended(ended.map_err(resume_panic)??);
         }
-        let Plan { probe, disconnected, unconnected, is_active } = self.plan();
+        let DialPlan { probe, disconnected, unconnected, is_active } = self.plan();
         if is_active {
             self.last_active = Instant::now();
         }
         for node in probe {
             if self.probing.len() < MAX_PROBES && self.probing.insert(node) {
-                let (home, peer_info) = (self.home.clone(), self.peer_info.clone());
+                let home = self.home.clone();
+                let peer_info = self.peer_info.clone();
                 self.probes.spawn(async move { Ok((node, home.probe(node, &peer_info).await?)) });
             }
         }
@@ -215,17 +218,19 @@ impl PeerWatcher {
         Ok(())
     }
 
-    fn plan(&self) -> Plan {
-        let (home, now) = (&self.home, Instant::now());
+    fn plan(&self) -> DialPlan {
+        let home = &self.home;
+        let now = Instant::now();
         let neighbours = BTreeSet::from_iter(home.streams.neighbours());
         let nodes = home.other_nodes().into_iter().filter(|node| !self.probing.contains(node));
         let nodes: Vec<_> = nodes.map(|node| (node, home.streams.presence(&node))).collect();
         let compare = |work: &Work| {
-            let (is_active, on_demand) = (work.needs_nodes(), work.dials_on_demand());
+            let is_active = work.needs_nodes();
+            let on_demand = work.dials_on_demand();
             let dials_offline = is_active || (!on_demand && now < self.started + FIRST_DIALS);
             let forgets_offline = on_demand && now >= self.last_active + OFFLINE_LIFETIME;
             let probe = work.nodes_to_dial().into_iter().collect();
-            let mut plan = Plan { probe, is_active, ..Plan::default() };
+            let mut plan = DialPlan { probe, is_active, ..DialPlan::default() };
             for (node, actual) in nodes {
                 let is_due = self.retries.get(&node).is_none_or(|retry| retry.due <= now);
                 let stays = neighbours.contains(&node) || home.is_local(&node);

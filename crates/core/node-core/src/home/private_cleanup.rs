@@ -34,7 +34,8 @@ const OTHER_NODES: usize = 4;
 
 impl Home {
     pub(super) async fn clean_private_stores(self) -> Result<(), HomeError> {
-        let (mut pause_ms, mut last_full_round) = (PAUSE_MS.0, Instant::now());
+        let mut pause_ms = PAUSE_MS.0;
+        let mut last_full_round = Instant::now();
         loop {
             self.private.delete_uploads(None).await;
             let mut due = self.private.stages();
@@ -42,8 +43,9 @@ impl Home {
                 last_full_round = Instant::now();
                 self.private.free_memory();
             } else if !due.is_empty() {
-                let finished =
-                    |work: &Work| work.finished().map(|it| it.job).collect::<BTreeSet<_>>();
+                let finished = |work: &Work| {
+                    work.finished().map(|summary| summary.job).collect::<BTreeSet<_>>()
+                };
                 let (finished, _) = self.cluster.read_local(finished);
                 due.retain(|(job, stage)| *stage != Stage::Finished || !finished.contains(job));
             }
@@ -68,7 +70,8 @@ impl Home {
         is_new: bool,
     ) -> anyhow::Result<JobState> {
         let Some(store) = self.private.get(&job) else { return Ok(JobState::Unknown) };
-        let (me, home) = (self.key.public(), store.order.payload.home);
+        let me = self.key.public();
+        let home = store.order.payload.home;
         let mut is_unwanted = store.is_submitter_blocked();
         if store.is_own() {
             let state = self.private_state(job, me).await?;

@@ -94,7 +94,8 @@ impl Home {
             nodes.extend(self.other_members());
         }
         nodes.retain(|node| *node != self.key.public() && !self.is_local(node));
-        let (mut nodes, connected) = (Vec::from_iter(nodes), self.streams.peers());
+        let mut nodes = Vec::from_iter(nodes);
+        let connected = self.streams.peers();
         nodes.sort_by_key(|node| !connected.contains(node));
         nodes
     }

@@ -20,7 +20,8 @@ const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 2_048, strangers: 0,
 
 impl Home {
     pub(super) async fn serve_private(self) -> Result<(), HomeError> {
-        let (chain, streams) = (self.chain.clone(), self.streams.clone());
+        let chain = self.chain.clone();
+        let streams = self.streams.clone();
         let answer = move |next| {
             let home = self.clone();
             async move { home.answer_private(next).await }

@@ -28,15 +28,15 @@ impl Home {
     /// Asks nodes about the replicas that they have not answered, as long as this node leads.
     pub(super) async fn check_progress(self) -> Result<(), HomeError> {
         let mut checks: JoinSet<Result<(PublicKey, Lease), HomeError>> = JoinSet::new();
-        let (mut in_progress, mut leases) = (BTreeSet::new(), BTreeMap::new());
+        let mut in_progress = BTreeSet::new();
+        let mut leases = BTreeMap::new();
         let mut holds = BTreeMap::new();
         let mut applied = self.cluster.watch_applied();
         loop {
             applied.mark_unchanged();
-            let is_idle = checks.is_empty()
-                && leases.is_empty()
-                && holds.is_empty()
-                && self.cluster.read_local(Work::nodes_with_replicas).0.is_empty();
+            let watches_nothing = checks.is_empty() && leases.is_empty() && holds.is_empty();
+            let is_idle =
+                watches_nothing && self.cluster.read_local(Work::nodes_with_replicas).0.is_empty();
             if is_idle && applied.changed().await.is_err() {
                 return Ok(());
             }

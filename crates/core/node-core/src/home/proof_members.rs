@@ -50,7 +50,8 @@ impl Home {
         let proofs = self.chain.member_proofs(nodes, owners, None).await.map_err(internal)?;
         // The new rules may begin only with the next block. Until then there are vouchers, which
         // anybody can make.
-        let proofs = proofs.filter(|it| it.vouchers.is_empty()).ok_or_else(members_not_proven)?;
+        let proofs =
+            proofs.filter(|proofs| proofs.vouchers.is_empty()).ok_or_else(members_not_proven)?;
         let hand_overs =
             self.chain.hand_overs(proofs.epoch().max(epoch)).await.map_err(internal)?;
         let genesis = self.chain.genesis().clone();

@@ -42,7 +42,8 @@ impl BuiltReceipt {
                 Vec::new()
             }
         };
-        let (settled, unsettled) = (receipt.body.outcomes.len(), receipt.body.unsettled.len());
+        let settled = receipt.body.outcomes.len();
+        let unsettled = receipt.body.unsettled.len();
         Self { file: file.cid, blocks, cache_entries, settled, unsettled }
     }
 }
@@ -100,7 +101,8 @@ impl Home {
             self.record_error(job, Step::Receipt, "it needs the next block of the ledger");
             return Ok(());
         };
-        let (network, key) = (self.chain.network(), self.key.clone());
+        let network = self.chain.network();
+        let key = self.key.clone();
         let written =
             blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
         let acknowledged = self.accounting.wait().await.clone().acknowledge(record.clone());
@@ -166,7 +168,8 @@ impl Home {
         private: Option<&PrivateStore>,
     ) -> Result<TaskTable, String> {
         // Another machine of the cluster may have taken the tasks.
-        let (me, mut machines) = (self.key.public(), self.streams.peers());
+        let me = self.key.public();
+        let mut machines = self.streams.peers();
         machines.retain(|peer| !self.is_local(peer) && self.chain.has_same_owner(peer, &me));
         let fetched = self.fetcher_of(private).fetch(cid, &machines).await;
         let bytes = fetched.map_err(|error| format!("its task table is gone: {error}"))?;
@@ -230,7 +233,8 @@ impl Home {
         // Other members than the order's home may have led the cluster. Leaders sign the agreements
         // and seal the receipt.
         let home = record.order().payload.home;
-        let signers = parts.iter().filter_map(|part| part.agreements.home).map(|it| it.by);
+        let signers =
+            parts.iter().filter_map(|part| part.agreements.home).map(|signature| signature.by);
         let others = signers.chain([self.key.public()]).filter(|leader| *leader != home);
         let leaders = others.flat_map(|leader| [leader, home]);
         let nodes = executors.into_iter().chain(claimants).chain(leaders).collect();

@@ -35,7 +35,8 @@ impl Home {
         let table = self.read_table(job.table, None).await.map_err(internal)?;
         let Some(inputs) = LargeInputs::of(&table) else { return Ok(()) };
         self.enable_wide_area_if_alone().await.map_err(unavailable)?;
-        let files: BTreeMap<_, _> = table.inputs().map(|it| (it.cid, it.size_bytes)).collect();
+        let files: BTreeMap<_, _> =
+            table.inputs().map(|input| (input.cid, input.size_bytes)).collect();
         files.into_iter().for_each(|(cid, bytes)| self.count_read(cid, bytes));
         if self.cluster.read_local(Work::are_members_updated).0 {
             let input = Input::LargeInputs { job: job.id(), inputs };

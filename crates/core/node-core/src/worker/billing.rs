@@ -49,7 +49,8 @@ impl Worker {
         job: JobId,
         reveals: &[(Reveal, Outcome)],
     ) -> bool {
-        let Some(Err(error)) = self.accounts().map(|it| it.deliver(job, reveals)) else {
+        let Some(Err(error)) = self.accounts().map(|accounts| accounts.deliver(job, reveals))
+        else {
             return true;
         };
         tracing::error!(%job, %error, "outcomes with a price stay hidden");

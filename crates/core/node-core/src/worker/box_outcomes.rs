@@ -7,7 +7,7 @@ use super::Replica;
 use concurrency::lock;
 use disk::{Disk, RealDisk, if_present};
 use identity::canonical;
-use protocol::{Outcome, Time, limits};
+use protocol::{DAY_MS, Outcome, Time, limits};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -16,7 +16,7 @@ use std::{
 use tokio::task::spawn_blocking;
 
 /// How long outcomes outlast their job, in case the clock is set back.
-const GRACE_MS: u64 = 86_400_000;
+const GRACE_MS: u64 = DAY_MS;
 
 /// A directory `EXPIRY-JOB` for each job, with a file `TASK-ATTEMPT` for each replica.
 pub struct BoxOutcomes {
@@ -32,7 +32,8 @@ impl BoxOutcomes {
     }
 
     pub(super) async fn get(&self, replica: &Replica) -> io::Result<Option<Outcome>> {
-        let ((dir, name), access) = (self.location(replica), self.access.clone());
+        let (dir, name) = self.location(replica);
+        let access = self.access.clone();
         let get = move || {
             let _exclusive = lock(&access);
             read(&dir.join(name))
@@ -42,7 +43,8 @@ impl BoxOutcomes {
 
     /// Stores an outcome durably, unless the replica has one. Returns the stored outcome.
     pub(super) async fn keep(&self, replica: &Replica, outcome: Outcome) -> io::Result<Outcome> {
-        let ((dir, name), access) = (self.location(replica), self.access.clone());
+        let (dir, name) = self.location(replica);
+        let access = self.access.clone();
         let keep = move || {
             let _exclusive = lock(&access);
             if let Some(first) = read(&dir.join(&name))? {

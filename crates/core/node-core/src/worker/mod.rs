@@ -142,16 +142,15 @@ struct Worker {
 
 /// Runs the worker until its inbound queue closes.
 pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWorker>>) {
-    let (loading, waiting) = (
-        FairQueue::new(MAX_WAITING_ASSIGNMENTS, MAX_LOADING_ASSIGNMENTS / 2)
-            .with_restrictions(parts.restrictions.clone()),
-        FairQueue::new(MAX_WAITING_REPLICAS, MAX_ACTIVE_REPLICAS / 2)
-            .with_restrictions(parts.restrictions.clone()),
-    );
+    let loading = FairQueue::new(MAX_WAITING_ASSIGNMENTS, MAX_LOADING_ASSIGNMENTS / 2)
+        .with_restrictions(parts.restrictions.clone());
+    let waiting = FairQueue::new(MAX_WAITING_REPLICAS, MAX_ACTIVE_REPLICAS / 2)
+        .with_restrictions(parts.restrictions.clone());
     let replicas =
         Arc::new(Mutex::new(Replicas::new(parts.key.public(), parts.commitment_log.clone())));
     parts.control.attach(&replicas);
-    let (messenger, key) = (parts.messenger.clone(), parts.key.clone());
+    let messenger = parts.messenger.clone();
+    let key = parts.key.clone();
     let fault_injection = parts.fault_injection.clone();
     let statement_sender = StatementSender::new(
         messenger,
@@ -192,7 +191,8 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
     // no streams of their own.
     if worker.parts.key.public() == worker.parts.streams.me() {
         let compilations = worker.parts.executor.compilations().clone();
-        let (streams, members) = (worker.parts.streams.clone(), worker.parts.chain.is_admitted());
+        let streams = worker.parts.streams.clone();
+        let members = worker.parts.chain.is_admitted();
         tasks.spawn(async move {
             if let Err(error) = compilations.serve(streams, members).await {
                 tracing::error!(%error, "this node cannot tell others what it compiles");
@@ -272,7 +272,8 @@ impl Worker {
         let mut new_replicas = Vec::new();
         let mut repeated: Vec<Arc<CommitBatch>> = Vec::new();
         for (task, attempt) in replicas {
-            let (order, sources) = (order.clone(), Vec::new());
+            let order = order.clone();
+            let sources = Vec::new();
             let replica =
                 Replica { order, addition, job, task, attempt, home: from, from: sources };
             let known = self.lock().find(&replica.id(), from);
@@ -338,7 +339,8 @@ impl Worker {
     /// Fetches the inputs of an assignment, many in one request, and queues its replicas.
     async fn fetch_inputs(&self, replicas: Vec<Replica>) {
         let Some(first) = replicas.first() else { return };
-        let (job, order) = (first.job, first.order.clone());
+        let job = first.job;
+        let order = first.order.clone();
         let home = self.lock().home(&first.id()).unwrap_or(first.home);
         if let Err(reason) = self.check_account(&order) {
             return self.decline_all(home, job, replicas, reason);
@@ -378,7 +380,7 @@ impl Worker {
         }
         let roster = ledger.roster();
         if !acts_for(roster, &from, &order.payload.home) {
-            return Err("it was sent by a node of another owner than its home's");
+            return Err("its sender and its home have different owners");
         }
         if roster.node(&from).is_none() {
             return Err("its home is not admitted");
@@ -409,7 +411,8 @@ impl Worker {
     /// Nodes that have the objects of a job: its home, and the other members of the home's cluster.
     /// The home is dialled if necessary, and comes last only if it is known to be offline.
     fn sources(&self, home: PublicKey, order: &Job) -> Vec<PublicKey> {
-        let (roster, peers) = (self.roster(), self.parts.streams.peers());
+        let roster = self.roster();
+        let peers = self.parts.streams.peers();
         let mut from = vec![home, order.home];
         from.dedup();
         let others = peers.iter().filter(|peer| acts_for(&roster, peer, &order.home));
@@ -512,7 +515,8 @@ impl Worker {
         let ledger = self.parts.chain.ledger();
         let acts_for = |home: &PublicKey| acts_for(ledger.roster(), &from, home);
         let shown = replicas::ShownCommitments::new(&commits);
-        let (mut new_reveals, mut public) = (Vec::new(), Vec::new());
+        let mut new_reveals = Vec::new();
+        let mut public = Vec::new();
         let mut repeated: Vec<Arc<Revealed>> = Vec::new();
         // The home may repeat a task, but a batch with the same reveal twice is invalid.
         let sets: BTreeMap<_, _> = sets.into_iter().collect();

@@ -125,13 +125,14 @@ async fn gather_sweep(requests: &mut mpsc::Receiver<WriteRequest>, batch: &mut V
 /// jobs.
 async fn write_private(unrevealed: &UnrevealedOutputs, batch: &mut Vec<WriteRequest>) {
     while let Some(store) = batch.iter().find_map(|request| request.private.clone()) {
-        let is_of_job =
-            |it: &mut WriteRequest| it.private.as_ref().is_some_and(|it| Arc::ptr_eq(it, &store));
+        let is_of_job = |request: &mut WriteRequest| {
+            request.private.as_ref().is_some_and(|other| Arc::ptr_eq(other, &store))
+        };
         let requests: Vec<_> = batch.extract_if(.., is_of_job).collect();
         let blobs = requests
             .iter()
-            .flat_map(|it| &it.blocks)
-            .map(|it| (it.cid, it.bytes.clone()))
+            .flat_map(|request| &request.blocks)
+            .map(|block| (block.cid, block.bytes.clone()))
             .collect();
         let written = store.put_outputs(blobs).await.map(|()| vec![Vec::new(); requests.len()]);
         reply(unrevealed, requests, written);

@@ -18,7 +18,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 impl Worker {
     /// Answers progress requests until the network closes.
     pub(super) async fn serve_progress(self: Arc<Self>) -> Result<(), StreamError> {
-        let (chain, streams) = (self.parts.chain.clone(), self.parts.streams.clone());
+        let chain = self.parts.chain.clone();
+        let streams = self.parts.streams.clone();
         let answer = move |next| {
             let worker = self.clone();
             async move {

@@ -247,7 +247,8 @@ impl Replicas {
         let state = self.states.get_mut(replica_id);
         let Some(state @ ReplicaState::Expected(_)) = state else { return Err(blocks) };
         let home = state.home();
-        let (required, expires) = (order.verification.k, order.expires);
+        let required = order.verification.k;
+        let expires = order.expires;
         let executed = Executed {
             home,
             required,

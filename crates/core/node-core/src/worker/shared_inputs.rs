@@ -110,7 +110,9 @@ impl SharedInputs {
 
     fn new_set(&self, files: FileSet) -> Arc<SharedFiles> {
         let shared = Arc::<SharedFiles>::default();
-        let (set, used, sets) = (Arc::downgrade(&shared), shared.used.clone(), self.sets.clone());
+        let set = Arc::downgrade(&shared);
+        let used = shared.used.clone();
+        let sets = self.sets.clone();
         let mut timers = lock(&self.timers);
         while timers.try_join_next().is_some() {}
         timers.spawn(async move {
@@ -148,7 +150,7 @@ impl SharedInputs {
         let _turn = self.spill_turn.acquire().await;
         let bytes = read.await?;
         let map = move || {
-            let free_bytes = client::machine::free_bytes(&path)?.saturating_sub(reserve_bytes);
+            let free_bytes = data_dir::machine::free_bytes(&path)?.saturating_sub(reserve_bytes);
             anyhow::ensure!(free_bytes >= bytes.len() as u64, "the disk is full");
             Ok(execution::map_input(&bytes, &path)?)
         };

@@ -77,7 +77,8 @@ impl StatementSender {
         fault_injection: Arc<dyn FaultInjection>,
         replicas: Arc<Mutex<Replicas>>,
     ) -> Self {
-        let (homes, tasks) = (Mutex::default(), Mutex::new(JoinSet::new()));
+        let homes = Mutex::default();
+        let tasks = Mutex::new(JoinSet::new());
         Self { messenger, network, key, fault_injection, replicas, homes, tasks }
     }
 
@@ -92,9 +93,11 @@ impl StatementSender {
             self.homes.lock().expect("no thread panics while it holds the lock on the homes");
         let queue = homes.entry(home).or_insert_with(|| {
             let (sender, receiver) = mpsc::channel(MAX_PENDING);
-            let (messenger, replicas) = (self.messenger.clone(), self.replicas.clone());
-            let (network, key, fault_injection) =
-                (self.network, self.key.clone(), self.fault_injection.clone());
+            let messenger = self.messenger.clone();
+            let replicas = self.replicas.clone();
+            let network = self.network;
+            let key = self.key.clone();
+            let fault_injection = self.fault_injection.clone();
             let mut tasks =
                 self.tasks.lock().expect("no thread panics while it holds the lock on the tasks");
             tasks.spawn(async move {
@@ -124,7 +127,9 @@ impl StatementSender {
         let mut pairs = pairs.into_iter().peekable();
         let mut batches = Vec::new();
         while pairs.peek().is_some() {
-            let (mut leaves, mut outcomes, mut size_bytes) = (Vec::new(), Vec::new(), 0);
+            let mut leaves = Vec::new();
+            let mut outcomes = Vec::new();
+            let mut size_bytes = 0;
             while leaves.len() < MAX_BATCH && size_bytes < MAX_OUTCOMES_BYTES {
                 let Some((leaf, outcome)) = pairs.next() else { break };
                 size_bytes += identity::canonical::encode(&outcome).len();
@@ -138,7 +143,8 @@ impl StatementSender {
     }
 
     pub(super) fn reveal(&self, home: PublicKey, revealed: &Revealed) {
-        let (batch, outcomes) = (revealed.batch.clone(), revealed.outcomes.clone());
+        let batch = revealed.batch.clone();
+        let outcomes = revealed.outcomes.clone();
         let message = ToHome::Revealed { batch, outcomes };
         self.messenger.send(home, NodeMessage::Home(Box::new(message)));
     }
@@ -237,7 +243,8 @@ fn select_outgoing(
         replicas.lock().expect("no thread panics while it holds the lock on the replicas");
     let mut outgoing = Outgoing::default();
     for PendingCommitment { job, commitment } in ready {
-        let (task, attempt) = (commitment.task, commitment.attempt);
+        let task = commitment.task;
+        let attempt = commitment.attempt;
         match replicas.commitment_to_send(&(job, task, attempt), &home) {
             Some(CommitmentToSend::New) => {
                 outgoing.new.entry(job).or_default().insert((task, attempt), commitment);
@@ -340,7 +347,9 @@ pub(super) mod tests {
     /// it. The next leader of the home's cluster gets both.
     #[tokio::test]
     async fn commitments_that_a_dead_home_never_received_go_to_the_next_leader() {
-        let (me, dead, next) = (key(9), key(1).public(), key(2).public());
+        let me = key(9);
+        let dead = key(1).public();
+        let next = key(2).public();
         let mesh = Mesh::new();
         let mut at_dead = mesh.node(dead).accept(WORK).unwrap();
         let (messenger, mut queues) = Messenger::new(mesh.node(next));

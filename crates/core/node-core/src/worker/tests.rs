@@ -300,7 +300,7 @@ impl Runtime for Unseeded {
 }
 
 fn with_new_seed(request: RunRequest) -> RunRequest {
-    RunRequest { seed: client::machine::nonce().unwrap(), ..request }
+    RunRequest { seed: data_dir::machine::nonce().unwrap(), ..request }
 }
 
 const PRINTS_RANDOM_BYTES: &str = r#"(module

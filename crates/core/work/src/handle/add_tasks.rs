@@ -22,7 +22,10 @@ impl Work {
         record.progress.waiting += tasks;
         self.additions.insert(id, job);
         if let Some(root) = self.guests.of_job(&job).map(|guest| guest.root) {
-            self.on_guest(crate::guests::GuestInput::Stored { root, bytes: size_bytes.into() });
+            self.on_guest(crate::products::guests::GuestInput::Stored {
+                root,
+                bytes: size_bytes.into(),
+            });
         }
         step.event(job, JobEvent::Added { first: addition.first, tasks });
         step.jobs_to_schedule.insert(job);

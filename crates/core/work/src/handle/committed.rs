@@ -2,7 +2,7 @@
 
 use crate::{
     Work,
-    place::Readmission,
+    queue::place::Readmission,
     state::{CandidateIndex, JobRecord, TaskState, Timer, fault_weight},
     step::StepContext,
 };

@@ -1,6 +1,6 @@
 //! A node connected, perhaps again.
 
-use crate::{Work, place::Readmission, state::Timer, step::StepContext};
+use crate::{Work, queue::place::Readmission, state::Timer, step::StepContext};
 use identity::PublicKey;
 use protocol::{JobId, TaskIndex};
 

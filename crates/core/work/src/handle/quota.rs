@@ -1,6 +1,6 @@
 //! An owner sets or removes the quota of a submitter.
 
-use crate::{Work, quota::QUOTAS, step::StepContext};
+use crate::{Work, queue::quota::QUOTAS, step::StepContext};
 use identity::PublicKey;
 use protocol::Quota;
 

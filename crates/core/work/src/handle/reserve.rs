@@ -2,7 +2,7 @@
 
 use crate::{
     Reservation, Work,
-    reservation::{NAME, RESERVATIONS},
+    queue::reservation::{NAME, RESERVATIONS},
     state::Timer,
     step::StepContext,
 };

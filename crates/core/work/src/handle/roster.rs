@@ -1,6 +1,6 @@
 //! The ledger has a new roster: it admitted, barred or released nodes.
 
-use crate::{Work, place::Readmission, step::StepContext};
+use crate::{Work, queue::place::Readmission, step::StepContext};
 use protocol::{Height, Roster};
 use std::collections::BTreeSet;
 

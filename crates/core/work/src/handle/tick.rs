@@ -3,7 +3,7 @@
 use crate::{
     Work,
     lease::lease_end,
-    place::Readmission,
+    queue::place::Readmission,
     state::{Timer, fault_weight},
     step::StepContext,
 };

@@ -1,6 +1,6 @@
 //! The owner of a node announces its maintenance windows.
 
-use crate::{Window, Work, place::Readmission, state::Timer, step::StepContext};
+use crate::{Window, Work, queue::place::Readmission, state::Timer, step::StepContext};
 use identity::PublicKey;
 use protocol::draw::SkipReason;
 

@@ -4,7 +4,7 @@
 
 use crate::{Work, step::StepContext};
 use identity::{Digest, PublicKey};
-use protocol::{Job, JobId, NotAgreed, Time, accounts::Amount, pairs};
+use protocol::{DAY_MS, Job, JobId, NotAgreed, Time, accounts::Amount, pairs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const MAX_FINISHED_JOBS: usize = 100;
 /// Grants that are derived from it and have ordered a job.
 const MAX_DERIVED_GRANTS: usize = 1_024;
 /// How long usage outlives its grant, so that a wrong clock does not refill a budget.
-const RETENTION_MS: u64 = 400 * 86_400_000;
+const RETENTION_MS: u64 = 400 * DAY_MS;
 
 /// The limits of one grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

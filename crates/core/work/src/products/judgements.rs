@@ -1,6 +1,6 @@
 //! Applies the owner's judgement of nodes to placement: levels, trust, and measured boots.
 
-use crate::{JobRecord, Work, place::Readmission, step::StepContext};
+use crate::{JobRecord, Work, queue::place::Readmission, step::StepContext};
 use identity::PublicKey;
 use protocol::{
     Ineligible, JobId, Time,

@@ -6,8 +6,10 @@
 
 use crate::{
     JobRecord, TaskTimes, Work,
-    queue_snapshot::{FAIR_TURN, QueueSnapshot, Rank},
-    score::Scale,
+    queue::{
+        score::Scale,
+        snapshot::{FAIR_TURN, QueueSnapshot, Rank},
+    },
     state::{CandidateIndex, Readiness, TaskAttempts, TaskRecord, TaskState},
     step::StepContext,
 };
@@ -120,10 +122,9 @@ impl Work {
     ) -> Option<Assignment> {
         let entry = &queue.entries()[at];
         let record = self.jobs.get(&entry.job)?;
-        let wants = entry.scored
-            && entry.tasks_to_start > 0
-            && self.is_eligible(record, node)
-            && self.may_be_first(record, node);
+        let has_scored_tasks = entry.scored && entry.tasks_to_start > 0;
+        let wants =
+            has_scored_tasks && self.is_eligible(record, node) && self.may_be_first(record, node);
         self.task_for(entry.job, node).filter(|_| wants && !self.prefers_to_dial(record, node))
     }
 
@@ -150,8 +151,9 @@ impl Work {
             let fair = (self.started_count + 1).is_multiple_of(FAIR_TURN);
             let Some(at) = queue.first(&jobs_to_schedule, fair) else { return };
             let entry = &queue.entries()[at];
-            let (job, scored, may_start) =
-                (entry.job, entry.scored, self.may_start_task(queue, at));
+            let job = entry.job;
+            let scored = entry.scored;
+            let may_start = self.may_start_task(queue, at);
             if !may_start {
                 self.capped.insert(job);
             }
@@ -269,11 +271,10 @@ impl Work {
 
     /// Whether a node can run first replicas of a job, now or once it has a free slot.
     pub(crate) fn can_start(&self, record: &JobRecord, node: &PublicKey) -> bool {
-        self.workers.is_up(node)
-            && self.workers.readiness(node) != Readiness::Stalled
-            && record.candidate(node).is_some()
-            && self.is_eligible(record, node)
-            && self.may_be_first(record, node)
+        let responds =
+            self.workers.is_up(node) && self.workers.readiness(node) != Readiness::Stalled;
+        let is_available = responds && record.candidate(node).is_some();
+        is_available && self.is_eligible(record, node) && self.may_be_first(record, node)
     }
 
     /// How many replicas of this home a node runs at once.

@@ -5,7 +5,7 @@
 //! has deleted a file fetches it again, and an idle node takes the tasks of one that is full or
 //! away. `transfers` decides that for jobs with a single replica.
 
-use crate::{JobRecord, Work, score::share, state::CandidateIndex};
+use crate::{JobRecord, Work, queue::score::share, state::CandidateIndex};
 use identity::PublicKey;
 use objects::Cid;
 use protocol::{JobId, Outcome, TaskIndex, TaskTable, Time, pairs};
@@ -57,7 +57,8 @@ impl LargeInputs {
     pub fn of(table: &TaskTable) -> Option<Self> {
         let mut room = MAX_FILES;
         let mut large = |inputs: &[protocol::Input]| {
-            let files = inputs.iter().filter_map(|it| File::if_large(it.cid, it.size_bytes));
+            let files =
+                inputs.iter().filter_map(|input| File::if_large(input.cid, input.size_bytes));
             let files: Vec<_> = files.take(room).collect();
             room -= files.len();
             files
@@ -139,13 +140,17 @@ impl Work {
 
     /// Remembers that the executors of a task have its inputs and outputs.
     pub(crate) fn record_holders(&mut self, job: &JobId, outcome: &Outcome, nodes: &[PublicKey]) {
-        let stays = |it: &JobRecord| !it.order.payload.kind.is_private() && !it.is_of_flow();
+        let stays =
+            |record: &JobRecord| !record.order.payload.kind.is_private() && !record.is_of_flow();
         if !self.are_members_updated() || !self.jobs.get(job).is_some_and(stays) {
             return;
         }
         let Locality { holders, inputs } = &mut self.locality;
         let read = inputs.get(job).into_iter().flat_map(|(_, all)| all.of_task(outcome.task));
-        let written = outcome.outputs.iter().filter_map(|it| File::if_large(it.cid, it.size_bytes));
+        let written = outcome
+            .outputs
+            .iter()
+            .filter_map(|output| File::if_large(output.cid, output.size_bytes));
         for file in read.copied().chain(written) {
             let (used, known) = holders.entry(file).or_default();
             let earlier = known.iter().filter(|node| !nodes.contains(node));
@@ -169,7 +174,8 @@ impl Work {
         let Some(record) = self.jobs.get(job).filter(is_wanted) else { return };
         let earmarked = self.earmarks(record, inputs);
         let files = inputs.common.iter().chain(inputs.by_row.values().flatten());
-        let (total, held) = (total_bytes(files.clone()), self.locality.held_bytes(files));
+        let total = total_bytes(files.clone());
+        let held = self.locality.held_bytes(files);
         let Some(record) = self.jobs.get_mut(job) else { return };
         record.input_shares =
             held.into_iter().map(|(node, bytes)| (node, share(bytes, total))).collect();
@@ -195,7 +201,8 @@ impl Work {
                 *tasks += u64::from(record.task_count());
             }
         }
-        let (mut earmarked, mut left) = (BTreeMap::<_, BTreeSet<_>>::new(), MAX_TASKS);
+        let mut earmarked = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut left = MAX_TASKS;
         for (row, files) in &inputs.by_row {
             let held = self.locality.held_bytes(files);
             let tasks = row.saturating_mul(inputs.tasks_per_row)..record.task_count();
@@ -239,7 +246,8 @@ impl Work {
 
     /// Any input may change which nodes can take the tasks of these jobs.
     pub(crate) fn jobs_with_earmarks(&self) -> impl Iterator<Item = JobId> {
-        let has_some = |job: &JobId| self.jobs.get(job).is_some_and(|it| !it.earmarked.is_empty());
+        let has_some =
+            |job: &JobId| self.jobs.get(job).is_some_and(|record| !record.earmarked.is_empty());
         self.locality.inputs.keys().copied().filter(has_some)
     }
 }

@@ -104,7 +104,8 @@ impl Work {
         let is_own_outage =
             reason == SkipReason::Lost && self.jobs.get(&job).is_some_and(is_cut_off);
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let (node, attempt) = (record.node(candidate), record.attempt(task, candidate));
+        let node = record.node(candidate);
+        let attempt = record.attempt(task, candidate);
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
         if attempts.skips.contains_key(&candidate) {
             return;
@@ -163,7 +164,8 @@ impl Work {
                 return;
             }
             position += 1;
-            let (node, party) = (record.node(candidate), record.party(candidate));
+            let node = record.node(candidate);
+            let party = record.party(candidate);
             if attempts.skips.contains_key(&candidate) || parties.contains(&party) {
                 continue;
             }
@@ -223,8 +225,9 @@ impl Work {
         let Some(record) = self.jobs.get(&job) else { return };
         let due = step.now.after_ms(self.lease_ms(record, &record.node(candidate)));
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let (node, previous_attempt, resources) =
-            (record.node(candidate), record.attempt(task, candidate), record.resources());
+        let node = record.node(candidate);
+        let previous_attempt = record.attempt(task, candidate);
+        let resources = record.resources();
         let Some((attempts, assigned)) = record.attempts_mut(task) else { return };
         if attempts.waiting.remove(&candidate) {
             self.workers.dequeue(&node, (job, task));
@@ -246,7 +249,8 @@ impl Work {
             let working_ms = replica.spent.working_ms / 2;
             replica.spent = TimeSpent { working_ms, is_untimed: true, ..TimeSpent::default() };
         }
-        let (committed, shown) = (replica.commit.is_some(), replica.shown.is_some());
+        let committed = replica.commit.is_some();
+        let shown = replica.shown.is_some();
         let revealed = replica.reveal.is_some();
         if !committed {
             replica.due = Some(due);
@@ -362,10 +366,9 @@ impl Work {
             && attempts.skips.values().any(|reason| *reason == SkipReason::NoResult);
         // Nor must a job that the suitable nodes decline wait for the unsuitable ones.
         let is_declined = attempts.rounds >= rounds
-            && attempts
-                .replicas
-                .iter()
-                .any(|it| matches!(it.no_result, Some(NoResult::LowPrice | NoResult::NoCredit)));
+            && attempts.replicas.iter().any(|skip| {
+                matches!(skip.no_result, Some(NoResult::LowPrice | NoResult::NoCredit))
+            });
         let is_unsuitable = |node| {
             let unmet = self.unmet_requirement(record, &node);
             !matches!(unmet, None | Some(Ineligible::Cordoned { .. } | Ineligible::Window))
@@ -398,7 +401,8 @@ impl Work {
             .filter(|(candidate, _)| !is_offline(record.node(**candidate)))
             .any(|(candidate, reason)| is_retried(*reason) && !is_exhausted(candidate, *reason));
         let due = step.now.after_ms(self.config.wait_ms(&job, task, attempts.rounds));
-        let retry = can_retry && !hopeless && !attempts.dissent && attempts.retry.is_none();
+        let is_waiting = attempts.dissent || attempts.retry.is_some();
+        let retry = can_retry && !hopeless && !is_waiting;
         let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|r| r.attempts_mut(task)) else {
             return;
         };

@@ -5,7 +5,7 @@
 
 use crate::{
     Effect, JobRecord, Work,
-    queue_snapshot::{FAIR_TURN, QueueSnapshot},
+    queue::snapshot::{FAIR_TURN, QueueSnapshot},
     state::Replica,
     step::StepContext,
 };
@@ -16,7 +16,8 @@ impl Work {
     /// Frees cores on the nodes for which critical jobs have begun to wait.
     pub(crate) fn preempt(&mut self, queue: &QueueSnapshot, step: &mut StepContext<'_>) {
         let earlier = std::mem::take(&mut self.yielding);
-        let background = queue.entries().iter().filter(|it| it.priority == Priority::Background);
+        let background =
+            queue.entries().iter().filter(|entry| entry.priority == Priority::Background);
         let background: Vec<_> = background.map(|entry| entry.job).collect();
         if self.are_members_updated() && !background.is_empty() {
             for (node, job, cores) in self.critical_demand(queue) {
@@ -79,9 +80,9 @@ impl Work {
         let records = jobs.iter().filter_map(|job| self.jobs.get(job));
         for record in records.filter(|record| record.order.payload.kind != Kind::Box) {
             for (task, replica) in self.uncommitted(node, record) {
-                let is_ordinary = record
-                    .attempts(task)
-                    .is_some_and(|it| !it.dissent && it.copy.is_none() && it.probe.is_none());
+                let is_ordinary = record.attempts(task).is_some_and(|attempts| {
+                    !attempts.dissent && attempts.copy.is_none() && attempts.probe.is_none()
+                });
                 if is_ordinary && !replica.preempted {
                     replicas.push((replica.started, record.id, task));
                 }

@@ -26,7 +26,9 @@ impl Work {
     /// Gives a task that has just started to a free observed node too, if there is one.
     pub(crate) fn start_probe(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
         let Some(candidate) = self.node_to_probe(&job, task) else { return };
-        if let Some((attempts, _)) = self.jobs.get_mut(&job).and_then(|it| it.attempts_mut(task)) {
+        if let Some((attempts, _)) =
+            self.jobs.get_mut(&job).and_then(|record| record.attempts_mut(task))
+        {
             attempts.probe = Some(candidate);
             self.start(job, task, candidate, step);
         }
@@ -43,13 +45,14 @@ impl Work {
             return None;
         }
         let is_free = |node: &&PublicKey| {
-            let missed = self.workers.state(node).and_then(|it| it.info.missed_probe);
+            let missed = self.workers.state(node).and_then(|state| state.info.missed_probe);
             missed.is_none_or(|at| self.now.0.abs_diff(at.0) >= PAUSE_MS)
                 && self.readiness_of(record, node) == Readiness::Free
                 && self.ineligibility(record, node) == Some(protocol::Ineligible::Observed)
         };
         let free = self.observed().filter(is_free).filter_map(|node| record.candidate(node));
-        let free: Vec<_> = free.filter(|it| record.party(*it) != record.party(first)).collect();
+        let free: Vec<_> =
+            free.filter(|other| record.party(*other) != record.party(first)).collect();
         free.get((task.0 as usize).checked_rem(free.len())?).copied()
     }
 
@@ -61,9 +64,12 @@ impl Work {
         by: CandidateIndex,
         step: &StepContext<'_>,
     ) {
-        let Some(attempts) = self.jobs.get(&job).and_then(|it| it.attempts(task)) else { return };
+        let Some(attempts) = self.jobs.get(&job).and_then(|record| record.attempts(task)) else {
+            return;
+        };
         if attempts.probe.is_some() && attempts.first == Some(by) {
-            let took_ms = attempts.replicas.first().and_then(|it| it.took_ms).unwrap_or(0);
+            let took_ms =
+                attempts.replicas.first().and_then(|replica| replica.took_ms).unwrap_or(0);
             self.check_straggler_at(job, task, step.now.after_ms((took_ms / 4).max(MIN_WAIT_MS)));
         }
     }
@@ -71,7 +77,7 @@ impl Work {
     /// Counts a probe as failed if its time is up although the first replica has committed.
     pub(crate) fn note_missed_probe(&mut self, job: JobId, task: TaskIndex) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let Some(probe) = record.attempts(task).and_then(|it| it.probe) else { return };
+        let Some(probe) = record.attempts(task).and_then(|attempts| attempts.probe) else { return };
         if let Some(state) = self.workers.state_mut(&record.node(probe))
             && let Some((attempts, _)) = record.attempts_mut(task)
             && let [first, probe] = &mut attempts.replicas[..]
@@ -89,7 +95,7 @@ impl Work {
         task: TaskIndex,
         step: &mut StepContext<'_>,
     ) -> bool {
-        let attempts = self.jobs.get_mut(&job).and_then(|it| it.attempts_mut(task));
+        let attempts = self.jobs.get_mut(&job).and_then(|record| record.attempts_mut(task));
         let Some(probe) = attempts.and_then(|(it, _)| it.probe.take()) else { return false };
         self.release_replica(job, task, probe, step);
         true

@@ -24,7 +24,8 @@ impl Work {
 
     /// The quota of a submitter and its use.
     pub fn quota_info(&self, submitter: &PublicKey) -> QuotaInfo {
-        let (quota, own) = (self.quota(submitter), self.quotas.contains_key(submitter));
+        let quota = self.quota(submitter);
+        let own = self.quotas.contains_key(submitter);
         let mut info = QuotaInfo { owner: *submitter, quota, own, jobs: 0, tasks: 0, replicas: 0 };
         for record in self.jobs.values().filter(|record| record.submitter() == *submitter) {
             info.jobs += 1;

@@ -91,8 +91,8 @@ impl Work {
             return held;
         }
         let others = self.reservations.values().filter(|reservation| {
-            reservation.from <= self.now
-                && self.now < reservation.until
+            let is_active = (reservation.from..reservation.until).contains(&self.now);
+            is_active
                 && reservation.submitter != record.submitter()
                 && reservation.nodes.contains(node)
         });

@@ -5,7 +5,7 @@
 //! of these, so no job starves: of `n` jobs that could use a slot of a node, each gets one within
 //! `16 n` slots of that node.
 
-use crate::{JobRecord, Work, dispatch::Assignment};
+use crate::{JobRecord, Work, queue::dispatch::Assignment};
 use identity::PublicKey;
 use protocol::{JobId, Priority, Time};
 use std::collections::{BTreeMap, BTreeSet};

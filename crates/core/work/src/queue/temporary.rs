@@ -17,7 +17,9 @@ impl Work {
 
     /// Whether a node has a replica, or has finished one.
     pub fn has_worked(&self, node: &PublicKey) -> bool {
-        self.workers.state(node).is_some_and(|it| it.outstanding > 0 || !it.info.run.is_empty())
+        self.workers
+            .state(node)
+            .is_some_and(|state| state.outstanding > 0 || !state.info.run.is_empty())
     }
 
     pub(crate) fn unmet_by_temporary(
@@ -60,7 +62,8 @@ impl Work {
     /// Forgets the temporary nodes that have left, so that they do not crowd out all others.
     pub(crate) fn forget_temporary_nodes(&mut self, roster: &Roster) {
         let gone = self.workers.nodes().map(|(node, _)| *node);
-        let gone = gone.filter(|it| roster.node(it).is_none() && self.temporary(it).is_some());
+        let gone =
+            gone.filter(|node| roster.node(node).is_none() && self.temporary(node).is_some());
         let gone: Vec<_> = gone.collect();
         gone.iter().for_each(|node| self.workers.forget(node));
     }

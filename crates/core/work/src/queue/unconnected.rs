@@ -34,7 +34,8 @@ impl Work {
 
     /// Whether a node has open replicas, or tasks wait for it.
     pub fn is_in_use(&self, node: &PublicKey) -> bool {
-        let has_tasks = |it: &NodeState| !(it.open_replicas.is_empty() && it.queue.is_empty());
+        let has_tasks =
+            |state: &NodeState| !(state.open_replicas.is_empty() && state.queue.is_empty());
         self.workers.state(node).is_some_and(has_tasks)
     }
 

@@ -76,7 +76,7 @@ pub struct JobRecord {
     #[serde(rename = "left", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unfinished: Vec<UnfinishedTask>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) spending: Option<crate::budget::Spending>,
+    pub(crate) spending: Option<crate::products::budget::Spending>,
 
     // The queue.
     /// A paused job starts no replicas.

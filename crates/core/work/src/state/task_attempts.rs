@@ -1,7 +1,7 @@
 //! The replicas of one running task.
 
 use super::{CandidateIndex, Jump};
-use crate::budget::ReplicaCount;
+use crate::products::budget::ReplicaCount;
 use identity::Digest;
 use protocol::{
     Attempt, Height, NoResult, Outcome, OutcomeDigest, Reveal, Time, draw::SkipReason, pairs,

@@ -4,7 +4,7 @@
 //! are only in memory. After a restart they are rebuilt from the guest's jobs.
 
 use super::{GuestView, at_limit};
-use crate::api_service::object_store::batches;
+use crate::api_service::storage::object_store::batches;
 use api::{ApiError, Blocks, Code, NodeApi, Received, blobs_of};
 use bytes::Bytes;
 use concurrency::{lock, try_blocking};

@@ -1,6 +1,6 @@
 //! Adds tasks to standing orders, and closes them.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     AddedTasks, ApiError, Code,
     request::list::{AddTasks, CloseJob},

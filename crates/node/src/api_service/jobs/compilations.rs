@@ -1,6 +1,7 @@
 //! Tells which programs are being compiled, so that a waiting user learns why nothing happens.
 
-use super::{ApiService, private_jobs::sees_private};
+use super::private_jobs::sees_private;
+use crate::api_service::ApiService;
 use api::{CompilationInfo, request::list::ListCompilations};
 use futures::FutureExt;
 use identity::PublicKey;
@@ -58,7 +59,7 @@ fn program_and_nodes(work: &Work, job: JobId, now: Time) -> Option<(Cid, Vec<Pub
 }
 
 /// The replicas of a job for which each node owes an answer.
-pub(super) fn unanswered_replicas(
+pub(crate) fn unanswered_replicas(
     work: &Work,
     job: JobId,
     now: Time,

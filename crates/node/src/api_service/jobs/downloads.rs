@@ -1,6 +1,7 @@
 //! Tells a waiting user which data of a job is on its way, and answers the homes that ask for that.
 
-use super::{ApiService, compilations::unanswered_replicas, private_jobs::sees_private};
+use super::{compilations::unanswered_replicas, private_jobs::sees_private};
+use crate::api_service::ApiService;
 use api::{DownloadInfo, DownloadKind, request::list::ListDownloads};
 use futures::FutureExt;
 use identity::PublicKey;

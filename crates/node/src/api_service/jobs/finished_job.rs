@@ -1,8 +1,8 @@
 //! Describes a finished job for the API, from its receipt and from the summary that its home keeps.
 
 use super::{
-    jobs::{listed_tasks, task_name},
     live_job,
+    requests::{listed_tasks, task_name},
 };
 use api::{
     DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
@@ -17,7 +17,7 @@ use protocol::{
 use std::collections::BTreeMap;
 use work::{Summary, UnfinishedTask};
 
-pub(super) fn summary(summary: &Summary) -> JobSummary {
+pub(crate) fn summary(summary: &Summary) -> JobSummary {
     JobSummary {
         job: summary.job,
         submitter: summary.submitter,
@@ -41,7 +41,7 @@ pub(super) fn summary(summary: &Summary) -> JobSummary {
 }
 
 /// The height of the block whose beacon drew the executors, as the receipt says.
-pub(super) fn drawn_in(receipt: &Receipt) -> Option<Height> {
+pub(crate) fn drawn_in(receipt: &Receipt) -> Option<Height> {
     receipt.body.parts.first().map(|part| part.agreements.drawn)
 }
 
@@ -179,7 +179,7 @@ impl<'a> FinishedJobView<'a> {
         let report = self.report;
         let id = self.ids.as_ref().and_then(|ids| ids.get(task));
         if let Some(known) = id.and_then(|id| self.ledger.dispute(&id, task)) {
-            return Some(super::disputes::state_of(self.ledger, known));
+            return Some(crate::api_service::members::disputes::state_of(self.ledger, known));
         }
         if report.unsettled.get(&task) == Some(&NotAgreed::Undecided)
             || report.contests.contains_key(&task)

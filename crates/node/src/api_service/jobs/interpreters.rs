@@ -1,6 +1,6 @@
 //! Puts an installed interpreter into the store when somebody orders a job by its name.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{ApiError, Code, InterpreterName, ProgramName};
 use client::job::{
     content::{BlockReader, Content},
@@ -42,7 +42,7 @@ impl StoredInterpreters {
 
 impl ApiService {
     /// The CID of an order's program.
-    pub(super) async fn cid_of_program(&self, program: ProgramName) -> Result<Cid, ApiError> {
+    pub(crate) async fn cid_of_program(&self, program: ProgramName) -> Result<Cid, ApiError> {
         let name = match program {
             ProgramName::Cid(cid) => return Ok(cid),
             ProgramName::Interpreter(name) => name,

@@ -15,7 +15,7 @@ use work::have_same_key;
 const MAX_ORDERS: usize = 1_024;
 
 /// The error for a key that was used with another request.
-pub(super) fn used_before(job: &JobId) -> ApiError {
+pub(crate) fn used_before(job: &JobId) -> ApiError {
     let message = format!("this idempotency key belongs to another order, that of job {job}");
     ApiError::new(Code::Duplicate, message).next("send every new order with a new key")
 }
@@ -29,7 +29,7 @@ impl KeyedOrders {
     ///
     /// # Errors
     /// [`Code::Duplicate`] if the key was used with another request.
-    pub(super) fn first(&self, order: Signed<Job>) -> Result<Signed<Job>, ApiError> {
+    pub(crate) fn first(&self, order: Signed<Job>) -> Result<Signed<Job>, ApiError> {
         let nonce = order.payload.nonce;
         let mut orders = lock(&self.0);
         let earlier = orders.iter().find(|earlier| have_same_key(&earlier.payload.nonce, &nonce));
@@ -47,7 +47,7 @@ impl KeyedOrders {
     }
 
     /// Forgets an order that was refused, so that a corrected one can have its key.
-    pub(super) fn forget(&self, nonce: &Digest) {
+    pub(crate) fn forget(&self, nonce: &Digest) {
         let mut orders = lock(&self.0);
         orders.retain(|order| order.payload.nonce != *nonce);
     }

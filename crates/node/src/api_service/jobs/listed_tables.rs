@@ -1,6 +1,6 @@
 //! The task tables that a list of tasks of a running job needs.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::ApiError;
 use objects::Cid;
 use protocol::{Addition, JobId, TaskIndex, TaskSpec, TaskTable};
@@ -8,10 +8,10 @@ use std::borrow::Cow;
 use work::JobRecord;
 
 /// Tables, each with the index of its first task in the job, in order.
-pub(super) struct ListedTables(Vec<(TaskIndex, TaskTable)>);
+pub(crate) struct ListedTables(Vec<(TaskIndex, TaskTable)>);
 
 /// The places of the tables that have these tasks, which are in order.
-pub(super) fn places_of(
+pub(crate) fn places_of(
     record: &JobRecord,
     tasks: impl Iterator<Item = TaskIndex>,
 ) -> Vec<(TaskIndex, Cid)> {
@@ -30,7 +30,7 @@ impl ApiService {
     ///
     /// # Errors
     /// The CID of a table that cannot be had, and why.
-    pub(super) async fn listed_tables(
+    pub(crate) async fn listed_tables(
         &self,
         job: JobId,
         places: Vec<(TaskIndex, Cid)>,
@@ -44,13 +44,13 @@ impl ApiService {
 }
 
 impl ListedTables {
-    pub(super) fn task(&self, task: TaskIndex) -> Option<Cow<'_, TaskSpec>> {
+    pub(crate) fn task(&self, task: TaskIndex) -> Option<Cow<'_, TaskSpec>> {
         let after = self.0.partition_point(|(first, _)| *first <= task);
         let (first, table) = self.0.get(after.checked_sub(1)?)?;
         table.task((task.0 - first.0) as usize)
     }
 
-    pub(super) fn name(&self, task: TaskIndex) -> String {
+    pub(crate) fn name(&self, task: TaskIndex) -> String {
         self.task(task).map(|spec| spec.name.clone()).unwrap_or_default()
     }
 }

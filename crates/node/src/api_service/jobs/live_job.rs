@@ -1,6 +1,6 @@
 //! Describes a running job for the API.
 
-use super::{jobs::listed_tasks, placement};
+use super::{placement, requests::listed_tasks};
 use api::{
     DisputeState, JobDetail, JobState, JobSummary, JobTimes, ReplicaDetail, ReplicaState,
     TaskDetail, TaskState, path,
@@ -11,7 +11,7 @@ use protocol::{Attempt, JobId, NoResult, NotAgreed, TaskIndex};
 use std::collections::BTreeSet;
 use work::{JobRecord, TaskStatus, TaskView, UnfinishedTask, Work};
 
-pub(super) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
+pub(crate) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
     let progress = record.progress();
     let terms = &record.order().payload.terms;
     JobSummary {
@@ -104,7 +104,7 @@ impl LiveJobView<'_> {
             TaskStatus::Running { .. } if disputed => TaskState::Disputed,
             TaskStatus::Waiting => TaskState::Waiting { why: why_waiting(record) },
             TaskStatus::Running { short: true, .. } => TaskState::Waiting {
-                why: "too few nodes of different owners can be asked now".into(),
+                why: "too few nodes of different owners are available now".into(),
             },
             TaskStatus::Running { .. } => TaskState::Running,
             TaskStatus::Agreed(outcome) => {
@@ -149,7 +149,7 @@ impl LiveJobView<'_> {
     /// The dispute about a task: as the ledger has it, or as this home filed it.
     fn dispute(&self, task: TaskIndex) -> Option<DisputeState> {
         if let Some(known) = self.ledger.dispute(&self.record.statement_id(task), task) {
-            return Some(super::disputes::state_of(self.ledger, known));
+            return Some(crate::api_service::members::disputes::state_of(self.ledger, known));
         }
         let refused = self.record.dispute_refusals().find(|(refused, _)| *refused == task);
         let filed = self.disputed.contains(&task) || refused.is_some();
@@ -164,18 +164,18 @@ fn why_waiting(record: &JobRecord) -> String {
         (Some(job), 0) => format!("held until job {job} has succeeded"),
         (Some(job), more) => format!("held until job {job} and {more} more have succeeded"),
         (None, _) if record.drawn().is_none() => "its executors are not drawn yet".into(),
-        (None, _) => "nobody was asked yet: others come first".into(),
+        (None, _) => "no node has been asked yet: others come first".into(),
     }
 }
 
 /// A replica that is part of an agreement. Nothing else is known about it.
-pub(super) fn revealed_replica(attempt: Attempt, node: PublicKey) -> ReplicaDetail {
+pub(crate) fn revealed_replica(attempt: Attempt, node: PublicKey) -> ReplicaDetail {
     let state = ReplicaState::Revealed;
     ReplicaDetail { attempt, node, state, since: None, due: None, no_result: None }
 }
 
 /// The replicas of a task that ended without agreement, as far as `work` remembers them.
-pub(super) fn unfinished_replicas(left: &UnfinishedTask) -> Vec<ReplicaDetail> {
+pub(crate) fn unfinished_replicas(left: &UnfinishedTask) -> Vec<ReplicaDetail> {
     let replica = |node: PublicKey, state, no_result: Option<NoResult>| ReplicaDetail {
         attempt: Attempt(0),
         node,

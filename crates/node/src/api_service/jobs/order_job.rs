@@ -1,6 +1,7 @@
 //! Completes an order for a job, signs it with the key of this machine's owner, and submits it.
 
-use super::{ApiService, guests::GuestView, keyed_orders, private_jobs};
+use super::{keyed_orders, private_jobs};
+use crate::api_service::{ApiService, guests::GuestView};
 use api::{
     ApiError, Code, JobOrder, JobPaths, OrderedJob, Submission, TaskOrder, Totals, blobs_of,
     defaults,
@@ -24,7 +25,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn order_job(
+    pub(crate) async fn order_job(
         &self,
         order: JobOrder,
         guest: Option<&GuestView>,
@@ -92,7 +93,7 @@ impl ApiService {
         Ok(describe(&job, verify_reason, repeated))
     }
 
-    pub(super) async fn repeat_job(
+    pub(crate) async fn repeat_job(
         &self,
         job: JobId,
         guest: Option<&GuestView>,
@@ -131,7 +132,7 @@ impl ApiService {
         Ok(ordered)
     }
 
-    pub(super) async fn admit_and_log(
+    pub(crate) async fn admit_and_log(
         &self,
         submission: Submission,
         guest: Option<&GuestView>,
@@ -236,7 +237,7 @@ impl ApiService {
         Ok((job.concealed_by(table), verify_reason))
     }
 
-    pub(super) async fn input_sizes(
+    pub(crate) async fn input_sizes(
         &self,
         shared: &[(String, Cid)],
         tasks: &[TaskOrder],
@@ -246,7 +247,7 @@ impl ApiService {
 }
 
 /// The size of every file that the tasks read. `shared` are the inputs that all of them have.
-pub(super) async fn input_sizes_in(
+pub(crate) async fn input_sizes_in(
     store: &dyn Blobs,
     shared: &[(String, Cid)],
     tasks: &[TaskOrder],
@@ -282,7 +283,7 @@ fn describe(job: &Job, verify_reason: String, repeated: bool) -> OrderedJob {
     OrderedJob { job: id, tasks, verify, verify_reason, placement, expires, repeated, paths }
 }
 
-pub(super) fn random_nonce() -> Result<Digest, ApiError> {
+pub(crate) fn random_nonce() -> Result<Digest, ApiError> {
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(internal)?;
     Ok(Digest(nonce))

@@ -6,7 +6,7 @@ use work::{PlacementView, QueueView, TaskStatus, Work};
 
 /// The position of a live job in the queue, and the candidates for the first of these tasks that
 /// has not ended.
-pub(super) fn placing_of(
+pub(crate) fn placing_of(
     work: &Work,
     job: &JobId,
     mut tasks: impl Iterator<Item = TaskIndex>,

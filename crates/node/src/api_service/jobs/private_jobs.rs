@@ -1,6 +1,7 @@
 //! Answers the requests that only private jobs have, and hides these jobs from the holders of grants.
 
-use super::{ApiService, order_job::input_sizes_in};
+use super::order_job::input_sizes_in;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Blocks, Code, JobOrder, defaults,
     path::UPLOADS_PATH,
@@ -46,13 +47,13 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 /// No grant gives this right.
-pub(super) fn sees_private(caller: &Caller) -> bool {
+pub(crate) fn sees_private(caller: &Caller) -> bool {
     caller.check(Scope::Submit).is_ok()
 }
 
 impl ApiService {
     /// Gives an answer about a job, unless the job is private and the caller may not see such jobs.
-    pub(super) async fn if_visible<T>(
+    pub(crate) async fn if_visible<T>(
         &self,
         caller: Caller,
         job: JobId,
@@ -71,7 +72,7 @@ impl ApiService {
         answer.await
     }
 
-    pub(super) async fn block_of(
+    pub(crate) async fn block_of(
         &self,
         private: Option<&PrivateStore>,
         cid: Cid,
@@ -88,13 +89,13 @@ impl ApiService {
         })
     }
 
-    pub(super) async fn put_private(&self, upload: String, blocks: Blocks) -> Result<(), ApiError> {
+    pub(crate) async fn put_private(&self, upload: String, blocks: Blocks) -> Result<(), ApiError> {
         let (upload, _) = self.home().private.upload(&upload).await.map_err(blob_error)?;
         store_blobs(&*upload, blocks).await
     }
 
     /// `None` unless the order is private.
-    pub(super) async fn upload_of(
+    pub(crate) async fn upload_of(
         &self,
         order: &JobOrder,
     ) -> Result<Option<(Arc<BlockFile>, Digest)>, ApiError> {
@@ -111,7 +112,7 @@ impl ApiService {
     }
 
     /// The inputs must be in the upload. A program that is not there is a public one.
-    pub(super) async fn private_table(
+    pub(crate) async fn private_table(
         &self,
         order: &JobOrder,
         program: Cid,
@@ -136,7 +137,7 @@ impl ApiService {
         Ok((order.table(|cid| sizes[cid])?.with_private(Some(terms)), engine))
     }
 
-    pub(super) fn private_verification(
+    pub(crate) fn private_verification(
         &self,
         order: &JobOrder,
         submitter: &PublicKey,
@@ -152,7 +153,7 @@ impl ApiService {
     }
 }
 
-pub(super) async fn blocks_in(upload: Arc<BlockFile>) -> Result<Blocks, ApiError> {
+pub(crate) async fn blocks_in(upload: Arc<BlockFile>) -> Result<Blocks, ApiError> {
     let cids = upload.cids().await.map_err(blob_error)?;
     let read = move |cid| {
         let upload = upload.clone();

@@ -3,7 +3,8 @@
 //! An order has only the CID of its program, and the cluster keeps neither order nor table of a
 //! finished job. So each machine reads a job's table or receipt once, and remembers the name.
 
-use super::{ApiService, private_jobs::sees_private};
+use super::private_jobs::sees_private;
+use crate::api_service::ApiService;
 use api::{
     ApiError, JobProgram,
     request::{

@@ -1,9 +1,8 @@
 //! Answers API requests about jobs: from the state of `work` while they run, and from their
 //! receipts afterwards.
 
-use super::{
-    ApiService, finished_job, listed_tables::places_of, live_job, private_jobs::sees_private,
-};
+use super::{finished_job, listed_tables::places_of, live_job, private_jobs::sees_private};
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, CommandChange, JobDetail, JobEvents, JobSummary, TaskDetail, path,
     request::{
@@ -29,13 +28,13 @@ use work::{Input, Summary};
 
 const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
 
-pub(super) fn not_finished(job: &JobId) -> ApiError {
+pub(crate) fn not_finished(job: &JobId) -> ApiError {
     ApiError::new(Code::NotFinished, format!("{job} is not finished"))
         .next(format!("polity job get {job}"))
 }
 
 /// A job that this home knows.
-pub(super) enum FoundJob {
+pub(crate) enum FoundJob {
     Live,
     Finished(Box<Summary>),
 }
@@ -63,7 +62,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn find_job(&self, job: JobId) -> Result<FoundJob, ApiError> {
+    pub(crate) async fn find_job(&self, job: JobId) -> Result<FoundJob, ApiError> {
         if self.fleet.knows(&job) {
             return Err(ApiError::new(Code::Refused, format!("{job} is a command to devices"))
                 .next(format!("see it with: polity job describe {job}")));
@@ -87,7 +86,7 @@ impl ApiService {
         self.home().cluster.read(visible).await.map_err(unavailable)
     }
 
-    pub(super) async fn job_detail(
+    pub(crate) async fn job_detail(
         &self,
         job: JobId,
         from: TaskIndex,
@@ -213,7 +212,7 @@ impl ApiService {
         self.home().submit_input_with_timeout(input).await.map_err(unavailable)
     }
 
-    pub(super) async fn follow_job(&self, job: JobId) -> Result<JobEvents, ApiError> {
+    pub(crate) async fn follow_job(&self, job: JobId) -> Result<JobEvents, ApiError> {
         let job_events = self.home().job_events();
         job_events.restored().await;
         if let Some(events) = job_events.subscribe(&job) {
@@ -290,21 +289,21 @@ impl ApiService {
         }
     }
 
-    pub(super) async fn read_receipt(&self, summary: &Summary) -> Result<Receipt, ApiError> {
+    pub(crate) async fn read_receipt(&self, summary: &Summary) -> Result<Receipt, ApiError> {
         Receipt::decode(&self.receipt_file(summary).await?).map_err(internal)
     }
 
-    pub(super) async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {
+    pub(crate) async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {
         let private = self.home().private_store(summary.job).await?;
         self.read_file(private.as_deref(), summary.receipt, RECEIPT_BYTES).await
     }
 
-    pub(super) async fn table(&self, job: JobId, cid: Cid) -> Result<TaskTable, ApiError> {
+    pub(crate) async fn table(&self, job: JobId, cid: Cid) -> Result<TaskTable, ApiError> {
         let private = self.home().private_store(job).await?;
         TaskTable::decode(&self.block_of(private.as_deref(), cid).await?).map_err(internal)
     }
 
-    pub(super) async fn read_file(
+    pub(crate) async fn read_file(
         &self,
         private: Option<&PrivateStore>,
         root: Cid,
@@ -334,10 +333,10 @@ pub(crate) fn summaries(work: &work::Work, now: protocol::Time) -> Vec<JobSummar
     all
 }
 
-pub(super) fn listed_tasks(from: TaskIndex, tasks: u32) -> impl Iterator<Item = TaskIndex> + Clone {
+pub(crate) fn listed_tasks(from: TaskIndex, tasks: u32) -> impl Iterator<Item = TaskIndex> + Clone {
     (from.0..tasks).take(path::TASKS).map(TaskIndex)
 }
 
-pub(super) fn task_name(tables: &JobTables<'_>, task: TaskIndex) -> String {
+pub(crate) fn task_name(tables: &JobTables<'_>, task: TaskIndex) -> String {
     tables.name(task).map(Cow::into_owned).unwrap_or_default()
 }

@@ -1,10 +1,10 @@
 //! Lists what the tasks of a job printed and wrote.
 
 use super::{
-    ApiService,
-    jobs::{FoundJob, listed_tasks, task_name},
     listed_tables::places_of,
+    requests::{FoundJob, listed_tasks, task_name},
 };
+use crate::api_service::ApiService;
 use api::{
     ApiError, TaskResult, path,
     request::list::{FindResults, ListResults},

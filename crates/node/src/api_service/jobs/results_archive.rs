@@ -1,9 +1,7 @@
 //! Sends the results and the receipt of a finished job as one tar file, block by block.
 
-use super::{
-    ApiService,
-    jobs::{FoundJob, not_finished},
-};
+use super::requests::{FoundJob, not_finished};
+use crate::api_service::ApiService;
 use api::{ApiError, ArchiveBytes};
 use bytes::Bytes;
 use client::{
@@ -32,7 +30,7 @@ struct ResultsArchive {
     finished: Time,
 }
 
-pub(super) async fn open(service: Arc<ApiService>, job: JobId) -> Result<ArchiveBytes, ApiError> {
+pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<ArchiveBytes, ApiError> {
     let FoundJob::Finished(summary) = service.find_job(job).await? else {
         return Err(not_finished(&job));
     };

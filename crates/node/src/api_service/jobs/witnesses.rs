@@ -1,7 +1,6 @@
 //! Answers the requests of `polity witness`.
 
-use super::ApiService;
-use crate::rerun::MAX_SOURCES;
+use crate::{api_service::ApiService, rerun::MAX_SOURCES};
 use api::{
     ApiError, Code,
     request::list::{DisputeResult, ProveValidators},

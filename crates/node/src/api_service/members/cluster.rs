@@ -1,6 +1,6 @@
 //! Answers API requests about the owner's cluster.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, BackupBytes, ClusterChange, ClusterInfo, Code, MemberInfo, NodeLoad, Quota,
     QuotaInfo, Reservation,
@@ -143,7 +143,7 @@ impl ApiService {
     }
 
     /// Waits for a node that has left the network to leave the cluster. Returns `false` on timeout.
-    pub(super) async fn wait_for_departure(&self, node: PublicKey) -> bool {
+    pub(crate) async fn wait_for_departure(&self, node: PublicKey) -> bool {
         let cluster = &self.home().cluster;
         let is_gone = || cluster.status().members.iter().all(|member| member.node != node);
         let mut applied = cluster.watch_applied();
@@ -173,7 +173,7 @@ impl ApiService {
     }
 
     /// Creates a backup: the signed head, then both states in pieces that share their memory.
-    pub(super) async fn create_backup(&self) -> Result<BackupBytes, ApiError> {
+    pub(crate) async fn create_backup(&self) -> Result<BackupBytes, ApiError> {
         let jobs = |work: &work::Work| work.jobs().count();
         let (image, jobs) = self.home().cluster.snapshot(jobs).await.map_err(cluster_refusal)?;
         let (key, network) = (self.home().key.clone(), self.home().chain.network());

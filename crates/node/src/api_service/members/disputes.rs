@@ -1,6 +1,6 @@
 //! Lists disputes, evidence and sanctions from the ledger.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, LostRight, SanctionInfo, path,
     request::list::{ListDisputes, ListEvidence, ListSanctions},
@@ -10,19 +10,19 @@ use ledger::{DisputeRecord, DisputeStatus, Ledger};
 use node_core::RoutesTo;
 use protocol::{Certificate, OutcomeDigest, dispute_id};
 
-pub(super) fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
+pub(crate) fn owner_name(ledger: &Ledger, owner: &PublicKey) -> String {
     ledger.roster().owner(owner).map(|record| record.name.clone()).unwrap_or_default()
 }
 
 /// The rights that an owner has lost for now through its own sanctions.
-pub(super) fn lost_rights(ledger: &Ledger, owner: &PublicKey) -> Vec<LostRight> {
+pub(crate) fn lost_rights(ledger: &Ledger, owner: &PublicKey) -> Vec<LostRight> {
     let theirs = |s: &&protocol::Sanction| s.owner == *owner && s.released.is_none();
     let lost_rights = |s: &protocol::Sanction| LostRight { right: s.right, until: s.until };
     ledger.sanctions().iter().filter(theirs).map(lost_rights).collect()
 }
 
 /// The state of a dispute.
-pub(super) fn state_of(ledger: &Ledger, record: &DisputeRecord) -> DisputeState {
+pub(crate) fn state_of(ledger: &Ledger, record: &DisputeRecord) -> DisputeState {
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     match record.status {
         DisputeStatus::Open => DisputeState::Open {

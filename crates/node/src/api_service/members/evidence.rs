@@ -1,6 +1,6 @@
 //! Builds evidence files from disputes and accusations on the chain.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{ApiError, Code, evidence_id, request::list::GetEvidence};
 use bytes::Bytes;
 use futures::FutureExt;

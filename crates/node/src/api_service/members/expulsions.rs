@@ -1,6 +1,6 @@
 //! Votes to expel an owner with the key of this node.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{ApiError, Code, ExpulsionInfo, NamedOwner, request::list::ExpelOwner};
 use futures::FutureExt;
 use identity::{PublicKey, Signed};
@@ -44,7 +44,7 @@ impl ApiService {
 }
 
 /// The expulsions that have votes, but too few.
-pub(super) fn pending(ledger: &Ledger) -> Vec<ExpulsionInfo> {
+pub(crate) fn pending(ledger: &Ledger) -> Vec<ExpulsionInfo> {
     let is_pending = |owner: &PublicKey| {
         !ledger.roster().is_expelled(owner) && !ledger.votes_to_expel(owner).is_empty()
     };

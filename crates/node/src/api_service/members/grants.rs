@@ -1,6 +1,6 @@
 //! Lists and checks grants, and checks their tokens.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, GrantInfo, GrantStatus, GrantToken,
     request::{
@@ -23,7 +23,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn kept_grants(&self) -> Result<Vec<GrantChain>, ApiError> {
+    pub(crate) fn kept_grants(&self) -> Result<Vec<GrantChain>, ApiError> {
         block_in_place(|| self.context.data.grants()).map_err(internal)
     }
 
@@ -80,7 +80,7 @@ impl ApiService {
 
     /// The rights that a token gives on this node: those of its grant, if that comes from the node's
     /// owner and holds now.
-    pub(super) fn caller_of(&self, GrantToken(proof): &GrantToken) -> Result<Caller, ApiError> {
+    pub(crate) fn caller_of(&self, GrantToken(proof): &GrantToken) -> Result<Caller, ApiError> {
         let (network, chain) = (self.home().chain.network(), &proof.payload.chain);
         let digest = Digest::plain(&canonical::encode(proof));
         let is_new = !lock(&self.verified_tokens).contains(&digest);
@@ -117,13 +117,13 @@ impl ApiService {
             return Err(refuse(Refusal::NotTheHolder(proof.by)));
         }
         if ledger.roster().owner_of(&self.me()) != Some(owner) {
-            return Err(refuse("its grant comes from another owner than this node's"));
+            return Err(refuse("its grant was not given by this node's owner"));
         }
         Ok(holder)
     }
 
     /// Checks a token again at each block, at each revocation on this node, and at its expiry.
-    pub(super) async fn token_ended(&self, GrantToken(proof): GrantToken) -> ApiError {
+    pub(crate) async fn token_ended(&self, GrantToken(proof): GrantToken) -> ApiError {
         let mut head = self.home().chain.head();
         let mut revocations = self.context.watch_revocations();
         let expiry = proof.payload.chain.last().payload.until.after_ms(1);
@@ -144,6 +144,6 @@ impl ApiService {
 }
 
 fn refuse(reason: impl std::fmt::Display) -> ApiError {
-    ApiError::new(Code::Unauthorized, format!("the token does not hold: {reason}"))
+    ApiError::new(Code::Unauthorized, format!("the token is not valid: {reason}"))
         .next("accept another grant with --api, or ask the owner of this node for a new one")
 }

@@ -1,6 +1,6 @@
 //! Creates the lines with which other machines join, and lists and withdraws them.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, InvitationInfo, InvitationState, JoinLine, KnownPeer,
     request::list::{Invite, ListInvitations, WithdrawInvitation},
@@ -14,7 +14,7 @@ use node_core::{
     errors::{internal, refused},
     join,
 };
-use protocol::{Distinct, Invitation, InvitationKind, Tx, Withdrawal};
+use protocol::{DAY_MS, Distinct, Invitation, InvitationKind, Tx, Withdrawal};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on_sync(|api, Invite { kind, lifetime_ms }, _| api.create_invitation(kind, lifetime_ms));
@@ -34,8 +34,7 @@ impl ApiService {
         if is_background_polity
             && (kind == InvitationKind::Owner || self.context.network.addresses().is_empty())
         {
-            let message = "nobody can join the polity of the node in the background: it is this \
-                           machine's alone, and listens nowhere";
+            let message = "nobody can join the background node's network: it is private to this machine, and has no open port";
             return Err(ApiError::new(Code::Refused, message)
                 .next("found one with others, see: polity found --help"));
         }
@@ -143,7 +142,7 @@ fn state_of(invitation: &Signed<Invitation>, ledger: &Ledger) -> InvitationState
 fn lifetime_too_long(longest_ms: u64) -> ApiError {
     // Rounded down, so that the suggested lifetime is accepted.
     let (number, unit, short) = match longest_ms {
-        86_400_000.. => (longest_ms / 86_400_000, "day", "d"),
+        DAY_MS.. => (longest_ms / DAY_MS, "day", "d"),
         3_600_000.. => (longest_ms / 3_600_000, "hour", "h"),
         _ => (longest_ms, "ms", "ms"),
     };

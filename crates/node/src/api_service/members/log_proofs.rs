@@ -1,6 +1,6 @@
 //! Proves a range of the cluster's log: collects the statements of the voters, and gives this node's.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use anyhow::{Context, ensure};
 use api::{ApiError, Code, request::list::ProveLog};
 use bytes::Bytes;

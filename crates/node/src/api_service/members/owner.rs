@@ -1,6 +1,6 @@
 //! What an owner says on the ledger about its keys, its nodes and other owners.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, OwnerKeysInfo,
     request::list::{ChangeKey, EndorseOwner, GetOwnerKeys, RemoveNode},
@@ -11,7 +11,7 @@ use ledger::Ledger;
 use node_core::RoutesTo;
 use protocol::{Endorsement, KeyChange, Removal, Tx};
 
-pub(super) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
+pub(crate) fn keys_of(ledger: &Ledger, owner: PublicKey) -> OwnerKeysInfo {
     let recovery_keys = ledger.recovery_keys(&owner).to_vec();
     OwnerKeysInfo { owner, present_key: ledger.present_key(&owner), recovery_keys }
 }
@@ -58,7 +58,7 @@ impl ApiService {
         }
         let ledger = self.home().chain.ledger();
         if ledger.roster().node(&node).or(ledger.roster().removed_node(&node)).is_none() {
-            return Err(super::not_admitted(&node));
+            return Err(crate::api_service::not_admitted(&node));
         }
         let tx = Tx::Remove(Signed::new(Removal { node }, network, &key));
         let is_removed = |ledger: &Ledger| ledger.roster().removed_node(&node).is_some();

@@ -1,6 +1,6 @@
 //! Proposes recoveries of the ledger and agrees to them, unless the ledger can go on without one.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, RecoveryInfo,
     request::list::{AgreeToRecovery, ListRecoveries, ProposeRecovery},
@@ -27,7 +27,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 impl ApiService {
     /// The connected validators that lack the last block although it is that of a recovery, with the
     /// number of blocks that each lacks. That block is not in transit: it waits for their owners.
-    pub(super) fn validators_yet_to_agree(&self) -> BTreeMap<PublicKey, u64> {
+    pub(crate) fn validators_yet_to_agree(&self) -> BTreeMap<PublicKey, u64> {
         if self.home().chain.ledger().tip().recovery_id().is_none() {
             return BTreeMap::new();
         }

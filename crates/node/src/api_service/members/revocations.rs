@@ -1,6 +1,6 @@
 //! Takes revocations of grants, from the owner and within a quota from holders.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code,
     request::list::{EndGrant, RevokeGrant},
@@ -11,14 +11,13 @@ use identity::{Digest, PublicKey, Signed};
 use ledger::{Ledger, Refusal};
 use node_core::{RoutesTo, errors::refused, grant_has_ended};
 use protocol::{
-    Time, Tx,
+    DAY_MS, Time, Tx,
     fleet::{FleetTx, Grant, Permission, Revocation},
 };
 use std::{collections::BTreeMap, sync::Mutex};
 
 /// Revocations that the holders below one grant of the owner can send in a day.
 const DAILY_REVOCATIONS: u32 = 64;
-const DAY_MS: u64 = 86_400_000;
 
 /// For each grant of the owner, when its day began and the revocations since.
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! Lists the validators, and votes for others with the key of this node.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Code, NextValidators, ValidatorInfo, ValidatorProposal, ValidatorsInfo,
     request::list::{ElectValidators, GetValidators},
@@ -65,7 +65,7 @@ impl ApiService {
         }
         // The ledger waits for nodes that it does not know, because their admission may be under way.
         if let Some(node) = change.add.iter().find(|node| ledger.roster().node(node).is_none()) {
-            return Err(super::not_admitted(node));
+            return Err(crate::api_service::not_admitted(node));
         }
         let after = change.apply(ledger.validators());
         let after = after.map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
@@ -99,7 +99,7 @@ impl ApiService {
     }
 
     /// Refuses new validators of which too few would be there to make a block.
-    pub(super) fn check_quorum_of(&self, after: &[PublicKey]) -> Result<(), ApiError> {
+    pub(crate) fn check_quorum_of(&self, after: &[PublicKey]) -> Result<(), ApiError> {
         let refused = |reason: String| ApiError::new(Code::Refused, reason);
         let connected = self.connected_nodes();
         let away: Vec<_> = after.iter().filter(|node| !connected.contains(node)).collect();

@@ -1,6 +1,6 @@
 //! Answers requests about the blocks and transactions of the ledger.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{
     ApiError, BlockSummary, Code, FinalBlock, PlacedTx,
     request::list::{GetFinalBlock, GetHead, GetTx, ListBlocks},
@@ -63,7 +63,7 @@ impl ApiService {
     }
 
     /// The error for something that is in none of the blocks that this node has kept.
-    pub(super) fn pruned(&self, what: &str) -> ApiError {
+    pub(crate) fn pruned(&self, what: &str) -> ApiError {
         let first = self.home().chain.first_block();
         let message =
             format!("this node keeps the blocks from {first} on, and does not have {what}");

@@ -1,7 +1,9 @@
 //! Answers the requests that only a live view sends: news of changes, and tokens for readers.
 
-use super::{ApiService, order_job::random_nonce};
-use crate::changes::{of_watch, paced};
+use crate::{
+    api_service::{ApiService, jobs::order_job::random_nonce},
+    changes::{of_watch, paced},
+};
 use api::{
     ApiError, ChangeEvents, Code, GrantToken, ReadOnlyToken, Topic,
     request::list::{GetSimulation, GrantReading, SetFaults},
@@ -9,9 +11,12 @@ use api::{
 use futures::StreamExt;
 use identity::{SecretKey, Signed};
 use node_core::{RoutesTo, errors::internal};
-use protocol::fleet::{Grant, GrantChain, HolderProof, Labels, Permission};
+use protocol::{
+    DAY_MS,
+    fleet::{Grant, GrantChain, HolderProof, Labels, Permission},
+};
 
-const READING_MS: u64 = 7 * 86_400_000;
+const READING_MS: u64 = 7 * DAY_MS;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on_sync(|api, GrantReading {}, _| api.grant_reading());
@@ -22,7 +27,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) fn follow_changes(&self) -> ChangeEvents {
+    pub(crate) fn follow_changes(&self) -> ChangeEvents {
         paced(vec![
             of_watch(self.home().chain.head(), Topic::Ledger),
             of_watch(self.context.restrictions.watch(), Topic::Peers),

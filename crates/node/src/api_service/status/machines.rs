@@ -1,6 +1,9 @@
 //! Tells what one node is doing: its tasks, its memory and its history.
 
-use super::{ApiService, listed_tables::places_of, private_jobs::sees_private};
+use crate::api_service::{
+    ApiService,
+    jobs::{listed_tables::places_of, private_jobs::sees_private},
+};
 use api::{
     ApiError, Code, NodeTask, NodeUsage, path,
     request::list::{GetNodeUsage, ListNodeTasks},

@@ -1,6 +1,10 @@
 //! Reports the status of this node, and the other nodes that it knows.
 
-use super::{ApiService, disputes, owner, reach};
+use super::reach;
+use crate::api_service::{
+    ApiService,
+    members::{disputes, owner},
+};
 use api::{
     NodeInfo, Status, Totals,
     request::list::{GetLoadHistory, GetMetrics, GetStatus, ListNodes},
@@ -26,7 +30,7 @@ impl ApiService {
         self.current_status(totals)
     }
 
-    pub(super) fn current_status(&self, totals: Totals) -> Status {
+    pub(crate) fn current_status(&self, totals: Totals) -> Status {
         let ledger = self.home().chain.ledger();
         let roster = ledger.roster();
         let genesis = self.home().chain.genesis();

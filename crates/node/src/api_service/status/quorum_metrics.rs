@@ -1,12 +1,12 @@
 //! The metrics of the two quorums that a node depends on: the validators, and its cluster.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::Totals;
 use node_core::metrics::MetricsText;
 use protocol::Certificate;
 
 impl ApiService {
-    pub(super) fn quorum_metrics(&self) -> String {
+    pub(crate) fn quorum_metrics(&self) -> String {
         let mut text = MetricsText::default();
         self.write_validator_metrics(&mut text);
         // A cluster worker knows the leader only while it follows the log.

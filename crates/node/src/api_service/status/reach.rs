@@ -1,6 +1,6 @@
 //! How this node reaches others, and others reach it.
 
-use super::ApiService;
+use crate::api_service::ApiService;
 use api::{ApiError, LinkInfo, Reach, Reachability, request::list::MeasureLink};
 use futures::FutureExt;
 use identity::PublicKey;
@@ -35,7 +35,7 @@ impl ApiService {
 }
 
 /// How this node reaches a connected peer, and over which relay.
-pub(super) fn of_peer(network: &Network, peer: &PublicKey) -> (Option<Reach>, Option<PublicKey>) {
+pub(crate) fn of_peer(network: &Network, peer: &PublicKey) -> (Option<Reach>, Option<PublicKey>) {
     match network.reach(peer) {
         None => (None, None),
         Some(network::Reach::Direct) => (Some(Reach::Direct), None),
@@ -44,7 +44,7 @@ pub(super) fn of_peer(network: &Network, peer: &PublicKey) -> (Option<Reach>, Op
     }
 }
 
-pub(super) fn of_this_node(network: &Network) -> Reachability {
+pub(crate) fn of_this_node(network: &Network) -> Reachability {
     let network::Reachability { behind, relays, refused, mapped } = network.reachability();
     Reachability {
         router: behind.map(|ip| ip.to_string()),

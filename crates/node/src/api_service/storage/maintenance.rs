@@ -26,7 +26,7 @@ const MAX_BLOCKS: usize = 100_000_000;
 const PROGRESS_QUEUE: usize = 16;
 
 /// Starts an operation, which runs for as long as the client reads the stream.
-pub(super) fn start(maintenance: Maintenance, task: MaintenanceTask) -> MaintenanceEvents {
+pub(crate) fn start(maintenance: Maintenance, task: MaintenanceTask) -> MaintenanceEvents {
     let (sender, updates) = mpsc::channel(PROGRESS_QUEUE);
     let task = run(maintenance, task, ProgressSender(sender)).map_ok(Progress::Done);
     with_progress(task.boxed(), updates).boxed()
@@ -220,7 +220,7 @@ async fn protect(
     })
 }
 
-pub(super) fn erasure_error(error: erasure::Error) -> ApiError {
+pub(crate) fn erasure_error(error: erasure::Error) -> ApiError {
     match error {
         erasure::Error::Store(error) => blob_error(error),
         erasure::Error::Unknown(_) => ApiError::new(Code::NotFound, error.to_string()),

@@ -1,6 +1,7 @@
 //! Answers API requests about the object store.
 
-use super::{ApiService, maintenance::erasure_error};
+use super::maintenance::erasure_error;
+use crate::api_service::ApiService;
 use api::{
     ApiError, Blocks, Code, HolderInfo, PinInfo, PinMode, ProtectedObjectInfo, Received,
     StoreStats, path,
@@ -45,7 +46,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 }
 
 impl ApiService {
-    pub(super) async fn put_blocks(&self, blocks: Blocks) -> Result<Received, ApiError> {
+    pub(crate) async fn put_blocks(&self, blocks: Blocks) -> Result<Received, ApiError> {
         let mut received = Received::default();
         let store = &self.home().store;
         let hold = &std::sync::OnceLock::new();
@@ -70,7 +71,7 @@ impl ApiService {
         Ok(received)
     }
 
-    pub(super) async fn fetch_block(&self, cid: Cid) -> Result<Bytes, ApiError> {
+    pub(crate) async fn fetch_block(&self, cid: Cid) -> Result<Bytes, ApiError> {
         self.home().wait_for_outputs(&[cid]).await.map_err(blob_error)?;
         let block = self.fetch_first_block(&[cid]).await?;
         self.home().count_read(cid, block.len() as u64);
@@ -210,7 +211,7 @@ impl ApiService {
 }
 
 /// Groups blocks into batches that are written together.
-pub(super) fn batches(
+pub(crate) fn batches(
     blocks: Blocks,
 ) -> impl stream::Stream<Item = Result<Vec<(Cid, Bytes)>, ApiError>> + Send {
     stream::unfold(Some(blocks), |blocks| async move {
@@ -242,7 +243,7 @@ fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
         .next("try again when more nodes are connected: polity node list")
 }
 
-pub(super) fn parse_label(label: String) -> Result<Label, ApiError> {
+pub(crate) fn parse_label(label: String) -> Result<Label, ApiError> {
     label
         .try_into()
         .map_err(|error: storage::Error| ApiError::new(Code::Malformed, error.to_string()))

@@ -1,7 +1,7 @@
 //! Tests of audits.
 
 use super::fixture::{TASK, World, lie};
-use crate::api_service::witnesses::confirm;
+use crate::api_service::jobs::witnesses::confirm;
 use protocol::{Dispute, Tx};
 
 #[tokio::test]

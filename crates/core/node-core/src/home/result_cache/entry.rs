@@ -99,7 +99,8 @@ impl Row {
 /// The entries for the successful tasks of a valid receipt, which is stored in `file`.
 pub(crate) fn entries_of(receipt: &Receipt, report: &Report, file: Cid) -> Vec<CacheEntry> {
     let body = &receipt.body;
-    let (job, tables) = (&body.order.payload, body.tables());
+    let job = &body.order.payload;
+    let tables = body.tables();
     if !job.kind.is_reusable() {
         return Vec::new();
     }

@@ -55,17 +55,17 @@ impl Home {
             .collect();
         let judgements =
             self.cluster.read_local(|work| work.judgements().cloned()).0.unwrap_or_default();
-        let is_excluded = |node| judgements.get(&node).is_some_and(|it| it.level.is_excluded());
+        let is_excluded =
+            |node| judgements.get(&node).is_some_and(|judgement| judgement.level.is_excluded());
         let is_valid = |entry: &CacheEntry, row: &Row| {
-            let (job, task) = (entry.job, row.task);
+            let job = entry.job;
+            let task = row.task;
             let disputed = ledger.dispute(&job, task).is_some_and(|dispute| dispute.is_open());
             // All executors of a task claimed the outcome in the receipt. If one was refuted, so is
             // that outcome.
             let is_refuted = entry.executors(row).any(|node| refuted.contains(&(job, task, node)));
-            !live.contains(&job)
-                && !disputed
-                && !is_refuted
-                && !entry.executors(row).all(is_excluded)
+            let is_settled = !live.contains(&job) && !disputed;
+            is_settled && !is_refuted && !entry.executors(row).all(is_excluded)
         };
         self.known.find(keys, &self.store, is_valid).await.map_err(|failed| match failed {
             LookupError::Log(error) => {
@@ -135,7 +135,8 @@ async fn available_rows(
     }
     let files = rows.iter().flat_map(|(_, row)| row.files.iter().copied()).collect();
     let present_files = complete_files(blobs, files).await?;
-    let (job, verification) = (entry.job, entry.verification);
+    let job = entry.job;
+    let verification = entry.verification;
     let known = |(at, row): (u32, &Row)| {
         let (height, time) = entry.block(row)?;
         let known = KnownTask { job, task: row.task, verification, height, time };

@@ -86,7 +86,8 @@ impl ResultCache {
     }
 
     pub fn new(log: Arc<dyn Log>, config: Config) -> Self {
-        let (index, writes_in_progress) = (OnceCell::new(), Arc::default());
+        let index = OnceCell::new();
+        let writes_in_progress = Arc::default();
         let [append_permit, import_permit] = [Semaphore::new(1), Semaphore::new(1)];
         Self { log, config, index, writes_in_progress, append_permit, import_permit }
     }
@@ -158,7 +159,8 @@ impl ResultCache {
     /// If the journal fails.
     pub(crate) async fn objects(&self) -> Result<BTreeSet<Cid>, LogError> {
         let all = self.log.range();
-        let (mut objects, mut next) = (BTreeSet::new(), all.start);
+        let mut objects = BTreeSet::new();
+        let mut next = all.start;
         while next < all.end {
             let end = all.end.min(next + ENTRIES_PER_READ);
             for entry in self.read(next..end).await?.into_values() {

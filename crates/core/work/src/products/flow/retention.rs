@@ -3,7 +3,7 @@
 use super::{Flow, FlowRefusal, Segment, progress::require, readers::step_number};
 use objects::Cid;
 use protocol::{
-    Time,
+    DAY_MS, Time,
     flow::{DEPTH, Span, producer_of},
 };
 
@@ -17,7 +17,7 @@ const MAX_SEGMENTS: usize = 65_536;
 /// The minimum and maximum number of closed orders that a flow keeps.
 const CLOSED_ORDERS: (usize, usize) = (64, 16_384);
 /// How long a trial can keep its stage's streams beyond their retention period.
-const TRIAL_GRACE_MS: u64 = 86_400_000;
+const TRIAL_GRACE_MS: u64 = DAY_MS;
 
 impl Flow {
     /// Whether the oldest recent batches of a stream will not be taken back, and fill a segment.

@@ -2,11 +2,11 @@
 
 use crate::Work;
 use identity::Digest;
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use serde::{Deserialize, Serialize};
 
 /// A count outlives its licence by a week, so that a wrong clock does not refill the licence.
-const COUNT_RETENTION_MS: u64 = 7 * 86_400_000;
+const COUNT_RETENTION_MS: u64 = 7 * DAY_MS;
 
 /// Changes a count, unless another machine has changed it first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
