@@ -1,10 +1,10 @@
 //! The defaults of a job. The command line and the node share these rules.
 
 use identity::Digest;
-use protocol::{Distinct, Placement, Verification};
+use protocol::{DAY_MS, Distinct, Placement, Verification};
 
 /// How long a job may take, in milliseconds.
-pub const LIFETIME_MS: u64 = 24 * 3_600_000;
+pub const LIFETIME_MS: u64 = DAY_MS;
 /// How its executors are drawn.
 pub const PLACEMENT: Placement = Placement::Fast;
 
@@ -45,7 +45,7 @@ pub fn verification(
             Ok((of(3, 3), "3of3 (3 replicas, 1 owner: shows determinism, not honesty)".to_string()))
         }
         None if parties >= 3 => Ok((of(2, 3), format!("2of3 ({have})"))),
-        None if parties == 2 => Ok((of(2, 2), format!("2of2, the best there is ({have})"))),
+        None if parties == 2 => Ok((of(2, 2), format!("2of2, the best available ({have})"))),
         None => Ok((Verification::SINGLE, format!("single, compared with nothing ({have})"))),
     }
 }

@@ -1,5 +1,6 @@
 //! Reads sizes, durations and counts as people type them: `64 MiB`, `1.5G`, `1h30m`, `90 min`.
 
+use protocol::DAY_MS;
 use std::time::Duration;
 
 /// The maximum number of digits after the decimal point.
@@ -68,7 +69,7 @@ fn unit_ms(unit: &str) -> Option<u64> {
         "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
         "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
         "h" | "hr" | "hrs" | "hour" | "hours" => 3_600_000,
-        "d" | "day" | "days" => 86_400_000,
+        "d" | "day" | "days" => DAY_MS,
         "w" | "week" | "weeks" => 604_800_000,
         _ => return None,
     })

@@ -3,7 +3,7 @@
 pub use crate::quantity::{count_arg, parse_count, parse_duration, parse_ms, parse_size, size_arg};
 pub use crate::typos::closest;
 
-use protocol::{NotAgreed, Time};
+use protocol::{DAY_MS, NotAgreed, Time};
 use std::{borrow::Cow, path::Path, time::Duration};
 
 /// Columns of a terminal of usual width. A browser wraps lines itself.
@@ -16,7 +16,7 @@ pub fn as_ms(duration: Duration) -> u64 {
 /// Formats a duration so that [`parse_duration`] can read it.
 pub fn duration_arg(duration: Duration) -> String {
     let ms = as_ms(duration);
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let units = [(DAY_MS, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     match units.into_iter().find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms)) {
         Some((unit_ms, unit)) => format!("{}{unit}", ms / unit_ms),
         None => format!("{ms}ms"),
@@ -64,7 +64,7 @@ pub fn format_duration(duration: Duration) -> String {
         ms @ 1_000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),
         ms @ 120_000..7_200_000 => format!("{} min", ms / 60_000),
         ms @ 7_200_000..172_800_000 => format!("{} h", ms / 3_600_000),
-        ms => format!("{} days", ms / 86_400_000),
+        ms => format!("{} days", ms / DAY_MS),
     }
 }
 

@@ -1,6 +1,8 @@
 //! The limits of messages, documents, lists and tasks, the same on every node. Names say whether a
 //! limit is in bytes or milliseconds. Everything else is a count.
 
+use crate::DAY_MS;
+
 /// A block of content on the wire and in the store.
 pub const BLOB_BYTES: usize = 4 << 20;
 /// A program.
@@ -36,7 +38,7 @@ pub const TASK_MEMORY_BYTES: u64 = 4 << 30;
 /// Output that a job may allow each task: files and printed text together.
 pub const TASK_OUTPUT_BYTES: u64 = 1 << 30;
 /// Wall time that a job may allow each task: a day.
-pub const TASK_WALL_MS: u64 = 86_400_000;
+pub const TASK_WALL_MS: u64 = DAY_MS;
 /// Additions to a standing order ([`crate::Addition`]).
 pub const ADDITIONS: usize = 100_000;
 /// The tables of all additions to a standing order together. They are in its receipt.

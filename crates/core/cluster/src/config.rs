@@ -2,11 +2,12 @@
 
 use crate::{Error, MEMBERS, record::MAX_INPUT_BYTES, voters::VoterPolicy};
 use openraft::SnapshotPolicy;
+use protocol::DAY_MS;
 use serde::{Deserialize, Serialize};
 
 /// Longest time for sending a snapshot to a member, in milliseconds.
 const SNAPSHOT_MS: u64 = 120_000;
-pub(crate) const MAX_FOLLOW_MS: u64 = 86_400_000;
+pub(crate) const MAX_FOLLOW_MS: u64 = DAY_MS;
 
 /// Sizes, queues and timeouts. Members of one cluster may have different settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

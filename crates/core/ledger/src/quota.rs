@@ -5,14 +5,13 @@
 
 use crate::{Ledger, Refusal};
 use identity::{Digest, PublicKey};
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use std::fmt;
 
 /// The first rules with quotas, and under which sanctions and limits count by party.
 pub(crate) const PARTY_RULES: u32 = 8;
 
 const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
 const WEEK_MS: u64 = 7 * DAY_MS;
 const YEAR_MS: u64 = 365 * DAY_MS;
 

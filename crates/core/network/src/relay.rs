@@ -6,6 +6,7 @@
 
 use crate::gate::Gate;
 use libp2p::{Multiaddr, PeerId, relay};
+use protocol::DAY_MS;
 use serde::{Deserialize, Serialize};
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
@@ -56,7 +57,7 @@ impl Default for RelayConfig {
             max_connections: 16_384,
             max_connections_per_member: 1_024,
             max_connection_bytes: 256 << 30,
-            max_connection_ms: 24 * 3_600_000,
+            max_connection_ms: DAY_MS,
         }
     }
 }

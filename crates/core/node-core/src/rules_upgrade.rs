@@ -12,7 +12,9 @@ use crate::{
 use anyhow::{Context, bail};
 use disk::{Disk, RealDisk};
 use identity::{PublicKey, SecretKey, Signed, canonical};
-use protocol::{Certificate, Distinct, RULES, RulesAdoption, RulesVote, Time, Tx, port::Clock};
+use protocol::{
+    Certificate, DAY_MS, Distinct, RULES, RulesAdoption, RulesVote, Time, Tx, port::Clock,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +24,7 @@ use std::{
 };
 
 /// How long an outdated node holds the others up after its last answer.
-const SILENCE_MS: u64 = 86_400_000;
+const SILENCE_MS: u64 = DAY_MS;
 /// How long this process listens to its peers before it votes.
 const SETTLE_MS: u64 = 60_000;
 /// Pause between two checks of the votes.

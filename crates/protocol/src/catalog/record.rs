@@ -1,7 +1,7 @@
 //! The signed records of which the catalog consists.
 
 use super::{Name, Version};
-use crate::{Error, Time, is_printable, limits, printable};
+use crate::{DAY_MS, Error, Time, is_printable, limits, printable};
 use identity::{PublicKey, Sign};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 /// By how much the clock of a writer may be ahead.
 pub const CLOCK_DRIFT_MS: u64 = 600_000;
 /// How long replicas keep a deletion.
-pub const DELETION_KEPT_MS: u64 = 90 * 86_400_000;
+pub const DELETION_KEPT_MS: u64 = 90 * DAY_MS;
 
 /// Orders the records of a name. It is a hybrid logical clock: the writer's time in microseconds,
 /// or one more than the last number of the writer or of the name, whichever is highest.

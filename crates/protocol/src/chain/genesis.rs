@@ -1,6 +1,6 @@
 //! The genesis document, which founds a network and fixes everything that its consensus depends on.
 
-use crate::{CHECKPOINT_BLOCKS, Error, Limits, RULES, Time, limits};
+use crate::{CHECKPOINT_BLOCKS, DAY_MS, Error, Limits, RULES, Time, limits};
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -143,10 +143,10 @@ impl Default for Params {
             leader_timeout_ms: 400,
             heartbeat_ms: 60_000,
             clock_drift_ms: 10_000,
-            job_lifetime_ms: 7 * 86_400_000,
-            invitation_lifetime_ms: 7 * 86_400_000,
+            job_lifetime_ms: 7 * DAY_MS,
+            invitation_lifetime_ms: 7 * DAY_MS,
             draw_age_blocks: 100_000,
-            sanctions_ms: vec![3_600_000, 86_400_000, 30 * 86_400_000],
+            sanctions_ms: vec![3_600_000, DAY_MS, 30 * DAY_MS],
             audit_per_mille: 20,
             auditors: 2,
             verdict_ms: 1_800_000,
@@ -246,7 +246,10 @@ impl Genesis {
         let mut nodes = BTreeSet::new();
         for pair in self.founders.windows(2) {
             if pair[0].by >= pair[1].by {
-                return wrong(format!("owner {} founds twice, or out of order", pair[1].by));
+                return wrong(format!(
+                    "owner {} is listed twice as a founder, or out of order",
+                    pair[1].by
+                ));
             }
         }
         for founder in &self.founders {

@@ -1,7 +1,7 @@
 //! A flow as its owner describes it.
 
 use super::{Format, SinkAddress, SourceAddress};
-use crate::{Limits, NodeRequirements, Verification, accounts::Amount};
+use crate::{DAY_MS, Limits, NodeRequirements, Verification, accounts::Amount};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -161,7 +161,7 @@ pub struct Retention {
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { keep_ms: 86_400_000, buffer_bytes: 256 << 20 }
+        Self { keep_ms: DAY_MS, buffer_bytes: 256 << 20 }
     }
 }
 

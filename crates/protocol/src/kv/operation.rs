@@ -1,7 +1,7 @@
 //! The operations on a table of keys, their limits, and their outcomes.
 
 use super::Consistency;
-use crate::{Time, catalog::Name, is_printable};
+use crate::{DAY_MS, Time, catalog::Name, is_printable};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, ops::RangeInclusive};
@@ -13,7 +13,7 @@ pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 /// Maximum size of the text that names the holder of a lock.
 pub const MAX_HOLDER_BYTES: usize = 128;
 /// The shortest and the longest lease of a lock.
-pub const LEASE_MS: RangeInclusive<u64> = 1_000..=86_400_000;
+pub const LEASE_MS: RangeInclusive<u64> = 1_000..=DAY_MS;
 /// Keeps versions exact as JavaScript numbers.
 const MAX_VERSION: u64 = 1 << 53;
 

@@ -1,6 +1,6 @@
 //! How the validators expel an owner from the network.
 
-use crate::Time;
+use crate::{DAY_MS, Time};
 use identity::{PublicKey, Sign};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub struct ExpulsionVote {
 
 impl ExpulsionVote {
     /// How long a vote counts, in block time.
-    pub const LIFETIME_MS: u64 = 7 * 86_400_000;
+    pub const LIFETIME_MS: u64 = 7 * DAY_MS;
 
     pub fn expires(&self) -> Time {
         self.issued.after_ms(Self::LIFETIME_MS)

@@ -1,7 +1,7 @@
 //! What an owner decides about a service when it runs it, and what follows for each instance.
 
 use super::{NetworkRule, Resources, Service, check_name, require, spec::check_variable};
-use crate::{Durability, Error};
+use crate::{DAY_MS, Durability, Error};
 use identity::canonical;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ impl Settings {
             .iter()
             .try_for_each(|(name, secret)| check_variable(name, "").and(check_name(secret)))?;
         require(self.snapshot_ms() >= 1_000, || "snapshots are at least a second apart".into())?;
-        require((2_000..=86_400_000).contains(&self.failover_ms()), || {
+        require((2_000..=DAY_MS).contains(&self.failover_ms()), || {
             "a failover takes 2 seconds to a day".into()
         })
     }

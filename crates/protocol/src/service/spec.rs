@@ -1,7 +1,7 @@
 //! The object that describes a service. Its CID is the same wherever it is packed.
 
 use super::{Cost, Expectations, NetworkRule, USER_IDS, check_name, require};
-use crate::{Error, encoding::is_default, printable};
+use crate::{DAY_MS, Error, encoding::is_default, printable};
 use identity::canonical;
 use objects::Cid;
 use serde::{Deserialize, Serialize};
@@ -305,7 +305,7 @@ impl Service {
         require(canonical::encode(self).len() <= SPEC_BYTES, || {
             "its description is too large".into()
         })?;
-        require((1..=86_400_000).contains(&self.timeout_ms), || {
+        require((1..=DAY_MS).contains(&self.timeout_ms), || {
             "its timeout is 0, or more than a day".into()
         })?;
         require(self.least.named().iter().all(|(_, least)| *least > 0), || {

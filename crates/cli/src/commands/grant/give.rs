@@ -1,22 +1,22 @@
 //! `polity grant KEY`: signs a grant, as an owner or as the holder of a wider one.
 
-use super::{
-    super::{
-        Context,
-        scheduling_options::{distinct_labels, label},
-    },
-    LicenceOptions, find, held, own_key,
+use super::{find, held, own_key};
+use crate::{
+    context::Context,
+    options::licence::LicenceOptions,
+    ordering::scheduling_options::{distinct_labels, label},
 };
 use api::GrantLine;
 use client::{data::DataDir, exit::Exit, failure::Failure, job::deadline::Deadline, machine, text};
 use identity::PublicKey;
 use protocol::{
+    DAY_MS,
     accounts::Amount,
     fleet::{Grant, GrantChain, GrantLimits, Permission},
 };
 use serde_json::json;
 
-const DEFAULT_LIFETIME_MS: u64 = 30 * 86_400_000;
+const DEFAULT_LIFETIME_MS: u64 = 30 * DAY_MS;
 
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 #[group(id = "new_grant")]
@@ -43,7 +43,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "AMOUNT")]
     budget: Option<Amount>,
     /// Also print this address of your node's API, with its certificate, for 'polity network add'
-    #[arg(long, value_name = "HOST:PORT", value_parser = super::address::parse)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::membership::api_address::parse)]
     api: Option<String>,
     #[command(flatten)]
     licence: LicenceOptions,
@@ -94,7 +94,8 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     };
     let chain = GrantChain::sign(parent.as_ref(), grant, genesis.network(), &key);
     let chain = chain.map_err(|error| Failure::usage(error.to_string()))?;
-    let address = args.api.map(|api| super::address::write(&api, &data)).transpose()?;
+    let address =
+        args.api.map(|api| crate::membership::api_address::write(&api, &data)).transpose()?;
     let next = match (chain.last().payload.allows(&Permission::Submit), &address) {
         (true, Some(_)) => "network add NAME FILE",
         (true, None) => "network add NAME FILE --api HOST:PORT",

@@ -1,19 +1,19 @@
 //! `polity s3 key …`: adds, lists, shows and removes access keys.
 
-use crate::{commands::Context, connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::request::{
     call,
     list::{CheckGrants, RevokeGrant},
 };
 use client::{DataDir, failure::Failure, job::deadline::Deadline, machine, owner_key, text};
 use identity::Signed;
-use protocol::fleet::Revocation;
+use protocol::{DAY_MS, fleet::Revocation};
 use s3_endpoint::{AccessKey, KeyRights};
 use serde_json::{Value, json};
 
 const DEFAULT_NAME: &str = "default";
 /// Every grant ends, but a nightly backup must not fail because of a default.
-const DEFAULT_LIFETIME_MS: u64 = 3_653 * 86_400_000;
+const DEFAULT_LIFETIME_MS: u64 = 3_653 * DAY_MS;
 
 const AFTER_ADD: &str = "\
 A running endpoint accepts the key at once. A key for all buckets also reads the

@@ -14,12 +14,12 @@ pub(crate) use statements::apply;
 use crate::{jobs::key, trie::Trie};
 use devices::EdgeRecord;
 use identity::Digest;
-use protocol::{JobId, Time, fleet::NodeLabels};
+use protocol::{DAY_MS, JobId, Time, fleet::NodeLabels};
 use serde::{Deserialize, Serialize};
 
 /// How long the ledger keeps a command after its expiry. A device that began in time can deliver
 /// its record until then.
-pub const COMMAND_GRACE_MS: u64 = 86_400_000;
+pub const COMMAND_GRACE_MS: u64 = DAY_MS;
 
 /// The state of fleets. Each device of a command takes about 350 bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! How long a node keeps the blocks of the ledger.
 
-use protocol::Genesis;
+use protocol::{DAY_MS, Genesis};
 use serde::{Deserialize, Serialize};
 
 /// The section `[chain]` of the settings.
@@ -17,7 +17,7 @@ pub struct Config {
 
 impl Default for Config {
     fn default() -> Self {
-        Self { archive: None, keep_ms: 30 * 86_400_000 }
+        Self { archive: None, keep_ms: 30 * DAY_MS }
     }
 }
 

@@ -30,7 +30,7 @@ use node_core::{
     restrictions::Restrictions,
 };
 use objects::Cid;
-use protocol::{accounts::Amount, port::Incoming};
+use protocol::{DAY_MS, accounts::Amount, port::Incoming};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -116,7 +116,7 @@ impl AccountService {
             return Err(refused("it has blocked you"));
         }
         let party = self.home.chain.ledger().roster().party(&owner);
-        let (today, mut received) = (self.home.clock.now().0 / 86_400_000, lock(&self.received));
+        let (today, mut received) = (self.home.clock.now().0 / DAY_MS, lock(&self.received));
         let used = received.get(&party).filter(|(day, _)| *day == today).map_or(0, |it| it.1);
         if used >= DAILY_BYTES {
             return Err(ApiError::new(

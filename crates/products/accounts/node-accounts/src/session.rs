@@ -12,7 +12,7 @@ use anyhow::{Context, bail, ensure};
 use concurrency::lock;
 use identity::{Digest, PublicKey, canonical};
 use protocol::{
-    ProvenValidators,
+    DAY_MS, ProvenValidators,
     accounts::{ACCOUNT_RULES, Entry},
     port::{Stream, StreamError},
 };
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 /// The next session continues where this one ended.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long free usage waits for its node after its order has expired. Debts wait forever.
-const FREE_USAGE_MS: u64 = 30 * 86_400_000;
+const FREE_USAGE_MS: u64 = 30 * DAY_MS;
 const UNEXPECTED: &str = "it sent an unexpected message";
 
 struct Session<'a> {

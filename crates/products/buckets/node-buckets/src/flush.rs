@@ -4,7 +4,7 @@ use crate::{Buckets, keys, view::View, write::Write};
 use api::{ApiError, Code};
 use futures::future::join_all;
 use objects::Block;
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use std::{ops::Range, sync::Arc};
 use work::buckets::{BucketInput, Change, Index};
 
@@ -14,7 +14,7 @@ pub(crate) const RETRY_MS: u64 = 30_000;
 /// Bounds the new nodes that are in memory.
 const CHANGES_PER_UPDATE: usize = 1_024;
 const EXPIRY_PAUSE_MS: u64 = 3_600_000;
-pub(crate) const UPLOAD_LIFETIME_MS: u64 = 7 * 86_400_000;
+pub(crate) const UPLOAD_LIFETIME_MS: u64 = 7 * DAY_MS;
 
 impl Buckets {
     fn leads(&self) -> bool {

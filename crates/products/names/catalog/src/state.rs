@@ -9,7 +9,7 @@ use crate::{
 };
 use identity::{Digest, PublicKey};
 use protocol::{
-    Time,
+    DAY_MS, Time,
     catalog::{
         CLOCK_DRIFT_MS, DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
         sync::{Prefix, VectorClock},
@@ -23,7 +23,7 @@ use std::{
 };
 
 /// A replica counts as outdated a day before the first deletion that it has missed can be gone.
-const OUTDATED_MS: u64 = DELETION_KEPT_MS - 86_400_000;
+const OUTDATED_MS: u64 = DELETION_KEPT_MS - DAY_MS;
 
 /// What a replica knows beyond its records. A node stores it beside them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

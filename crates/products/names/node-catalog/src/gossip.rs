@@ -7,7 +7,7 @@ use catalog::CheckedRecord;
 use futures::StreamExt;
 use identity::canonical;
 use protocol::{
-    limits,
+    DAY_MS, limits,
     port::{Gossip, GossipError, Message, Topic},
 };
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const PAUSE_MS: u64 = 25;
 /// Messages whose records share one write to disk.
 const MESSAGES_AT_ONCE: usize = 64;
 /// Older records are stale, and could be replays of deleted ones.
-const MAX_AGE_MS: u64 = 86_400_000;
+const MAX_AGE_MS: u64 = DAY_MS;
 
 impl CatalogReplica {
     pub(crate) fn publish(&self, record: Bytes) {

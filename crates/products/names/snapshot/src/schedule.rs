@@ -16,7 +16,7 @@ use chrono::{DateTime, Days, Local, NaiveTime, TimeDelta, TimeZone};
 use client::{DataDir, Failure, text, whole_file};
 use disk::{Disk, RealDisk, if_present};
 use identity::Digest;
-use protocol::Time;
+use protocol::{DAY_MS, Time};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs,
@@ -119,7 +119,7 @@ impl Schedule {
             find(local).or_else(|| find(local + TimeDelta::hours(1)))
         };
         let next = (0..3).filter_map(on_day).find(|next| *next > after);
-        next.map_or(time.after_ms(86_400_000), |next| Time(next.timestamp_millis() as u64))
+        next.map_or(time.after_ms(DAY_MS), |next| Time(next.timestamp_millis() as u64))
     }
 
     /// Takes the snapshot, deletes those that the policy does not keep, and notes the result.

@@ -19,13 +19,13 @@ use node_core::{
     RoutesTo,
     errors::{internal, refused},
 };
-use protocol::{TEMPORARY_RULES, printable};
+use protocol::{DAY_MS, TEMPORARY_RULES, printable};
 use std::{path::Path, time::Duration};
 
 const MAX_ALLOCATORS: usize = 32;
 /// A cluster has at most this many members.
 const MAX_ALLOCATIONS: u32 = 1_000;
-const MAX_IDLE_MS: u64 = 7 * 86_400_000;
+const MAX_IDLE_MS: u64 = 7 * DAY_MS;
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(55);
 
 pub(crate) fn routes(routes: &mut RoutesTo<'_, Allocators>) {

@@ -5,7 +5,7 @@ use api::{FlowNotice, NoticeLevel};
 use client::text::{format_duration, format_number, format_size, format_time};
 use dataflow::Loss;
 use protocol::{
-    Time,
+    DAY_MS, Time,
     flow::{DEAD, SinkAddress, SourceAddress, TRIAL, side_name},
     limits,
 };
@@ -16,7 +16,7 @@ use work::{
 };
 
 /// How long before the end of its order a flow warns.
-const WARNING_MS: u64 = 2 * 86_400_000;
+const WARNING_MS: u64 = 2 * DAY_MS;
 /// A sink whose oldest line has waited this long is worth a notice.
 const SLOW_SINK_MS: u64 = 30_000;
 /// Likewise a source of files that has found nothing for this long.
@@ -24,7 +24,7 @@ const SILENT_SOURCE_MS: u64 = 3_000;
 /// Likewise a shard that is this far behind another one, in event time.
 const QUIET_SHARD_MS: i64 = 300_000;
 /// How long a source warns that it may have lost lines. Its dead lines stay longer.
-const LOSS_MS: u64 = 86_400_000;
+const LOSS_MS: u64 = DAY_MS;
 
 /// How long the lines of a running flow may lack a field, since the first ones may be of another kind.
 const MISSING_FIELD_MS: u64 = 10_000;

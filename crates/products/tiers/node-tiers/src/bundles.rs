@@ -12,9 +12,10 @@ use archive::{Bundle, BundleId, Entry};
 use concurrency::lock;
 use node_core::errors::blob_error;
 use objects::Cid;
+use protocol::DAY_MS;
 use storage::{BundleKey, BundleRecord, ColdCopy};
 
-const LIST_EVERY_MS: u64 = 86_400_000;
+const LIST_EVERY_MS: u64 = DAY_MS;
 
 pub(crate) fn bundle_id(key: BundleKey) -> BundleId {
     BundleId(key.1.to_be_bytes())

@@ -3,7 +3,7 @@
 use api::{ApiError, Code, OwnerTrust, TrustChange, TrustInfo};
 use identity::PublicKey;
 use protocol::{
-    OwnerRecord, Roster,
+    DAY_MS, OwnerRecord, Roster,
     trust::{Level, Opinion, OwnerAssessment, Subject},
 };
 use std::{
@@ -13,7 +13,7 @@ use std::{
 use trust::Judge;
 
 /// Ten years. A longer block is one without an end.
-const MAX_BLOCK_MS: u64 = 3_650 * 86_400_000;
+const MAX_BLOCK_MS: u64 = 3_650 * DAY_MS;
 
 /// `opinions` are those of `me`.
 pub fn summary(judge: &Judge, roster: &Roster, me: PublicKey, opinions: Vec<Opinion>) -> TrustInfo {

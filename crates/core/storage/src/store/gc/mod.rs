@@ -24,6 +24,7 @@ use crate::Error;
 use live::LiveSet;
 use mark::Marker;
 use objects::Cid;
+use protocol::DAY_MS;
 use std::time::{Duration, Instant};
 
 /// Pins that are read at a time.
@@ -31,7 +32,7 @@ const PINS: usize = 1024;
 /// Blobs in one slice of a sweep.
 const SLICE_RECORDS: usize = 4096;
 /// Minimum time for which the store remembers when blobs were put, in milliseconds.
-const KEEP_TIMES_MS: u64 = 7 * 24 * 3_600_000;
+const KEEP_TIMES_MS: u64 = 7 * DAY_MS;
 
 /// Options of a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub struct GcOptions {
 
 impl Default for GcOptions {
     fn default() -> Self {
-        Self { grace_ms: 24 * 3_600_000, dry_run: false, budget_ms: 0, compact: true }
+        Self { grace_ms: DAY_MS, dry_run: false, budget_ms: 0, compact: true }
     }
 }
 

@@ -9,7 +9,7 @@ use api::kv::{Consistency, Guarantee, KeyInfo, LostWrite, text_or_base64};
 use bytes::Bytes;
 use identity::PublicKey;
 use protocol::{
-    Time,
+    DAY_MS, Time,
     catalog::{Name, RecordNumber},
     kv::{Action, Change, Entry, Prefixes, View},
 };
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// How long the ledger keeps a verdict at least.
-pub(super) const VERDICT_KEPT_MS: u64 = 86_400_000;
+pub(super) const VERDICT_KEPT_MS: u64 = DAY_MS;
 
 /// A write of a hybrid key that a node took without the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

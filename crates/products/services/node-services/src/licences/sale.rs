@@ -5,7 +5,7 @@ use api::{ApiError, Code};
 use identity::{PublicKey, canonical};
 use node_core::errors::refused;
 use protocol::{
-    HomeSignature, Time,
+    DAY_MS, HomeSignature, Time,
     accounts::{Amount, Bill, Entry, Item, Sum},
     fleet::{GrantChain, GrantLimits},
     printable,
@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Licences that one owner can buy from one node in a day.
 const DAILY_SALES: u32 = 100;
-const DAY_MS: u64 = 86_400_000;
 /// How far the time of an order, which dates its debt, may be from this node's clock.
 const MAX_SKEW_MS: u64 = 300_000;
 

@@ -9,12 +9,11 @@ use client::{failure::Failure, owner_key::KeyChanger};
 use concurrency::{block_in_place, lock};
 use identity::{Digest, PublicKey};
 use node_core::errors::{internal, refused};
-use protocol::{Invitation, ROTATION_RULES, Time, limits::KEPT_INVITATIONS};
+use protocol::{DAY_MS, Invitation, ROTATION_RULES, Time, limits::KEPT_INVITATIONS};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, sync::Arc};
 
 const NAME: &str = ".key-schedule";
-const DAY_MS: u64 = 86_400_000;
 const PERIODS_MS: RangeInclusive<u64> = DAY_MS..=3_650 * DAY_MS;
 /// Changes that the schedule leaves for revocations and recovery keys.
 const RESERVED_CHANGES: usize = 32;
