@@ -1,10 +1,12 @@
 //! The crates of the workspace, as `cargo metadata` describes them, and the layer of each one.
 
+use serde::Deserialize;
 use serde_json::Value;
-use std::{path::PathBuf, process::Command};
+use std::{path::PathBuf, process::Command, sync::LazyLock};
 
-/// The layers of ARCHITECTURE.md, "Crates".
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The key `layer` of `[package.metadata.polity]`. Lower layers come first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Layer {
     /// Files, tasks and arithmetic. `concurrency` uses values, the others no crate of the workspace.
     Base,
@@ -18,75 +20,19 @@ pub(crate) enum Layer {
     /// Translation between users and the API.
     Interfaces,
     /// The parts of a node that every capability uses.
-    Core,
+    NodeCore,
     /// The node's side of one product each.
     Capabilities,
     Node,
-    /// Only for xtask and the tests of whole nodes.
+    /// Only for tools and the tests of whole nodes.
     TestTools,
-    Xtask,
+    /// Project commands and benches.
+    Tools,
 }
 
-/// Every crate. The order matters for values: each one may depend on those before it.
-pub(crate) const CRATES: [(&str, Layer); 53] = [
-    ("disk", Layer::Base),
-    ("kernels", Layer::Base),
-    ("possession", Layer::Base),
-    ("secure-sum", Layer::Base),
-    ("tables", Layer::Base),
-    ("identity", Layer::Values),
-    ("objects", Layer::Values),
-    ("protocol", Layer::Values),
-    ("api", Layer::Values),
-    ("concurrency", Layer::Base),
-    ("ledger", Layer::StateMachines),
-    ("work", Layer::StateMachines),
-    ("catalog", Layer::StateMachines),
-    ("accounts", Layer::StateMachines),
-    ("trust", Layer::StateMachines),
-    ("sim", Layer::Simulation),
-    ("network", Layer::Adapters),
-    ("consensus", Layer::Adapters),
-    ("cluster", Layer::Adapters),
-    ("storage", Layer::Adapters),
-    ("execution", Layer::Adapters),
-    ("dataflow", Layer::Adapters),
-    ("native", Layer::Adapters),
-    ("containers", Layer::Adapters),
-    ("archive", Layer::Adapters),
-    ("tpm", Layer::Adapters),
-    ("gateway", Layer::Interfaces),
-    ("offline", Layer::Interfaces),
-    ("client", Layer::Interfaces),
-    ("snapshot", Layer::Interfaces),
-    ("model-hub", Layer::Interfaces),
-    ("model-import", Layer::Interfaces),
-    ("inference", Layer::Interfaces),
-    ("grpc-endpoint", Layer::Interfaces),
-    ("s3-endpoint", Layer::Interfaces),
-    ("statistics", Layer::Interfaces),
-    ("anonymize", Layer::Interfaces),
-    ("cli", Layer::Interfaces),
-    ("node-core", Layer::Core),
-    ("node-catalog", Layer::Capabilities),
-    ("node-accounts", Layer::Capabilities),
-    ("node-buckets", Layer::Capabilities),
-    ("node-kv", Layer::Capabilities),
-    ("node-tiers", Layer::Capabilities),
-    ("node-trust", Layer::Capabilities),
-    ("node-datasets", Layer::Capabilities),
-    ("node-fleet", Layer::Capabilities),
-    ("node-flows", Layer::Capabilities),
-    ("node-services", Layer::Capabilities),
-    ("node-slurm", Layer::Capabilities),
-    ("polity", Layer::Node),
-    ("links", Layer::TestTools),
-    ("xtask", Layer::Xtask),
-];
-
-/// The layer of a crate; `None` if the workspace has no such crate.
-pub(crate) fn layer_of(name: &str) -> Option<Layer> {
-    CRATES.iter().find(|(known, _)| *known == name).map(|(_, layer)| *layer)
+/// The crate of the workspace with this name.
+pub(crate) fn named(name: &str) -> Option<&'static Crate> {
+    all().iter().find(|member| member.name == name)
 }
 
 /// One crate of the workspace.
@@ -94,9 +40,20 @@ pub(crate) struct Crate {
     pub(crate) name: String,
     pub(crate) layer: Layer,
     pub(crate) description: String,
-    /// The directory of the manifest.
-    pub(crate) directory: PathBuf,
+    /// The directory of the manifest, relative to the root.
+    pub(crate) directory: String,
     pub(crate) dependencies: Vec<Dependency>,
+}
+
+impl Crate {
+    /// The folder of `crates/products` that has this crate.
+    pub(crate) fn product(&self) -> Option<&str> {
+        self.directory.strip_prefix("crates/products/")?.split('/').next()
+    }
+
+    pub(crate) fn path(&self, file: &str) -> PathBuf {
+        root().join(&self.directory).join(file)
+    }
 }
 
 /// A dependency in a manifest.
@@ -115,7 +72,12 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// All crates of the workspace.
-pub(crate) fn all() -> Vec<Crate> {
+pub(crate) fn all() -> &'static [Crate] {
+    static CRATES: LazyLock<Vec<Crate>> = LazyLock::new(read_metadata);
+    &CRATES
+}
+
+fn read_metadata() -> Vec<Crate> {
     let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["metadata", "--no-deps", "--format-version", "1"])
         .current_dir(root())
@@ -128,13 +90,14 @@ pub(crate) fn all() -> Vec<Crate> {
 
 fn from_package(package: &Value) -> Crate {
     let name = text(&package["name"]);
-    let layer = layer_of(&name).unwrap_or_else(|| {
-        panic!(
-            "{name} is a new crate: add it with its layer to xtask/tests/rules/crates.rs and to \
-             ARCHITECTURE.md"
-        )
-    });
+    let layer =
+        Layer::deserialize(&package["metadata"]["polity"]["layer"]).unwrap_or_else(|error| {
+            panic!(
+                "{name} needs a `layer` under [package.metadata.polity] in its manifest: {error}"
+            )
+        });
     let manifest = PathBuf::from(text(&package["manifest_path"]));
+    let manifest = manifest.strip_prefix(root()).expect("the crate is in the checkout");
     let dependency = |value: &Value| Dependency {
         name: text(&value["name"]),
         dev: value["kind"].as_str() == Some("dev"),
@@ -143,7 +106,7 @@ fn from_package(package: &Value) -> Crate {
         name,
         layer,
         description: package["description"].as_str().unwrap_or_default().into(),
-        directory: manifest.parent().expect("a manifest is in a directory").into(),
+        directory: manifest.parent().expect("a manifest is in a directory").display().to_string(),
         dependencies: list(&package["dependencies"]).iter().map(dependency).collect(),
     }
 }
@@ -154,14 +117,4 @@ fn list(value: &Value) -> &[Value] {
 
 fn text(value: &Value) -> String {
     value.as_str().expect("cargo metadata prints a string here").into()
-}
-
-#[test]
-fn every_listed_crate_exists() {
-    let existing: Vec<String> = all().into_iter().map(|member| member.name).collect();
-    let missing = CRATES.iter().filter(|(name, _)| !existing.iter().any(|other| other == name));
-    crate::assert_rule(
-        "Remove these from the list in xtask/tests/rules/crates.rs, since no such crate exists:",
-        missing.map(|(name, _)| (*name).into()).collect(),
-    );
 }

@@ -3,15 +3,20 @@
 
 use crate::{
     assert_rule,
-    crates::{self, CRATES, Layer, layer_of},
+    crates::{self, Crate, Layer},
     source,
 };
+
+/// Each may depend on those before it.
+const VALUES: [&str; 4] = ["identity", "objects", "protocol", "api"];
+/// The only crates outside `crates/products` that may use a product.
+const USERS_OF_PRODUCTS: [&str; 3] = ["cli", "polity", "sim"];
 
 /// Whether the crate `from` may depend on the crate `to`.
 fn may_depend(from: &str, to: &str) -> bool {
     let (Some(own), Some(other)) = (layer_of(from), layer_of(to)) else { return false };
     match own {
-        _ if other == Layer::TestTools => own == Layer::Xtask,
+        _ if other == Layer::TestTools => own == Layer::Tools,
         // The limits on streams count peers by their keys, and read the events of a port.
         Layer::Base => from == "concurrency" && other == Layer::Values,
         Layer::Simulation | Layer::Adapters | Layer::Interfaces if other == Layer::Base => true,
@@ -24,7 +29,8 @@ fn may_depend(from: &str, to: &str) -> bool {
                     (from, to),
                     ("cli" | "s3-endpoint" | "snapshot", "client")
                         | ("cli", "anonymize" | "s3-endpoint" | "snapshot" | "statistics")
-                        | ("client" | "statistics", "offline")
+                        | ("client" | "data-dir" | "statistics", "offline")
+                        | ("client", "data-dir")
                         | ("cli", "inference" | "model-hub" | "model-import")
                         | ("gateway", "grpc-endpoint")
                         | ("inference", "client" | "model-import")
@@ -35,19 +41,24 @@ fn may_depend(from: &str, to: &str) -> bool {
         Layer::Adapters => {
             other == Layer::Values || (other == Layer::StateMachines && from == "cluster")
         }
-        Layer::Core | Layer::Capabilities => match other {
+        Layer::NodeCore | Layer::Capabilities => match other {
             // Buckets and services write names. Opinions and eventual keys are records of the catalog.
             Layer::Capabilities => {
                 to == "node-catalog"
                     && matches!(from, "node-buckets" | "node-kv" | "node-services" | "node-trust")
             }
-            Layer::Core => own == Layer::Capabilities,
-            Layer::Simulation | Layer::Node | Layer::Xtask => false,
+            Layer::NodeCore => own == Layer::Capabilities,
+            Layer::Simulation | Layer::Node | Layer::Tools => false,
+            // These act as clients of a node themselves.
+            _ if to == "client" => {
+                matches!(from, "node-catalog" | "node-datasets" | "node-services" | "node-trust")
+            }
             _ => to != "cli",
         },
         // The program shows a simulated network, too.
-        Layer::Node => !matches!(other, Layer::Node | Layer::Xtask),
-        Layer::TestTools | Layer::Xtask => false,
+        Layer::Node => !matches!(other, Layer::Node | Layer::Tools),
+        Layer::Tools => to == "xtask",
+        Layer::TestTools => false,
     }
 }
 
@@ -56,17 +67,66 @@ fn may_depend(from: &str, to: &str) -> bool {
 fn tests_may_depend(from: &str, to: &str) -> bool {
     let (Some(own), Some(other)) = (layer_of(from), layer_of(to)) else { return false };
     match own {
-        _ if other == Layer::Xtask => false,
+        _ if other == Layer::Tools => false,
         Layer::Node => true,
         _ if other == Layer::Simulation => true,
-        Layer::Core | Layer::Capabilities => may_depend(from, to),
+        Layer::NodeCore | Layer::Capabilities => may_depend(from, to),
         Layer::Interfaces => matches!(other, Layer::Base | Layer::Values | Layer::Interfaces),
-        _ => position(to) < position(from) || other == own,
+        _ => other <= own || may_depend(from, to),
     }
 }
 
-fn position(name: &str) -> usize {
-    CRATES.iter().position(|(known, _)| *known == name).unwrap_or(CRATES.len())
+fn layer_of(name: &str) -> Option<Layer> {
+    crates::named(name).map(|member| member.layer)
+}
+
+fn position(name: &str) -> Option<usize> {
+    VALUES.iter().position(|value| *value == name)
+}
+
+/// Whether the folders of two crates allow a dependency, whatever their layers are.
+fn folders_allow(from: &Crate, to: &Crate) -> bool {
+    match (from.product(), to.product()) {
+        (_, None) | (Some(_), Some("names")) => true,
+        (None, Some(_)) => USERS_OF_PRODUCTS.contains(&from.name.as_str()),
+        // Edge devices are behind an MQTT broker, and `dataflow` has the client.
+        (Some("fleet"), _) if to.name == "dataflow" => true,
+        (own, other) => own == other,
+    }
+}
+
+#[test]
+fn products_stay_apart() {
+    let mut violations = Vec::new();
+    for member in crates::all() {
+        let shipped = member.dependencies.iter().filter(|dependency| !dependency.dev);
+        for other in shipped.filter_map(|dependency| crates::named(&dependency.name)) {
+            if !folders_allow(member, other) {
+                violations.push(format!("{} must not use {}", member.directory, other.directory));
+            }
+        }
+    }
+    assert_rule(
+        "`base`, `core` and the public crates use no product, and a product uses no other except \
+         `names`. Move the shared part into `base` or `core`:",
+        violations,
+    );
+}
+
+#[test]
+fn the_rule_on_products_allows_only_its_exceptions() {
+    let named = |name| crates::named(name).expect("the crate exists");
+    for (from, to, is_allowed) in [
+        ("node-tiers", "archive", true),
+        ("node-kv", "catalog", true),
+        ("node-fleet", "dataflow", true),
+        ("node-fleet", "node-flows", false),
+        ("node-tiers", "dataflow", false),
+        ("node-core", "catalog", false),
+        ("disk", "secure-sum", false),
+    ] {
+        assert_eq!(folders_allow(named(from), named(to)), is_allowed, "{from} -> {to}");
+    }
 }
 
 #[test]
@@ -146,6 +206,7 @@ fn the_rule_allows_the_dependencies_of_the_architecture_and_no_others() {
         ("work", "disk"),
         ("disk", "protocol"),
         ("node-core", "node-catalog"),
+        ("node-core", "client"),
         ("node-flows", "node-fleet"),
         ("node-catalog", "node-services"),
         ("node-flows", "polity"),

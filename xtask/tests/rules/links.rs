@@ -1,16 +1,15 @@
 //! Every relative link in a Markdown file leads to a file, and every anchor to a heading.
 
-use crate::{assert_rule, crates::root};
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
+use crate::{
+    assert_rule,
+    crates::root,
+    pages::{self, is_page, read},
 };
+use std::collections::BTreeMap;
 
 #[test]
 fn every_relative_link_and_anchor_resolves() {
-    let mut pages = Vec::new();
-    collect_pages(&root(), &mut pages);
+    let pages = pages::below("");
     assert!(pages.contains(&root().join("docs/README.md")));
     let mut broken = Vec::new();
     for page in pages {
@@ -32,29 +31,6 @@ fn links_and_headings_in_code_are_ignored() {
                 ## A b c\n";
     assert_eq!(targets(page), ["a.md#b"]);
     assert_eq!(anchors(page), ["a-b-c", "a-b-c-1"]);
-}
-
-fn read(page: &Path) -> String {
-    fs::read_to_string(page).unwrap_or_else(|e| panic!("{}: {e}", page.display()))
-}
-
-fn is_page(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "md")
-}
-
-fn collect_pages(directory: &Path, pages: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).expect("the directory is readable") {
-        let entry = entry.expect("the directory is readable");
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
-        if name.starts_with('.') || name == "target" || name == "node_modules" {
-            continue;
-        }
-        if path.is_dir() {
-            collect_pages(&path, pages);
-        } else if is_page(&path) {
-            pages.push(path);
-        }
-    }
 }
 
 /// The lines outside fenced blocks.

@@ -10,6 +10,8 @@ mod files;
 mod libraries;
 mod links;
 mod manifests;
+mod manual;
+mod pages;
 mod purity;
 mod source;
 mod words;

@@ -1,9 +1,10 @@
 //! The form of every crate: the lints of the workspace, and one sentence of description that is the
-//! same in `Cargo.toml`, in the crate's first file and in ARCHITECTURE.md.
+//! same in `Cargo.toml`, in the crate's first file and in the map that lists it.
 
 use crate::{
     assert_rule,
     crates::{self, Crate, root},
+    pages::read,
 };
 use std::{fs, path::Path};
 use toml::{Table, Value};
@@ -18,7 +19,7 @@ fn every_crate_uses_the_lints_of_the_workspace() {
     let wanted = &workspace["workspace"]["lints"];
     let mut violations = Vec::new();
     for member in crates::all() {
-        let manifest = table(&member.directory.join("Cargo.toml"));
+        let manifest = table(&member.path("Cargo.toml"));
         match manifest.get("lints") {
             None => violations.push(format!("{} has no [lints]", member.name)),
             Some(lints) if lints.get("workspace") == Some(&Value::Boolean(true)) => {}
@@ -46,7 +47,6 @@ fn missing_lints(name: &str, wanted: &Value, lints: &Value) -> Vec<String> {
 
 #[test]
 fn every_crate_has_the_same_description_everywhere() {
-    let architecture = fs::read_to_string(root().join("ARCHITECTURE.md")).map(|text| plain(&text));
     let mut violations = Vec::new();
     for member in crates::all() {
         let name = &member.name;
@@ -54,27 +54,30 @@ fn every_crate_has_the_same_description_everywhere() {
         if !sentence.ends_with('.') {
             violations.push(format!("{name}: the description in Cargo.toml is not a sentence"));
         }
-        let opening = plain(&first_paragraph(&member));
+        let opening = plain(&first_paragraph(member));
         if !opening.starts_with(&sentence) {
             violations.push(format!(
                 "{name}: Cargo.toml says '{sentence}', the first file starts with '{opening}'"
             ));
         }
-        if architecture.as_ref().is_ok_and(|text| !text.contains(&sentence)) {
-            violations.push(format!("{name}: ARCHITECTURE.md lacks '{sentence}'"));
+        let map = match member.product() {
+            Some(product) => format!("crates/products/{product}/README.md"),
+            None => "ARCHITECTURE.md".into(),
+        };
+        if !plain(&read(&root().join(&map))).contains(&sentence) {
+            violations.push(format!("{name}: {map} lacks '{sentence}'"));
         }
     }
-    violations.extend(architecture.err().map(|error| format!("ARCHITECTURE.md: {error}")));
     assert_rule(
         "The sentence that describes a crate must be the same in Cargo.toml (description), at the \
-         top of lib.rs (or main.rs) and in ARCHITECTURE.md:",
+         top of lib.rs (or main.rs) and in ARCHITECTURE.md or its product's README.md:",
         violations,
     );
 }
 
 /// The first paragraph of a crate's first file.
 fn first_paragraph(member: &Crate) -> String {
-    let source = member.directory.join("src");
+    let source = member.path("src");
     let text =
         ["lib.rs", "main.rs"].iter().find_map(|name| fs::read_to_string(source.join(name)).ok());
     let text = text.unwrap_or_else(|| panic!("{} has neither lib.rs nor main.rs", member.name));
@@ -90,6 +93,5 @@ fn plain(text: &str) -> String {
 }
 
 fn table(path: &Path) -> Table {
-    let text = fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    text.parse().unwrap_or_else(|e| panic!("{}: {e}", path.display()))
+    read(path).parse().unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }

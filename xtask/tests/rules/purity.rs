@@ -3,7 +3,7 @@
 
 use crate::{
     assert_rule,
-    crates::{CRATES, Layer},
+    crates::{self, Layer},
     source::{File, files, mentions},
 };
 
@@ -33,14 +33,15 @@ const ASYNC: [&str; 3] = ["async", ".await", "futures"];
 #[test]
 fn values_and_state_machines_are_pure() {
     let mut violations = Vec::new();
-    for (name, layer) in CRATES {
+    for member in crates::all() {
         let mut forbidden = IMPURE.to_vec();
-        match layer {
+        match member.layer {
             Layer::Values => {}
             Layer::StateMachines => forbidden.extend(ASYNC),
             _ => continue,
         }
-        for file in files(&[&format!("crates/{name}/src")]).iter().filter(|file| !file.is_test()) {
+        let sources = files(&[&format!("{}/src", member.directory)]);
+        for file in sources.iter().filter(|file| !file.is_test()) {
             for (number, code) in file.code() {
                 let found = forbidden.iter().filter(|word| mentions(code, word));
                 violations.extend(found.map(|word| format!("{}:{number}: {word}", file.path)));

@@ -1,11 +1,9 @@
 //! Old names and phrases that standard terms have replaced do not come back.
 
 use crate::{
-    assert_rule,
-    crates::root,
+    assert_rule, pages,
     source::{files, mentions, without_comment},
 };
-use std::fs;
 
 const DIRECTORIES: [&str; 6] = ["bench", "crates", "xtask", "examples", "fuzz", "stages"];
 
@@ -136,13 +134,8 @@ fn every_exception_is_needed() {
 fn comments_and_documents_use_plain_phrases() {
     let mut texts: Vec<(String, String)> =
         files(&DIRECTORIES).into_iter().map(|file| (file.path, file.text)).collect();
-    let docs = fs::read_dir(root().join("docs")).expect("there is a directory docs");
-    let docs = docs.map(|entry| entry.expect("docs can be listed").path());
-    let pages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"];
-    let pages = docs.chain(pages.map(|page| root().join(page)));
-    for page in pages.filter(|page| page.extension().is_some_and(|end| end == "md")) {
-        let text = fs::read_to_string(&page).expect("the page can be read");
-        texts.push((page.display().to_string(), text));
+    for page in pages::below("") {
+        texts.push((page.display().to_string(), pages::read(&page)));
     }
     let mut violations = Vec::new();
     for (path, text) in texts.iter().filter(|(path, _)| path != "xtask/tests/rules/words.rs") {
