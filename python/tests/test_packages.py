@@ -115,7 +115,7 @@ def installed(tmp_path, monkeypatch):
 def test_an_outdated_interpreter_is_passed_over(installed):
     beside, of_user = installed
     assert _packages._interpreter() == beside
-    source = Path(__file__).parents[2] / "crates/client/src/job/interpreter/mod.rs"
+    source = Path(__file__).parents[2] / "crates/data-dir/src/job/interpreter.rs"
     sizes = [*map(int, re.findall(r"^ +(\d[\d_]+),$", source.read_text(), re.MULTILINE))]
     for size in sizes:
         os.truncate(beside, size)

@@ -26,7 +26,6 @@
 pub mod buckets;
 pub mod connect;
 pub mod content;
-pub mod data;
 pub mod embargo;
 pub mod fleet;
 pub mod flow;
@@ -35,7 +34,6 @@ pub mod job;
 pub mod kv;
 pub mod ledger;
 pub mod local_time;
-pub mod machine;
 pub mod model;
 pub mod names;
 pub mod node;
@@ -44,19 +42,14 @@ pub mod owner_key;
 pub mod page;
 pub mod period;
 pub mod pins;
-pub mod private_dir;
 pub mod request_body;
 pub mod run;
 pub mod service;
 pub mod session;
-pub mod stall;
-pub mod text_file;
-pub mod tls;
 pub mod training;
-pub mod whole_file;
 pub mod witness;
 
-pub use data::DataDir;
+pub use data_dir::{DataDir, data, machine, private_dir, stall, text_file, tls, whole_file};
 pub use offline::{Exit, Failure, exit, failure, text, thread_pool, verify};
 pub use session::Session;
 

@@ -17,7 +17,8 @@ pub fn cache_dir() -> Option<PathBuf> {
 
 /// A base directory of the XDG specification: the value of `variable`, or else `default` in the
 /// user's home directory. Relative paths do not count.
-pub(crate) fn xdg_dir(variable: &str, default: &str) -> Option<PathBuf> {
+#[doc(hidden)]
+pub fn xdg_dir(variable: &str, default: &str) -> Option<PathBuf> {
     let absolute =
         |name: &str| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     absolute(variable).or_else(|| Some(absolute("HOME")?.join(default)))

@@ -27,7 +27,8 @@ pub enum Stall {
 
 impl Stall {
     /// Resolves when the node shows a cause other than the `reported` one.
-    pub(crate) async fn watch(node: &impl NodeApi, reported: Option<Self>) -> Self {
+    #[doc(hidden)]
+    pub async fn watch(node: &impl NodeApi, reported: Option<Self>) -> Self {
         loop {
             sleep(INTERVAL).await;
             if let Some(stall) = Self::find(node).await.filter(|stall| Some(*stall) != reported) {
@@ -57,9 +58,11 @@ impl Stall {
             return Ok(Some(Self::Recovery));
         }
         let connected = match call_if_supported(node, GetValidators {}).await? {
-            Some(info) => info.validators.iter().filter(|it| it.connected).count(),
+            Some(info) => info.validators.iter().filter(|validator| validator.connected).count(),
             // Nodes of earlier versions have only the long list.
-            None => node.nodes().await?.iter().filter(|it| it.validator && it.connected).count(),
+            None => {
+                node.nodes().await?.iter().filter(|peer| peer.validator && peer.connected).count()
+            }
         };
         let no_quorum = Self::of_validators(connected, status.validators as usize);
         Ok(no_quorum.or(is_overdue.then_some(Self::NoBlock)))

@@ -9,9 +9,9 @@ mod progress;
 mod reuse;
 pub mod script;
 mod submission;
-pub mod task_report;
 mod tasks;
 
+pub use data_dir::job::{engine, task_report};
 pub use offline::{content, layout, manifest};
 pub use output::{fetch, results};
 pub use parameters::{grid, param_warnings};
@@ -19,5 +19,5 @@ pub use progress::{compilation, downloads, follow, job_progress, names, receipt}
 pub(crate) use reuse::duplicate_order;
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
-pub use submission::{deadline, eligibility, engine, order, private, program, standing, upload};
+pub use submission::{deadline, eligibility, order, private, program, standing, upload};
 pub use tasks::{argument, files, inputs, path_list, pattern, stored};

@@ -2,11 +2,11 @@
 //! files, or else renewed by the owner's certificate authority.
 
 use anyhow::{Context, anyhow};
-use client::{
-    data::DataDir,
+use concurrency::lock;
+use data_dir::{
+    DataDir,
     tls::{self, Authority, CERTIFICATE_LIFETIME_MS},
 };
-use concurrency::lock;
 use gateway::TlsConfig;
 use network::Network;
 use protocol::{Time, port::Clock};

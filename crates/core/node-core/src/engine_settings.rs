@@ -8,7 +8,7 @@ use identity::Digest;
 pub fn with_packaged_programs(config: Config) -> Config {
     let executable = std::env::current_exe()
         .inspect_err(|error| tracing::debug!(%error, "this program has no known path"));
-    let user_programs = client::job::interpreter::user_directory();
+    let user_programs = data_dir::job::interpreter::user_directory();
     Config { executable: executable.ok(), user_programs, ..config }
 }
 

@@ -40,7 +40,7 @@ pub fn unavailable(error: cluster::Error) -> ApiError {
 /// The error for a key that belongs to no owner, or that its owner has replaced.
 pub(crate) fn refused_key(refusal: Refusal) -> ApiError {
     ApiError::new(Code::NotAdmitted, refusal.to_string()).next(match refusal {
-        Refusal::ReplacedKey(_) => client::owner_key::REPLACED_ADVICE,
+        Refusal::ReplacedKey(_) => data_dir::owner_key::REPLACED_ADVICE,
         _ => "ask an owner of this network to run: polity invite",
     })
 }

@@ -228,7 +228,7 @@ fn stall_after(chain: &Chain, ledger: &Ledger) -> Option<String> {
     let heights = chain.peer_heights();
     heights.expect_block_after(ledger.tip().height);
     let is_stalled = heights.sync_status(&Default::default()).block_is_overdue();
-    is_stalled.then(|| client::stall::Stall::NoBlock.cause())
+    is_stalled.then(|| data_dir::stall::Stall::NoBlock.cause())
 }
 
 /// The reason why an admission waits while no peer is connected.

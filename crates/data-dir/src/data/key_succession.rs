@@ -25,7 +25,8 @@ impl DataDir {
     }
 
     /// The key that is to replace the owner's key. If there is none, it is created from `entropy`.
-    pub(crate) fn next_owner_key(
+    #[doc(hidden)]
+    pub fn next_owner_key(
         &self,
         entropy: [u8; 32],
         keeps_authority: bool,
@@ -39,14 +40,16 @@ impl DataDir {
     }
 
     /// Whether a schedule created the next key. Only such a key inherits the authority.
-    pub(crate) fn has_scheduled_next_owner_key(&self) -> Result<bool, Error> {
+    #[doc(hidden)]
+    pub fn has_scheduled_next_owner_key(&self) -> Result<bool, Error> {
         let next = key_file::read_whole(&self.root.join(NEXT_OWNER_KEY), "owner")?;
         Ok(next.is_some_and(|next| next.inherited.is_some()))
     }
 
     /// Whether the next key would bring back an authority that was replaced since the key was
     /// created.
-    pub(crate) fn has_stale_next_owner_key(&self) -> Result<bool, Error> {
+    #[doc(hidden)]
+    pub fn has_stale_next_owner_key(&self) -> Result<bool, Error> {
         let next = key_file::read_whole(&self.root.join(NEXT_OWNER_KEY), "owner")?;
         let Some(inherited) = next.and_then(|next| next.inherited) else { return Ok(false) };
         Ok(self.authority()?.is_some_and(|present| present.origin != inherited.origin))

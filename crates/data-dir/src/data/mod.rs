@@ -124,9 +124,9 @@ impl DataDir {
         Self { root: root.into(), origin: DirOrigin::Named }
     }
 
-    /// A directory that the user did not name.
-    #[cfg(test)]
-    pub(crate) fn unnamed(root: impl Into<PathBuf>) -> Self {
+    /// A directory that the user did not name, for tests.
+    #[doc(hidden)]
+    pub fn unnamed(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into(), origin: DirOrigin::Own }
     }
 
@@ -216,14 +216,16 @@ impl DataDir {
     }
 
     /// Puts the next key in the place of the owner's key, durably.
-    pub(crate) fn promote_next_owner_key(&self) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub fn promote_next_owner_key(&self) -> Result<(), Error> {
         let path = self.root.join("owner.key");
         let renamed = std::fs::rename(self.root.join(NEXT_OWNER_KEY), &path);
         renamed.and_then(|()| RealDisk.sync_dir(&self.root)).map_err(|e| Error::io(&path, e))
     }
 
     /// Deletes a next key that will never sign.
-    pub(crate) fn discard_next_owner_key(&self) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub fn discard_next_owner_key(&self) -> Result<(), Error> {
         let path = self.root.join(NEXT_OWNER_KEY);
         std::fs::remove_file(&path).map_err(|error| Error::io(&path, error))
     }

@@ -1,16 +1,13 @@
 //! Chooses the engine of an order: the oldest that gives the program all that it uses.
 
-use crate::{
-    exit::Exit,
-    failure::Failure,
-    job::{
-        content::{Content, open_file},
-        interpreter,
-    },
-};
+use super::interpreter;
 use api::Status;
 use identity::Digest;
 use objects::Cid;
+use offline::{
+    Exit, Failure,
+    content::{Content, open_file},
+};
 use protocol::KERNEL_MODULE;
 use std::io::{self, Read as _};
 
@@ -44,14 +41,16 @@ impl EngineNeed {
             Self::PrefersScriptEngine { prefers_kernels }
         } else if prefers_kernels {
             Self::PrefersKernels
-        } else if imports(head).is_some_and(|all| all.windows(name.len()).any(|it| it == name)) {
+        } else if imports(head).is_some_and(|all| all.windows(name.len()).any(|text| text == name))
+        {
             Self::Kernels
         } else {
             Self::Plain
         }
     }
 
-    pub(super) fn of_content(program: Cid, content: &Content) -> io::Result<Self> {
+    #[doc(hidden)]
+    pub fn of_content(program: Cid, content: &Content) -> io::Result<Self> {
         let mut head = Vec::new();
         match content {
             Content::Bytes(bytes) => return Ok(Self::of(program, bytes)),

@@ -5,7 +5,11 @@ mod install;
 mod trust;
 
 use super::script::notebook::Notebook;
-use crate::{data, failure::Failure, model::program::PROGRAMS, text};
+use crate::{failure::Failure, model::program::PROGRAMS, text};
+use data_dir::job::interpreter::{EARLIER_PYTHONS, JAVASCRIPT, PYTHON, Version};
+pub use data_dir::job::interpreter::{
+    is_current, is_published, prefers_kernels, published_name, user_directory,
+};
 pub use install::{InstalledProgram, Installer, LockedDirectory, MakePython};
 use std::{
     env,
@@ -15,8 +19,6 @@ use trust::Writers;
 
 /// The directory of the installed interpreters, as seen from the one above that of `polity`.
 const BESIDE: &str = "share/polity";
-/// The user's interpreter directory in the XDG data home. A node's data uses the name `polity`.
-const OF_USER: &str = "polity-interpreters";
 /// The maximum number of files in such a directory that a command looks at.
 const ENTRIES: usize = 256;
 
@@ -43,14 +45,6 @@ pub struct Interpreter {
     earlier: &'static [(Version, u64)],
 }
 
-/// A version of an interpreter. Results can be compared only between equal programs.
-#[derive(Debug, PartialEq, Eq)]
-struct Version {
-    /// The name for `polity install`, also that of its files.
-    name: &'static str,
-    cid: &'static str,
-}
-
 /// All interpreters.
 pub const INTERPRETERS: [Interpreter; 2] = [
     Interpreter {
@@ -61,28 +55,8 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         package: include_str!("../../../../../python/interpreter/python.txt"),
         files: &["python.wasm", "python-stdlib.zip"],
         cost: "98 MB and some minutes",
-        current: Version {
-            name: "python",
-            cid: include_str!("../../../../../python/interpreter/python.cid").trim_ascii(),
-        },
-        earlier: &[
-            (
-                Version {
-                    name: "python@74de154",
-                    cid: include_str!("../../../../../python/interpreter/released/74de154.cid")
-                        .trim_ascii(),
-                },
-                181_206_129,
-            ),
-            (
-                Version {
-                    name: "python@f90a517",
-                    cid: include_str!("../../../../../python/interpreter/released/f90a517.cid")
-                        .trim_ascii(),
-                },
-                180_461_042,
-            ),
-        ],
+        current: PYTHON,
+        earlier: EARLIER_PYTHONS,
     },
     Interpreter {
         name: "javascript",
@@ -92,10 +66,7 @@ pub const INTERPRETERS: [Interpreter; 2] = [
         package: include_str!("../../../../../python/interpreter/javascript.txt"),
         files: &["quickjs.wasm"],
         cost: "13 MB",
-        current: Version {
-            name: "javascript",
-            cid: include_str!("../../../../../python/interpreter/javascript.cid").trim_ascii(),
-        },
+        current: JAVASCRIPT,
         earlier: &[],
     },
 ];
@@ -110,33 +81,6 @@ pub fn all_installed() -> Vec<PathBuf> {
     let mut files: Vec<_> = named.chain(installed).chain(for_models).collect();
     files.sort_by_cached_key(|path| path.metadata().map_or(0, |about| about.len()));
     files
-}
-
-/// Whether this is an interpreter of some release, which everybody can install.
-pub fn is_published(program: objects::Cid) -> bool {
-    published_name(program).is_some()
-}
-
-/// The name of a program, if it is an interpreter of some release.
-pub fn published_name(program: objects::Cid) -> Option<&'static str> {
-    let cid = program.to_string();
-    let mut all = INTERPRETERS.iter().flat_map(Interpreter::versions);
-    all.find(|version| version.cid == cid).map(|version| version.name)
-}
-
-/// Whether this is an interpreter whose numpy uses the kernels where the engine has them.
-pub fn prefers_kernels(program: objects::Cid) -> bool {
-    matches!(published_name(program), Some("python" | "python@74de154"))
-}
-
-/// Whether this is an interpreter in its version for new jobs.
-pub fn is_current(program: objects::Cid) -> bool {
-    INTERPRETERS.iter().any(|interpreter| interpreter.current.cid == program.to_string())
-}
-
-/// The directory for interpreters if that beside `polity` cannot be written.
-pub fn user_directory() -> Option<PathBuf> {
-    Some(data::data_home().ok()?.join(OF_USER))
 }
 
 /// Where interpreters are, in the order in which they are used.
@@ -266,12 +210,6 @@ impl Interpreter {
     /// The current version, then the earlier ones.
     fn versions(&self) -> impl Iterator<Item = &Version> {
         std::iter::once(&self.current).chain(self.earlier.iter().map(|(version, _)| version))
-    }
-}
-
-impl Version {
-    fn file_in(&self, directory: &Path) -> PathBuf {
-        directory.join(format!("{}.wasm", self.name))
     }
 }
 

@@ -2,7 +2,6 @@
 
 pub mod deadline;
 pub mod eligibility;
-pub mod engine;
 pub mod order;
 pub mod private;
 pub mod program;

@@ -1,6 +1,6 @@
 //! Builds the order of a job: task table, verification, and the signed job.
 
-use super::{deadline::Deadline, engine::EngineNeed, program::Program};
+use super::{deadline::Deadline, program::Program};
 use crate::{
     data::DataDir,
     exit::Exit,
@@ -8,6 +8,7 @@ use crate::{
     job::{
         argument::Argument,
         content::{Content, ContentCids, compute_all_cids},
+        engine::EngineNeed,
         files::PatternOptions,
         inputs::{self, Inputs, TaskDraft},
     },

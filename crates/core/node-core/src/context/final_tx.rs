@@ -3,7 +3,7 @@
 use super::NodeContext;
 use crate::errors::internal;
 use api::{ApiError, Code};
-use client::stall::Stall;
+use data_dir::stall::Stall;
 use ledger::{Ledger, Refusal};
 use protocol::Tx;
 use std::time::Duration;

@@ -12,10 +12,11 @@ use crate::{
     worker::Executor,
 };
 use api::{ApiError, Code};
-use client::{data::DataDir, failure::Failure};
+use data_dir::DataDir;
 use identity::{PublicKey, SecretKey};
 use ledger::Refusal;
 use network::Network;
+use offline::Failure;
 use programs::CheckedPrograms;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -79,12 +80,12 @@ impl NodeContext {
         })?;
         let key = key.ok_or_else(|| {
             ApiError::new(Code::NotAdmitted, "this machine does not have the owner's key")
-                .next(client::owner_key::MISSING_ADVICE)
+                .next(data_dir::owner_key::MISSING_ADVICE)
         })?;
         let owner = self.home.chain.ledger().owner_signing_with(&key.public());
         let owner = owner.map_err(|refusal| match refusal {
             Refusal::ReplacedKey(_) => {
-                let Failure { message, next, .. } = client::owner_key::replaced(&self.data);
+                let Failure { message, next, .. } = data_dir::owner_key::replaced(&self.data);
                 ApiError::new(Code::NotAdmitted, message).next(next.unwrap_or_default())
             }
             other => refused_key(other),

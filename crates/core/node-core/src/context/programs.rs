@@ -7,8 +7,8 @@ use crate::{
     errors::{blob_error, internal, missing},
 };
 use api::{ApiError, Code};
-use client::job::engine::{EngineNeed, HEAD_BYTES};
 use concurrency::{lock, try_blocking};
+use data_dir::job::engine::{EngineNeed, HEAD_BYTES};
 use objects::{Cid, FileWalker};
 use protocol::{limits, port::Blobs};
 use std::{collections::VecDeque, sync::Mutex};

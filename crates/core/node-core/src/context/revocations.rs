@@ -4,8 +4,8 @@
 use super::NodeContext;
 use crate::errors::internal;
 use api::{ApiError, Code};
-use client::data::DataDir;
 use concurrency::blocking;
+use data_dir::DataDir;
 use identity::{Digest, PublicKey, Signed};
 use ledger::{Ledger, Refusal};
 use protocol::{

@@ -156,7 +156,7 @@ impl Device {
         if let Err(NotLoaded::Later(reason)) = self.load(record).await {
             anyhow::bail!(reason);
         }
-        let start = Start { job: record.job, attempt, nonce: client::machine::nonce()? };
+        let start = Start { job: record.job, attempt, nonce: data_dir::machine::nonce()? };
         self.write(record, JournalEntry::Asked(start)).await
     }
 

@@ -82,7 +82,8 @@ impl Device {
         };
         let mut task = self.executor.load_task(job, &table, &spec, &from).await?;
         // No other node repeats the run, and a program may make keys from its random numbers.
-        let seed = client::machine::nonce().map_err(|failure| NotLoaded::Later(failure.message))?;
+        let seed =
+            data_dir::machine::nonce().map_err(|failure| NotLoaded::Later(failure.message))?;
         task.request.seed = seed;
         if !is_native {
             task.request.env.retain(|(name, _)| name != DEVICE_VARIABLE);

@@ -5,9 +5,10 @@
 
 use crate::{allocation::job_name, commands::last_lines, worker::WorkerConfig};
 use api::JoinLine;
-use client::{data::DataDir, text::shell_quote};
+use data_dir::DataDir;
 use disk::{Disk, RealDisk, if_present};
 use identity::PublicKey;
+use offline::text::shell_quote;
 use std::{
     fs::{self, File},
     io::{self, Read, Seek, SeekFrom},

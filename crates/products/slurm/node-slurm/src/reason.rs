@@ -1,7 +1,7 @@
 //! Why an allocator submits an allocation, or why it does not.
 
 use crate::allocator::Allocator;
-use client::text;
+use offline::text;
 use protocol::{Ineligible, JobId};
 use std::time::Duration;
 use work::Obstacle;

@@ -2,8 +2,8 @@
 
 use crate::{info::lag, orders::ORDER_TASKS, revoked_keys, stage::EARLY_STEPS};
 use api::{FlowNotice, NoticeLevel};
-use client::text::{format_duration, format_number, format_size, format_time};
 use dataflow::Loss;
+use offline::text::{format_duration, format_number, format_size, format_time};
 use protocol::{
     DAY_MS, Time,
     flow::{DEAD, SinkAddress, SourceAddress, TRIAL, side_name},

@@ -5,8 +5,8 @@
 
 use crate::{Fault, Flows};
 use api::ApiError;
-use client::whole_file;
 use concurrency::blocking;
+use data_dir::whole_file;
 use node_core::errors::{internal, unavailable};
 use std::{fs, io, time::Duration};
 use work::{

@@ -2,9 +2,9 @@
 
 use crate::{Fault, FlowHandle, history::Seek};
 use api::ApiError;
-use client::text::{format_duration, format_size};
 use concurrency::lock;
 use dataflow::{Attempt, Delivery, Pacer, Setback, open_csv_sink, open_sink};
+use offline::text::{format_duration, format_size};
 use protocol::flow::{Offset, SinkAddress, SinkSpec};
 use std::{sync::Mutex, time::Duration};
 use work::flow::{Flow, FlowUpdate, Problem, RunState, Sink};

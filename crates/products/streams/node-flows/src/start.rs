@@ -31,7 +31,7 @@ impl Flows {
         let longest_ms = self.home().chain.ledger().params().job_lifetime_ms;
         if spec.order_ms.is_some_and(|ms| ms > longest_ms) {
             let longest =
-                client::text::format_duration(std::time::Duration::from_millis(longest_ms));
+                offline::text::format_duration(std::time::Duration::from_millis(longest_ms));
             return Err(refused(format!("an order lasts {longest} at most in this network"))
                 .next("leave 'order' out; the node renews orders by itself"));
         }

@@ -16,13 +16,13 @@ use api::{
     tiers::{Tier, TierChange, TierInfo, TierPolicy, TierReport, TiersInfo},
 };
 use archive::TierKey;
-use client::text::format_size;
 use concurrency::lock;
 use futures::FutureExt;
 use node_core::{
     RoutesTo,
     errors::{blob_error, internal, refused, store_error},
 };
+use offline::text::format_size;
 use protocol::{port::ArchiveAddress, printable};
 
 const MAX_POLICIES: usize = 1_000;

@@ -11,8 +11,8 @@ pub use config::Config;
 
 use crate::{Fleet, resender::Resender};
 use anyhow::Context;
-use client::data::DataDir;
 use concurrency::lock;
+use data_dir::DataDir;
 use dataflow::{BrokerAddress, BrokerLink, BrokerMessage};
 use gateway::BlockServer;
 use identity::{Digest, PublicKey, Signed, canonical};

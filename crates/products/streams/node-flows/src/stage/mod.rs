@@ -15,9 +15,9 @@ pub(crate) use plan::EARLY_STEPS;
 pub(crate) use tasks::ShardRun;
 
 use crate::{Fault, FlowHandle, notices::STATE_ADVICE};
-use client::text::{format_size, short_id};
 use dataflow::DeadLine;
 use input::StepInput;
+use offline::text::{format_size, short_id};
 use output::{Outputs, StepOutput};
 use plan::{Next, StepPlan};
 use protocol::{

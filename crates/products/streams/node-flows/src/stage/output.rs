@@ -183,7 +183,7 @@ fn append_lines(mut file: &[u8], lines: &mut Vec<u8>, dead: &mut Vec<DeadLine>) 
 
 /// How a program ended, and below that the last lines of its stderr.
 pub(crate) fn failure_text(end: End, stderr: &[u8]) -> String {
-    let (stderr, _) = client::job::task_report::TaskReport::split(stderr);
+    let (stderr, _) = data_dir::job::task_report::TaskReport::split(stderr);
     let stderr = String::from_utf8_lossy(stderr);
     let lines: Vec<_> = stderr.trim_end().lines().collect();
     let tail = lines[lines.len().saturating_sub(REASON_LINES)..].join("\n");

@@ -4,10 +4,10 @@ use super::{input::StepInput, plan::StepPlan};
 use crate::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE};
 use api::{ApiError, Code};
 use bytes::Bytes;
-use client::{job::job_progress::reason_text, text::short_id};
 use identity::{Digest, canonical};
 use node_core::home::{Files, table_block};
 use objects::Cid;
+use offline::text::{reason_text, short_id};
 use protocol::{
     Common, Input, JobId, NotAgreed, Outcome, TaskIndex, TaskSpec, TaskTable,
     flow::{END_VARIABLE, OrderTerms, RULES_FILE, STATE_FILE, StageCode, StateFile, StepTask},
