@@ -9,30 +9,24 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod advice;
-mod background;
 mod commands;
-mod connect;
 mod content;
-mod device_names;
-mod first_start;
-mod id_lookup;
-mod interruption;
-mod job;
-mod launch;
-mod ledger_watch;
-mod node_user;
-mod out;
-mod owner_lookup;
-mod parties;
-mod pasted;
-mod quorum;
-mod reachability;
-mod secret_line;
-mod step_display;
+mod context;
+mod diagnosis;
+mod fleet;
+mod installing;
+mod local_node;
+mod lookup;
+mod membership;
+mod options;
+mod ordering;
+mod terminal;
+mod verifying;
 
-pub use background::{Background, BoundedLog, Ready};
-pub use launch::{Launch, PermanentFailure, UpOptions};
+pub use local_node::{
+    background::{Background, BoundedLog, Ready},
+    launch::{Launch, PermanentFailure, UpOptions},
+};
 
 use std::{ffi::OsString, process::ExitCode};
 

@@ -1,8 +1,7 @@
 //! `polity anonymize`: makes a table k-anonymous, on this machine and without a node.
 
-use super::Context;
-use crate::out;
-use anonymize::{ColumnLoss, Options, Release, Report};
+use crate::{context::Context, terminal::out};
+use anonymize::{ColumnLoss, Options, Release, ReleaseReport};
 use client::{
     data::{DataDir, DirOrigin},
     exit::Exit,
@@ -154,7 +153,7 @@ fn secret(stated: Option<&str>, context: &Context<'_>) -> Result<Zeroizing<Strin
     Ok(secret)
 }
 
-fn render(report: &Report, output: &Path) -> String {
+fn render(report: &ReleaseReport, output: &Path) -> String {
     let number = |number: usize| text::format_number(number as u64);
     let written = number(report.rows_read - report.rows_suppressed);
     let diversity = |l| format!("at least {l} values of each sensitive column in every group");

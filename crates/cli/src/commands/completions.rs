@@ -1,6 +1,7 @@
 //! `polity completions`: prints the completion script for a shell.
 
-use super::{Cli, Context};
+use super::Cli;
+use crate::context::Context;
 use clap::{Command, CommandFactory};
 use client::{exit::Exit, failure::Failure};
 

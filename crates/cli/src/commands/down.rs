@@ -1,7 +1,9 @@
 //! `polity down`: stops the background node, or the node of `--data`, but never any other one.
 
-use super::Context;
-use crate::background::{self, PendingWork};
+use crate::{
+    context::Context,
+    local_node::background::{self, PendingWork},
+};
 use client::{
     data::{DataDir, DirOrigin, NodeRun},
     exit::Exit,

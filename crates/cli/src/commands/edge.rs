@@ -1,11 +1,13 @@
 //! `polity edge …`: manages the small devices that reach the user's node through an MQTT broker.
 
-use super::{
-    Context,
+use crate::{
+    context::Context,
     fleet::{label_text, presence},
-    scheduling_options::{distinct_labels, label},
+    local_node::connect,
+    lookup::device_names::DeviceNames,
+    ordering::scheduling_options::{distinct_labels, label},
+    terminal::out,
 };
-use crate::{connect, device_names::DeviceNames, out};
 use api::{
     NodeApi, path,
     request::{

@@ -1,9 +1,10 @@
 //! `polity export`: writes content from a node's store to a CAR file.
 
-use super::{Context, import::left_out};
+use super::import::left_out;
 use crate::{
-    connect,
     content::bar::{Bar, rate},
+    context::Context,
+    local_node::connect,
 };
 use client::{
     content::{

@@ -1,12 +1,12 @@
 //! `polity get`: writes stored content to local files.
 
-use super::Context;
 use crate::{
-    connect,
     content::{
         bar::{Bar, rate},
         sources::Sources,
     },
+    context::Context,
+    local_node::connect,
 };
 use api::NodeApi;
 use client::{

@@ -1,13 +1,13 @@
 //! `polity import`: puts the content of a CAR file into a node's store.
 
-use super::Context;
 use crate::{
-    connect,
     content::{
         bar::{Bar, rate},
         maintenance,
     },
-    out::Out,
+    context::Context,
+    local_node::connect,
+    terminal::out::Out,
 };
 use api::{MaintenanceTask, PinMode};
 use client::{

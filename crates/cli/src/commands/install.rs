@@ -1,7 +1,10 @@
 //! `polity install`: fetches the interpreters that run scripts, and compiles them ahead of time.
 
-use super::{Context, block_on, confirm::confirmed, model};
-use crate::step_display::StepDisplay;
+use crate::{
+    context::{Context, block_on},
+    installing::models,
+    terminal::{confirm::confirmed, step_display::StepDisplay},
+};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -58,7 +61,7 @@ struct Report {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     if args.language == "models" {
-        return block_on(model::install::run(args.from.as_deref(), context));
+        return block_on(models::run(args.from.as_deref(), context));
     }
     if args.from.is_some() {
         return Err(Failure::usage("--from is only for models").next("leave it out"));
@@ -70,7 +73,7 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
 
 /// Asks whether to install the interpreter that a program needs, if it is missing and somebody can
 /// answer.
-pub(super) fn offer(program: &Path, context: &Context<'_>) -> Result<(), Failure> {
+pub(crate) fn offer(program: &Path, context: &Context<'_>) -> Result<(), Failure> {
     let interpreter = match program.is_file() {
         true => Interpreter::of(program),
         false => program.to_str().and_then(Interpreter::named),

@@ -1,11 +1,12 @@
 //! `polity invite`: prints the line that another owner or machine joins with, and lists and
 //! revokes such invitations.
 
-use super::Context;
 use crate::{
-    connect,
-    id_lookup::{ItemNames, find_id},
-    out, parties,
+    context::Context,
+    diagnosis::parties,
+    local_node::connect,
+    lookup::id_lookup::{ItemNames, find_id},
+    terminal::out,
 };
 use api::{
     InvitationInfo, InvitationState, NodeApi,

@@ -1,7 +1,6 @@
 //! `polity ls`: lists a directory of stored content.
 
-use super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use client::{
     content::{
         content_path::FoundContent,

@@ -1,6 +1,7 @@
 //! `polity man`: prints or writes the manual pages, one for each command.
 
-use super::{Cli, Context};
+use super::Cli;
+use crate::context::Context;
 use clap::{Command, CommandFactory};
 use clap_mangen::{
     Man,

@@ -4,24 +4,20 @@ mod account;
 mod anonymize;
 mod cluster;
 mod completions;
-mod conclude;
-mod confirm;
 mod dataset;
 mod demo;
 mod doctor;
 mod down;
 mod edge;
 mod export;
-mod fleet;
 mod found;
 mod get;
 mod grant;
 mod help;
 mod import;
-mod install;
+pub(crate) mod install;
 mod invite;
 mod job;
-mod job_plan;
 mod key;
 mod kv;
 mod ledger;
@@ -29,25 +25,17 @@ mod ls;
 mod man;
 mod model;
 mod name;
-mod named_files;
-mod network;
+pub(crate) mod network;
 mod node;
 mod notebook;
-mod order_job;
 mod pin;
-mod private_job;
-mod program_args;
 mod proof;
 mod put;
 mod rerun;
 mod run;
-mod run_options;
 mod s3;
-mod saved_job;
-mod scheduling_options;
 mod secret;
 mod service;
-mod simulate;
 mod slurm;
 mod snapshot;
 mod stat;
@@ -58,12 +46,17 @@ mod top;
 mod trust;
 mod up;
 mod validator;
-mod verify;
+pub(crate) mod verify;
 mod vouch;
 mod web;
-mod witness;
+pub(crate) mod witness;
 
-use crate::{launch::Launch, ledger_watch, out::Out};
+use crate::{
+    context::{Context, block_on, block_on_and_leave, block_on_several},
+    diagnosis::ledger_watch,
+    local_node::launch::Launch,
+    terminal::out::Out,
+};
 use clap::{Parser, Subcommand, error::ErrorKind};
 use client::{
     data::DataDir,
@@ -71,7 +64,6 @@ use client::{
     failure::Failure,
     text,
 };
-use futures::FutureExt as _;
 use std::{
     ffi::OsString,
     io::Write,
@@ -307,39 +299,6 @@ impl Command {
     }
 }
 
-/// What every command gets: the global options, the output, and the functions of the `node` crate.
-struct Context<'a> {
-    data: Option<PathBuf>,
-    is_for_guests: bool,
-    out: Out,
-    launch: &'a dyn Launch,
-}
-
-impl Context<'_> {
-    /// The data directory of the node to talk to: the named one, or the user's own, or that of the
-    /// background node.
-    fn data(&self) -> Result<DataDir, Failure> {
-        match &self.data {
-            Some(data) => Ok(DataDir::at(data)),
-            None if self.is_for_guests => crate::first_start::select(DataDir::select),
-            None => crate::first_start::select(DataDir::select_local),
-        }
-    }
-
-    /// Adds `--data` to the commands in `next`, if the user gave it.
-    fn advice(&self, next: &str) -> String {
-        self.out.advice(next)
-    }
-
-    /// The named data directory, or the user's own, whether it exists or not.
-    fn own_data(&self) -> Result<DataDir, Failure> {
-        match &self.data {
-            Some(data) => Ok(DataDir::at(data)),
-            None => Ok(DataDir::own()?),
-        }
-    }
-}
-
 /// Advice for a command line in which an option consumed the program as one of its files.
 const PROGRAM_FIRST: &str = "\
 --each and --input take all words that follow. Put the program before them:
@@ -553,29 +512,6 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Completions(args) => completions::run(args, context),
         Command::Man(args) => man::run(args, context),
     }
-}
-
-/// With a boxed future, the scheduler is compiled once instead of once for each command.
-fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(command.boxed_local())
-}
-
-/// For commands that verify much content, which happens on further threads.
-fn block_on_several<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.map_err(Failure::internal)?.block_on(command.boxed_local())
-}
-
-/// For commands whose threads may still wait for stdin when they are interrupted.
-fn block_on_and_leave(
-    command: impl Future<Output = Result<Exit, Failure>>,
-) -> Result<Exit, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(Failure::internal)?;
-    let result = runtime.block_on(command.boxed_local());
-    runtime.shutdown_background();
-    result
 }
 
 /// The table of exit codes, for the help of commands that document them.

@@ -1,7 +1,10 @@
 //! `polity network …`: the other networks in which the user runs jobs as a guest.
 
-use super::{Context, grant::accept};
-use crate::out::{self, Out};
+use super::grant::accept;
+use crate::{
+    context::Context,
+    terminal::out::{self, Out},
+};
 use api::{
     GuestInfo, NodeApi,
     request::{call, list::GetRights},
@@ -117,7 +120,7 @@ async fn usage(node: &impl NodeApi) -> Result<GuestInfo, Failure> {
 }
 
 /// Tells a guest what its grant has left after a job.
-pub(super) async fn print_usage(node: &impl NodeApi, out: Out) {
+pub(crate) async fn print_usage(node: &impl NodeApi, out: Out) {
     const USED_UP: &str =
         "is used up, so no further task runs. Ask the owner of the node for a new grant.";
     out.print_message(match usage(node).await {

@@ -1,6 +1,6 @@
 //! `polity notebook`: prints the script that runs a notebook. The Python package asks for it, too.
 
-use super::Context;
+use crate::context::Context;
 use client::{
     exit::Exit,
     failure::Failure,

@@ -1,9 +1,9 @@
 //! `polity pin` and `polity unpin`: keeps content in a node's store, or stops keeping it.
 
-use super::Context;
 use crate::{
-    connect,
     content::{maintenance, sources::Sources},
+    context::Context,
+    local_node::connect,
 };
 use api::{MaintenanceTask, PinMode, StorageApi, USER_LABEL};
 use client::{

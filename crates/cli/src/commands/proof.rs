@@ -1,10 +1,11 @@
 //! `polity proof`: writes files that let others check a key, a name, a log, or that you have data.
 
-use super::{Context, verify};
+use super::verify;
 use crate::{
-    connect,
     content::bar::{Bar, rate},
-    out::Out,
+    context::Context,
+    local_node::connect,
+    terminal::out::Out,
 };
 use api::request::{
     Request, call,

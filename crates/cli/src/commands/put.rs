@@ -1,12 +1,12 @@
 //! `polity put`: puts local files into a node's store.
 
-use super::Context;
 use crate::{
-    connect,
     content::{
         bar::{Bar, rate},
         maintenance,
     },
+    context::Context,
+    local_node::connect,
 };
 use api::{MaintenanceTask, PinMode};
 use client::{

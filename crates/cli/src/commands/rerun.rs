@@ -1,14 +1,15 @@
 //! `polity rerun`: runs a job again, or only its failed tasks.
 
-use super::{
-    Context, EXIT_CODES,
-    fleet::{self, WaveOptions, rerun::FollowUpOptions},
-    order_job::{OrderRequest, order},
-    run_options::{ExecutionOptions, ResultOptions},
-};
+use super::EXIT_CODES;
 use crate::{
-    connect,
-    job::{limit_options, origin::Origin, select},
+    context::Context,
+    fleet::{self, WaveOptions, rerun::FollowUpOptions},
+    local_node::connect,
+    ordering::{
+        job::{limit_options, origin::Origin, select},
+        order_job::{OrderRequest, order},
+        run_options::{ExecutionOptions, ResultOptions},
+    },
 };
 use api::NodeApi;
 use client::{

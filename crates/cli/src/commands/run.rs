@@ -1,26 +1,26 @@
 //! `polity run`: runs a program once, once for each file, or once for each combination of
 //! parameters.
 
-use super::{
-    Context, EXIT_CODES, block_on,
-    fleet::{self, FleetOptions},
-    install,
-    job_plan::{open_program, plan_of, stem},
-    named_files,
-    order_job::{OrderRequest, order},
-    private_job,
-    program_args::ProgramArgs,
-    run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
-};
+use super::{EXIT_CODES, install};
 use crate::{
-    job::{
-        collect::{self, Collect},
-        job_file,
-        origin::Origin,
-        program_names,
+    context::{Context, block_on},
+    fleet::{self, FleetOptions},
+    local_node::launch::Launch,
+    ordering::{
+        job::{
+            collect::{self, Collect},
+            job_file,
+            origin::Origin,
+            program_names,
+        },
+        job_plan::{open_program, plan_of, stem},
+        named_files,
+        order_job::{OrderRequest, order},
+        private_job,
+        program_args::ProgramArgs,
+        run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
     },
-    launch::Launch,
-    out::Out,
+    terminal::out::Out,
 };
 use client::{
     data::DataDir,

@@ -1,6 +1,6 @@
 //! `polity secret …`: keeps the passwords and tokens that flows name.
 
-use super::Context;
+use crate::context::Context;
 use client::{data::SECRET_BYTES, exit::Exit, failure::Failure, text_file};
 use protocol::flow::check_name;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};

@@ -1,7 +1,6 @@
 //! `polity slurm …`: manages the allocators that ask Slurm for workers while tasks wait.
 
-use super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     NodeApi,
     request::{

@@ -1,7 +1,6 @@
 //! `polity stat`: prints type, size and encoding of stored content.
 
-use super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use client::{
     content::{
         content_path::FoundContent,

@@ -1,9 +1,9 @@
 //! `polity status`: shows which node commands talk to, and its state. Never starts a node.
 
-use super::Context;
 use crate::{
-    background::{self, VERSION},
-    out,
+    context::Context,
+    local_node::background::{self, VERSION},
+    terminal::out,
 };
 use api::{Code, JobState, NodeApi, Status};
 use client::{

@@ -1,10 +1,14 @@
 //! `polity up`: starts a node and runs until it stops.
 
-use super::Context;
 use crate::{
-    background, first_start,
-    launch::{PermanentFailure, UpOptions},
-    pasted, secret_line,
+    context::Context,
+    local_node::{
+        background, first_start,
+        launch::{PermanentFailure, UpOptions},
+        node_user,
+    },
+    options::addresses,
+    terminal::{pasted, secret_line},
 };
 use api::{JoinLine, LineError};
 use client::{
@@ -88,7 +92,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
-    crate::node_user::refuse_root(&data)?;
+    node_user::refuse_root(&data)?;
     if let Some(api) = args.api.filter(|api| !api.ip().is_loopback()) {
         return Err(Failure::usage(format!(
             "the API can only listen on this machine, not on {api}"
@@ -125,7 +129,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         |given: Vec<String>, stored: Vec<String>| if given.is_empty() { stored } else { given };
     let mut listen = Vec::new();
     for place in or(args.listen, settings.listen.clone()) {
-        listen.extend(super::key::addresses::parse_listen(&place)?);
+        listen.extend(addresses::parse_listen(&place)?);
     }
     let node = NodeOptions {
         owner_name: args.name.unwrap_or_else(|| settings.owner_name()),
@@ -178,7 +182,7 @@ fn update_settings(
     let before = data.settings()?;
     let mut listen = Vec::new();
     for place in &args.listen {
-        listen.extend(super::key::addresses::parse_listen(place)?);
+        listen.extend(addresses::parse_listen(place)?);
     }
     let mut settings = before.clone();
     let stored = [

@@ -1,12 +1,16 @@
 //! `polity verify`: checks a receipt with its result files, or evidence, without a node or a
 //! network.
 
-use super::{Context, model::rerun_files, proof};
+use super::proof;
 use crate::{
     content::bar::Bar,
-    launch::rerun,
-    out::{Out, Tone},
-    step_display::StepDisplay,
+    context::Context,
+    local_node::launch::rerun,
+    terminal::{
+        out::{Out, Tone},
+        step_display::StepDisplay,
+    },
+    verifying::rerun_files,
 };
 use client::{
     data::DataDir,
@@ -152,7 +156,7 @@ impl Args {
 }
 
 /// Writes `verify.html` into a directory, and says so.
-pub(super) fn write_page(dir: &Path, out: Out) -> Result<(), Failure> {
+pub(crate) fn write_page(dir: &Path, out: Out) -> Result<(), Failure> {
     let path = client::page::write(dir)?;
     out.print_message(format!("To verify in a browser, open {}", text::path(&path)));
     Ok(())

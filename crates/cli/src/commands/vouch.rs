@@ -1,7 +1,6 @@
 //! `polity vouch`: vouches for an owner that another owner invited.
 
-use super::Context;
-use crate::{connect, owner_lookup, parties};
+use crate::{context::Context, diagnosis::parties, local_node::connect, lookup::owner_lookup};
 use api::NodeApi;
 use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;

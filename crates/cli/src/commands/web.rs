@@ -1,7 +1,10 @@
 //! `polity web`: serves the view of a node or of a simulated network, and opens it in a browser.
 
-use super::{Context, service::listen_address, simulate::SimulateOptions};
-use crate::{connect, interruption::Interruption};
+use super::service::listen_address;
+use crate::{
+    context::Context, local_node::connect, options::simulate::SimulateOptions,
+    terminal::interruption::Interruption,
+};
 use api::NodeApi;
 use client::{
     data::DataDir,

@@ -1,10 +1,11 @@
 //! `polity witness`: has the owners of most validators repeat the tasks of a job.
 
-use super::{Context, model::rerun_files};
 use crate::{
-    connect,
     content::bar::Bar,
-    out::{self, Out},
+    context::Context,
+    local_node::connect,
+    terminal::out::{self, Out},
+    verifying::rerun_files,
 };
 use client::{
     DataDir, Exit, Failure, Session,
@@ -78,7 +79,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// Has results witnessed, and says on stderr how that went.
-pub(super) async fn ask(
+pub(crate) async fn ask(
     results: &Path,
     options: WitnessOptions,
     data: &DataDir,

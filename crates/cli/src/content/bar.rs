@@ -1,6 +1,6 @@
 //! A progress bar for bytes or tasks, shown on terminals only.
 
-use crate::out::Out;
+use crate::terminal::out::Out;
 use client::{content::restore::Observer, text};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 //! progress.
 
 use super::bar::Bar;
-use crate::out::Out;
+use crate::terminal::out::Out;
 use api::{MaintenanceReport, MaintenanceTask, StorageApi};
 use client::{content::maintenance, exit::Exit, failure::Failure, text};
 use objects::Cid;

@@ -1,7 +1,7 @@
 //! The IPFS peers that a user names with `--from`, and fetching from them into a node's store.
 
 use super::maintenance;
-use crate::out::Out;
+use crate::terminal::out::Out;
 use api::{MaintenanceTask, NodeApi, PinMode};
 use client::{content::list::unreadable, failure::Failure};
 use objects::{Cid, LinkCid, Resolved};

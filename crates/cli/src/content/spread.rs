@@ -1,7 +1,7 @@
 //! Stores a local directory and spreads it over several nodes with erasure coding.
 
 use super::maintenance;
-use crate::out::Out;
+use crate::terminal::out::Out;
 use api::{MaintenanceTask, NodeApi};
 use client::{
     content::{

@@ -3,8 +3,11 @@
 mod owners;
 mod statement;
 
-use super::{Context, confirm::confirmed};
-use crate::{connect, out};
+use crate::{
+    context::Context,
+    local_node::connect,
+    terminal::{confirm::confirmed, out},
+};
 use api::{
     accounts::{AccountChange, AccountInfo},
     request::{

@@ -1,6 +1,6 @@
 //! Finds the other owner of an account by its name or key.
 
-use crate::{owner_lookup, pasted};
+use crate::{lookup::owner_lookup, terminal::pasted};
 use api::{
     NodeApi,
     request::{RequestHandler, call, list::ListAccounts},

@@ -1,10 +1,7 @@
 //! `polity account statement` and `polity account diff`.
 
-use super::{
-    super::{Context, verify},
-    owners,
-};
-use crate::connect;
+use super::{super::verify, owners};
+use crate::{context::Context, local_node::connect};
 use api::request::{call, list::GetStatement};
 use client::{
     exit::Exit,

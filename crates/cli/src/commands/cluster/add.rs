@@ -1,7 +1,7 @@
 //! `polity cluster add`: prints the line that lets another machine join the cluster.
 
-use super::super::{Context, invite};
-use crate::connect;
+use super::super::invite;
+use crate::{context::Context, local_node::connect};
 use api::{ClusterApi, ClusterChange};
 use client::{exit::Exit, failure::Failure, text};
 use identity::PublicKey;

@@ -1,7 +1,6 @@
 //! `polity cluster backup`: writes a copy of the cluster's replicated state.
 
-use super::super::Context;
-use crate::connect;
+use crate::{context::Context, local_node::connect};
 use api::{BackupBytes, ClusterApi, backup};
 use client::{exit::Exit, failure::Failure, text};
 use disk::{Disk, RealDisk};

@@ -1,7 +1,6 @@
 //! `polity cluster list`: lists the machines of the cluster.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{ClusterApi, ClusterInfo, MemberInfo};
 use client::{exit::Exit, failure::Failure, text};
 

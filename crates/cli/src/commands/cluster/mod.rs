@@ -11,8 +11,10 @@ mod restore;
 mod status;
 mod transfer;
 
-use super::{Context, block_on};
-use crate::{device_names::DeviceNames, id_lookup::ItemNames};
+use crate::{
+    context::{Context, block_on},
+    lookup::{device_names::DeviceNames, id_lookup::ItemNames},
+};
 use api::{ClusterInfo, NodeApi};
 use client::{exit::Exit, failure::Failure};
 use identity::PublicKey;

@@ -1,7 +1,9 @@
 //! `polity cluster quota`: shows or sets the limits for an owner's unfinished jobs.
 
-use super::super::{Context, scheduling_options};
-use crate::{connect, out, owner_lookup};
+use crate::{
+    context::Context, local_node::connect, lookup::owner_lookup, ordering::scheduling_options,
+    terminal::out,
+};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Quota, QuotaInfo};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 

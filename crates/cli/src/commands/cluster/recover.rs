@@ -1,7 +1,7 @@
 //! `polity cluster recover`: makes a stopped machine a cluster of its own after a majority was lost
 //! for good.
 
-use super::super::{Context, confirm};
+use crate::{context::Context, local_node::node_user, terminal::confirm};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -33,7 +33,7 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
-    crate::node_user::refuse_root(&data)?;
+    node_user::refuse_root(&data)?;
     let question = "Should this machine continue alone?";
     continue_from(
         args.yes,

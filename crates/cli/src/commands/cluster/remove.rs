@@ -1,7 +1,7 @@
 //! `polity cluster remove`: removes a machine from the cluster.
 
-use super::{super::Context, MEMBERS};
-use crate::{connect, device_names::DeviceNames};
+use super::MEMBERS;
+use crate::{context::Context, local_node::connect, lookup::device_names::DeviceNames};
 use api::{ClusterApi, ClusterChange};
 use client::{exit::Exit, failure::Failure, text};
 

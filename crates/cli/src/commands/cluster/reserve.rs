@@ -1,7 +1,12 @@
 //! `polity cluster reserve`: reserves cores, memory or GPUs for the jobs of an owner for some time.
 
-use super::super::{Context, scheduling_options};
-use crate::{connect, device_names::DeviceNames, out, owner_lookup};
+use crate::{
+    context::Context,
+    local_node::connect,
+    lookup::{device_names::DeviceNames, owner_lookup},
+    ordering::scheduling_options,
+    terminal::out,
+};
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Reservation};
 use client::{exit::Exit, failure::Failure, job::names::OwnerNames, text};
 use std::{collections::BTreeSet, time::Duration};

@@ -1,7 +1,8 @@
 //! `polity cluster restore`: makes a new machine a cluster that continues from a backup, after all
 //! machines were lost.
 
-use super::{super::Context, recover};
+use super::recover;
+use crate::{context::Context, local_node::node_user};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -34,7 +35,7 @@ pub(in crate::commands) struct Args {
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
-    crate::node_user::refuse_root(&data)?;
+    node_user::refuse_root(&data)?;
     let question = "Should this machine continue with this copy?";
     let restart = |confirm: Confirm<'_>| context.launch.restore(&data, &args.file, confirm);
     recover::continue_from(args.yes, question, describe, restart, context)

@@ -1,8 +1,7 @@
 //! `polity cluster status`: shows the leader, the members and the replicated log.
 
-use super::super::Context;
 use super::list;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{ClusterApi, ClusterInfo};
 use client::{exit::Exit, failure::Failure, text};
 

@@ -1,7 +1,7 @@
 //! `polity cluster transfer`: makes another member the leader.
 
-use super::{super::Context, member};
-use crate::connect;
+use super::member;
+use crate::{context::Context, local_node::connect};
 use api::{ClusterApi, ClusterChange, ClusterInfo};
 use client::{exit::Exit, failure::Failure, text};
 use identity::PublicKey;

@@ -1,10 +1,7 @@
 //! `polity dataset approve`, `revoke` and `approvals`: the code that may train on a dataset.
 
-use super::{
-    super::{Context, install},
-    dataset_name,
-};
-use crate::{connect, out};
+use super::{super::install, dataset_name};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     datasets::DatasetInfo,
     request::{call, list::GetDataset},

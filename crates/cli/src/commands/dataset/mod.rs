@@ -9,7 +9,7 @@ mod site_options;
 mod stats;
 mod table;
 
-use super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\

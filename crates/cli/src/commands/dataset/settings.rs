@@ -1,7 +1,7 @@
 //! `polity dataset add`, `set` and `remove`
 
-use super::{super::Context, dataset_name, show};
-use crate::connect;
+use super::{dataset_name, show};
+use crate::{context::Context, local_node::connect};
 use api::{
     datasets::DatasetSettings,
     request::{

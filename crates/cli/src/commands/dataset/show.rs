@@ -1,7 +1,7 @@
 //! `polity dataset list` and `describe`
 
-use super::{super::Context, dataset_name};
-use crate::{connect, out};
+use super::dataset_name;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     Code,
     datasets::{DatasetInfo, DatasetLogEntry, DatasetOffers, NamedKey, SiteOffer},

@@ -1,10 +1,9 @@
 //! `polity dataset stats`
 
 use super::{
-    super::Context, dataset_name, question::QuestionOptions, show::names,
-    site_options::SiteOptions, table,
+    dataset_name, question::QuestionOptions, show::names, site_options::SiteOptions, table,
 };
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     datasets::{Participants, SiteChoice, StatisticsAnswer},
     request::{call, list::AskStatistics},

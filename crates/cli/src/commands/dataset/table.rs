@@ -1,6 +1,6 @@
 //! Prints the answer to a question, and writes it to a file.
 
-use crate::out;
+use crate::terminal::out;
 use client::{failure::Failure, text, whole_file};
 use statistics::{Estimate, Estimates, RESULT_FILE};
 use std::{

@@ -1,7 +1,7 @@
 //! Checks that the ledger accuses the demo's lying nodes, and no others.
 
 use super::super::ledger::sanctions;
-use crate::connect;
+use crate::local_node::connect;
 use api::{EvidenceInfo, NodeApi, SanctionInfo};
 use client::{data::DataDir, exit::Exit, failure::Failure};
 use identity::{Digest, PublicKey};

@@ -8,14 +8,16 @@ mod network;
 mod private;
 mod tamper;
 
-use super::{
-    Context, ledger::evidence, model::install::program_file, program_args::ProgramArgs,
-    run as run_command,
-};
+use super::{ledger::evidence, run as run_command};
 use crate::{
-    connect,
-    launch::{Launch, rerun},
-    out::{Out, Tone},
+    context::Context,
+    installing::models::program_file,
+    local_node::{
+        connect,
+        launch::{Launch, rerun},
+    },
+    ordering::program_args::ProgramArgs,
+    terminal::out::{Out, Tone},
 };
 use client::{
     data::{DataDir, read_genesis},

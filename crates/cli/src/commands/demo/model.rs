@@ -1,7 +1,7 @@
 //! `polity demo --model`: asks a language model until the nodes with a cheaper one are caught.
 
 use super::{Demo, liars::Liar};
-use crate::connect;
+use crate::local_node::connect;
 use api::NodeApi;
 use client::{
     data::DataDir, exit::Exit, failure::Failure, model::program::LLAMA, text, verify::RerunInputs,

@@ -2,7 +2,7 @@
 //! and keys.
 
 use super::liars::Liar;
-use crate::connect;
+use crate::local_node::connect;
 use api::{NodeApi, Status};
 use client::{data::DataDir, exit::Exit, failure::Failure, machine, text, whole_file};
 use identity::{NetworkId, Signed};

@@ -1,8 +1,8 @@
 //! The result of one check of `polity doctor`.
 
 use crate::{
-    job::explain::capitalized,
-    out::{Out, Tone},
+    ordering::job::explain::capitalized,
+    terminal::out::{Out, Tone},
 };
 use client::{failure::Failure, text};
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! Checks the clock: against other machines, the last block, and the founding of the network.
 
 use super::{Check, NodeAnswers, NodeFacts};
-use crate::job::explain::machines::{ClockProblem, DRIFT_MS, direction};
+use crate::ordering::job::explain::machines::{ClockProblem, DRIFT_MS, direction};
 use client::{machine, text};
 use protocol::{Genesis, Time};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Checks the data directory: its permissions, its secrets and its locks.
 
 use super::{Check, NodeFacts};
-use crate::node_user;
+use crate::local_node::node_user;
 use client::{
     data::{DataDir, DirOrigin, LOCKED},
     text,

@@ -1,6 +1,7 @@
 //! Checks the flows of the node's cluster.
 
-use super::{super::stream::summary, Check};
+use super::Check;
+use crate::diagnosis::flow_summary;
 use api::{FlowInfo, FlowState};
 use client::text;
 
@@ -16,9 +17,9 @@ pub(super) fn checks(flows: &[FlowInfo]) -> Vec<Check> {
 }
 
 fn problem(flow: &FlowInfo) -> Option<Check> {
-    let failure = summary::failure(flow);
-    let notice = failure.or_else(|| summary::problems(flow).next())?;
-    let text = format!("Flow {}: {}.", flow.name, summary::headline(notice));
+    let failure = flow_summary::failure(flow);
+    let notice = failure.or_else(|| flow_summary::problems(flow).next())?;
+    let text = format!("Flow {}: {}.", flow.name, flow_summary::headline(notice));
     let check =
         if failure.is_some() { Check::bad("flows", text) } else { Check::warn("flows", text) };
     let explain = || format!("polity stream explain {}", flow.name);

@@ -1,7 +1,7 @@
 //! Measures the round trip and the rates to other nodes.
 
-use super::{ANSWER_TIMEOUT, Check, Context, machine};
-use crate::device_names::DeviceNames;
+use super::{ANSWER_TIMEOUT, Check, machine};
+use crate::{context::Context, lookup::device_names::DeviceNames};
 use api::{
     LinkInfo, NodeApi, Reach,
     request::{call_if_supported, list::MeasureLink},

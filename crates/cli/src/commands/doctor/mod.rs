@@ -20,8 +20,7 @@ mod slurm;
 mod tiers;
 mod trust;
 
-use super::Context;
-use crate::job::explain::capitalized;
+use crate::{context::Context, ordering::job::explain::capitalized};
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
 use check::{Check, Grade};
 use client::{

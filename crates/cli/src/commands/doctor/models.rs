@@ -1,7 +1,7 @@
 //! Checks that the installed programs for models are the current ones, and compiled.
 
 use super::Check;
-use crate::launch::Launch;
+use crate::local_node::launch::Launch;
 use client::model::program::{ModelProgram, PROGRAMS};
 
 const NAME: &str = "models";

@@ -1,7 +1,7 @@
 //! Checks that the installed interpreter for Python is the current one, and compiled.
 
 use super::Check;
-use crate::launch::Launch;
+use crate::local_node::launch::Launch;
 use client::{
     job::interpreter::{Installer, Interpreter},
     text,

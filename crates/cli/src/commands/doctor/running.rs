@@ -2,9 +2,11 @@
 
 use super::{Check, NodeAnswers, NodeFacts};
 use crate::{
-    job::explain::capitalized,
-    parties::{ONE_FOUNDER, has_one_founder},
-    reachability::{self, Reached},
+    diagnosis::{
+        parties::{ONE_FOUNDER, has_one_founder},
+        reachability::{self, Reached},
+    },
+    ordering::job::explain::capitalized,
 };
 use api::{ClusterInfo, LedgerSync, NodeInfo};
 use client::{data::DataDir, text};

@@ -5,8 +5,7 @@ mod reachability;
 
 pub(super) use lines::read as founders;
 
-use super::Context;
-use crate::{out, parties};
+use crate::{context::Context, diagnosis::parties, terminal::out};
 use client::{exit::Exit, failure::Failure, machine, text, whole_file};
 use identity::Signed;
 use protocol::{Founder, Genesis, Params, RULES, limits};

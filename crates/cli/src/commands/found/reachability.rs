@@ -1,6 +1,6 @@
 //! Checks that founders can reach each other, because the genesis contains their addresses.
 
-use super::super::key::addresses::{Reachability, reachability};
+use crate::options::addresses::{Reachability, reachability};
 use client::failure::Failure;
 use identity::Signed;
 use protocol::Founder;

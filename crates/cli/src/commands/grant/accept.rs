@@ -1,7 +1,11 @@
 //! `polity grant accept` and `polity grant token`: the commands for the holder of a grant.
 
-use super::{super::Context, address, find, held, own_key, parse};
-use crate::{pasted, secret_line};
+use super::{find, held, own_key, parse};
+use crate::{
+    context::Context,
+    membership::api_address,
+    terminal::{pasted, secret_line},
+};
 use api::{GrantLine, GrantToken};
 use client::{
     data::DataDir, exit::Exit, failure::Failure, fleet::Signer, machine, text, text_file, tls,
@@ -63,7 +67,7 @@ pub(in crate::commands) async fn keep_in(
 ) -> Result<Exit, Failure> {
     let file = secret_line::read(&args.source, pasted::GRANT)?;
     let (GrantLine { genesis, chain }, own) = (parse(&args.source, &file)?, context.own_data()?);
-    let (api, authority) = if data.has_node() { (None, None) } else { address::read(&file) };
+    let (api, authority) = if data.has_node() { (None, None) } else { api_address::read(&file) };
     let key = own.owner_key()?.ok_or_else(|| {
         Failure::usage(format!("{} has no key", text::path(own.root())))
             .next("create one, and ask for a grant to it: polity key show")

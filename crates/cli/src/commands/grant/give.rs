@@ -3,6 +3,7 @@
 use super::{find, held, own_key};
 use crate::{
     context::Context,
+    membership::api_address,
     options::licence::LicenceOptions,
     ordering::scheduling_options::{distinct_labels, label},
 };
@@ -43,7 +44,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "AMOUNT")]
     budget: Option<Amount>,
     /// Also print this address of your node's API, with its certificate, for 'polity network add'
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::membership::api_address::parse)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = api_address::parse)]
     api: Option<String>,
     #[command(flatten)]
     licence: LicenceOptions,
@@ -94,8 +95,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     };
     let chain = GrantChain::sign(parent.as_ref(), grant, genesis.network(), &key);
     let chain = chain.map_err(|error| Failure::usage(error.to_string()))?;
-    let address =
-        args.api.map(|api| crate::membership::api_address::write(&api, &data)).transpose()?;
+    let address = args.api.map(|api| api_address::write(&api, &data)).transpose()?;
     let next = match (chain.last().payload.allows(&Permission::Submit), &address) {
         (true, Some(_)) => "network add NAME FILE",
         (true, None) => "network add NAME FILE --api HOST:PORT",

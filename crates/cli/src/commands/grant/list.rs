@@ -1,10 +1,7 @@
 //! `polity grant list`: lists the grants that the user gave or holds.
 
-use super::{
-    super::{Context, fleet::label_text},
-    own_key,
-};
-use crate::out;
+use super::own_key;
+use crate::{context::Context, fleet::label_text, options::licence, terminal::out};
 use client::{connect, exit::Exit, failure::Failure, fleet::checked_grants, machine, text};
 use protocol::fleet::Grant;
 use serde_json::json;
@@ -55,7 +52,7 @@ pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
             "until": until, "state": state, "refusal": refusal,
             "limits": limits, "calls_left": left[0], "bytes_left": left[1], "spent": spent,
         }));
-        let may = may.iter().map(ToString::to_string).chain(super::limits::words(limits, left));
+        let may = may.iter().map(ToString::to_string).chain(licence::words(limits, left));
         // Labels choose devices, which a grant that only calls or submits does not reach.
         let labels = chain.last().payload.reads_api().then(|| label_text(labels));
         let may: Vec<_> =

@@ -1,18 +1,14 @@
 //! `polity grant …`: gives rights to other keys, and lists, accepts and revokes them.
 
 pub(super) mod accept;
-mod address;
 mod give;
-mod limits;
 mod list;
 mod revoke;
 
-pub(super) use limits::LicenceOptions;
-
-use super::Context;
 use crate::{
-    id_lookup::{ItemNames, find_id},
-    pasted, secret_line,
+    context::Context,
+    lookup::id_lookup::{ItemNames, find_id},
+    terminal::{pasted, secret_line},
 };
 use api::{GrantLine, LineError};
 use client::{data::DataDir, exit::Exit, failure::Failure, owner_key};

@@ -1,7 +1,7 @@
 //! `polity grant revoke`: ends grants on this node and on the ledger.
 
-use super::{super::Context, find, own_key, read};
-use crate::connect;
+use super::{find, own_key, read};
+use crate::{context::Context, local_node::connect};
 use api::request::{call, list::RevokeGrant};
 use client::{data::DataDir, exit::Exit, failure::Failure, text};
 use futures::{StreamExt, stream};

@@ -1,8 +1,6 @@
 //! `polity job cancel`: cancels a job.
 
-use super::super::Context;
-use crate::commands::fleet;
-use crate::{connect, job::select};
+use crate::{context::Context, fleet, local_node::connect, ordering::job::select};
 use api::{JobState, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::TaskIndex;

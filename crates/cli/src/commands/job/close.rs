@@ -1,7 +1,6 @@
 //! `polity job close`: ends a standing order once its remaining tasks have ended.
 
-use super::super::Context;
-use crate::{connect, job::select};
+use crate::{context::Context, local_node::connect, ordering::job::select};
 use api::{
     NodeApi,
     request::{call, list::CloseJob},

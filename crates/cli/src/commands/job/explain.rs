@@ -1,10 +1,10 @@
 //! `polity job explain`: explains why a job or a task is in its current state.
 
-use super::super::Context;
-use crate::commands::fleet;
 use crate::{
-    connect,
-    job::{
+    context::Context,
+    fleet,
+    local_node::connect,
+    ordering::job::{
         explain::{Explanation, JobFacts},
         select,
     },

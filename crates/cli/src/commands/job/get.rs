@@ -1,13 +1,14 @@
 //! `polity job get`: fetches results and receipt of a job, and waits for them if necessary.
 
-use super::super::{
-    Context, EXIT_CODES,
-    conclude::{RunContext, announce, conclude},
-};
+use super::super::EXIT_CODES;
 use crate::{
-    commands::fleet,
-    connect,
-    job::{origin::Origin, select, wait},
+    context::Context,
+    fleet,
+    local_node::connect,
+    ordering::{
+        conclude::{RunContext, announce, conclude},
+        job::{origin::Origin, select, wait},
+    },
 };
 use api::NodeApi;
 use client::{

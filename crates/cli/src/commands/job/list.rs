@@ -1,7 +1,9 @@
 //! `polity job list`: lists the jobs of the node.
 
-use super::super::{Context, fleet};
-use crate::{connect, job::program_names::ProgramNames, out};
+use crate::{
+    context::Context, fleet, local_node::connect, ordering::job::program_names::ProgramNames,
+    terminal::out,
+};
 use api::{Code, JobState, JobSummary, NodeApi};
 use client::{exit::Exit, failure::Failure, machine, text};
 use protocol::{JobId, Priority, Time};

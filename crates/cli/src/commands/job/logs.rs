@@ -1,12 +1,14 @@
 //! `polity job logs`: prints the output of tasks as soon as replicas agree on it.
 
-use super::super::Context;
 use crate::{
-    advice::command_line,
-    commands::fleet,
-    connect,
-    job::select,
-    out::{Out, with_prefix},
+    context::Context,
+    fleet,
+    local_node::connect,
+    ordering::job::select,
+    terminal::{
+        advice::command_line,
+        out::{Out, with_prefix},
+    },
 };
 use api::{JobDetail, JobEvents, NodeApi, TaskDetail, TaskState};
 use bytes::Bytes;

@@ -10,7 +10,10 @@ mod logs;
 mod pause;
 mod remove;
 
-use super::{Context, block_on, fleet::rollback};
+use crate::{
+    context::{Context, block_on},
+    fleet::rollback,
+};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\

@@ -1,8 +1,7 @@
 //! `polity job pause` and `polity job resume`: stops assigning a job's tasks, and continues
 //! later.
 
-use super::super::{Context, fleet};
-use crate::{connect, job::select};
+use crate::{context::Context, fleet, local_node::connect, ordering::job::select};
 use api::{CommandChange, JobState, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::TaskIndex;

@@ -1,7 +1,6 @@
 //! `polity job remove`: deletes a finished private job from the user's cluster.
 
-use super::super::Context;
-use crate::{connect, job::select};
+use crate::{context::Context, local_node::connect, ordering::job::select};
 use api::request::{call, list::ForgetJob};
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;

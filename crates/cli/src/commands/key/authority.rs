@@ -1,6 +1,6 @@
 //! `polity key authority`: prints the certificate that clients of the owner's API trust.
 
-use super::super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure, owner_key, tls::Authority};
 use serde_json::json;
 

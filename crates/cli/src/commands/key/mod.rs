@@ -1,6 +1,5 @@
 //! `polity key …`: shows the keys of the owner and the node, and replaces the owner's.
 
-pub(super) mod addresses;
 mod authority;
 mod recovery;
 mod rotate;
@@ -10,7 +9,7 @@ mod signer;
 
 pub(super) use show::ADVICE;
 
-use super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\

@@ -1,7 +1,10 @@
 //! `polity key recovery`: creates a recovery key, and prints its secret half as a line.
 
-use super::super::Context;
-use crate::{connect, pasted, secret_line};
+use crate::{
+    context::Context,
+    local_node::connect,
+    terminal::{pasted, secret_line},
+};
 use api::{Code, RecoveryLine};
 use client::{exit::Exit, failure::Failure, machine, owner_key::KeyChanger, text};
 use identity::SecretKey;

@@ -1,7 +1,7 @@
 //! `polity key rotate`: replaces the owner's key.
 
-use super::{super::Context, recovery::read_line};
-use crate::connect;
+use super::recovery::read_line;
+use crate::{context::Context, local_node::connect};
 use api::{
     ApiError, FlowState, NodeApi, NodeInfo,
     request::{

@@ -1,7 +1,6 @@
 //! `polity key schedule`: shows or ends the schedule that `polity key rotate --every` sets.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     KeySchedule,
     request::{

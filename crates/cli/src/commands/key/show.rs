@@ -1,10 +1,10 @@
 //! `polity key show`: prints the user's keys and founding line, and creates the keys if necessary.
 
-use super::{
-    super::Context,
-    addresses::{self, Reachability},
+use crate::{
+    context::Context,
+    options::addresses::{self, Reachability},
+    terminal::out,
 };
-use crate::out;
 use api::{
     FoundingLine, NodeApi,
     request::{call, list::GetOwnerKeys},

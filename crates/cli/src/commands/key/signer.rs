@@ -1,7 +1,6 @@
 //! `polity key signer`: lets the key of a program sign transactions.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     SIGNER_PREFIX,
     request::{

@@ -1,7 +1,7 @@
 //! `polity kv commit`: changes the keys of a JSON file, all or none.
 
-use super::{Context, keys::read_input, report, write_failure};
-use crate::connect;
+use super::{keys::read_input, report, write_failure};
+use crate::{context::Context, local_node::connect};
 use api::{
     kv::{Base64, KeyWrite},
     request::{call, list::CommitKeys},

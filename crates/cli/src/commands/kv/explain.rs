@@ -1,7 +1,6 @@
 //! `polity kv explain`: says why locks and prepared commits stay. It needs no quorum and no block.
 
-use super::Context;
-use crate::connect;
+use crate::{context::Context, local_node::connect};
 use api::{
     kv::{HoldInfo, HoldKind},
     request::{call, list::ListHolds},

@@ -1,7 +1,7 @@
 //! Runs a command in a process group that cannot outlive this process, and passes signals and the
 //! terminal on to it.
 
-use crate::out::Out;
+use crate::terminal::out::Out;
 use client::failure::Failure;
 use futures::{
     StreamExt,

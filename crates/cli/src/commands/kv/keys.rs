@@ -1,9 +1,10 @@
 //! `polity kv create`, `set`, `get`, `add`, `list` and `remove`: prefixes and single keys.
 
-use super::{ABSENT, Context, read_failure, report, write_failure};
+use super::{ABSENT, read_failure, report, write_failure};
 use crate::{
-    connect,
-    out::{self, Out},
+    context::Context,
+    local_node::connect,
+    terminal::out::{self, Out},
 };
 use api::{
     kv::{Consistency, KeyInfo, PrefixInfo, text_or_base64},

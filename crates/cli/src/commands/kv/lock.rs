@@ -1,7 +1,7 @@
 //! `polity kv lock`: runs a command while holding a lock.
 
-use super::{Context, guarded_command::GuardedCommand, held_failure};
-use crate::{connect, out::Out};
+use super::{guarded_command::GuardedCommand, held_failure};
+use crate::{context::Context, local_node::connect, terminal::out::Out};
 use api::{ApiError, Code, request::RequestHandler};
 use client::{
     exit::Exit,

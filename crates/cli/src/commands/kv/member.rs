@@ -1,7 +1,7 @@
 //! `polity kv member`: sets, in which concurrent additions all stay.
 
-use super::{Context, read_failure, write_failure};
-use crate::connect;
+use super::{read_failure, write_failure};
+use crate::{context::Context, local_node::connect};
 use api::request::{
     call,
     list::{ChangeSet, GetSet},

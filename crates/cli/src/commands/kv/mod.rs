@@ -11,7 +11,7 @@ mod watch;
 
 pub(super) use explain::describe_hold;
 
-use super::Context;
+use crate::context::Context;
 use api::{ApiError, Code};
 use client::{exit::Exit, failure::Failure};
 

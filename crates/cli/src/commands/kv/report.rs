@@ -1,6 +1,6 @@
 //! Prints the state of keys for people.
 
-use crate::out::{Out, Tone};
+use crate::terminal::out::{Out, Tone};
 use api::kv::{Base64, Guarantee, KeyInfo, LostWrite};
 use client::text;
 

@@ -1,7 +1,7 @@
 //! `polity ledger block`: shows a final block with its transactions.
 
-use super::{super::Context, describe_tx, header_fields};
-use crate::{connect, out};
+use super::{describe_tx, header_fields};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{FinalBlock, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::Height;

@@ -1,7 +1,6 @@
 //! `polity ledger disputes`: lists disputes about the outcomes of tasks.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{ClaimInfo, DisputeInfo, DisputeState, NodeApi};
 use client::{exit::Exit, failure::Failure, text};
 

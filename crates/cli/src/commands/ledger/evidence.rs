@@ -1,11 +1,11 @@
 //! `polity ledger evidence`: lists what is proven against nodes, and writes the file that proves
 //! it.
 
-use super::super::Context;
 use crate::{
-    connect,
-    id_lookup::{ItemNames, find_id},
-    out,
+    context::Context,
+    local_node::connect,
+    lookup::id_lookup::{ItemNames, find_id},
+    terminal::{advice, out},
 };
 use api::{EvidenceInfo, NodeApi};
 use client::{
@@ -58,8 +58,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&report, || shown.to_string())?;
     context.out.print_advice(format!(
         "Check it {}:\n  polity verify{}",
-        crate::advice::ON_ANOTHER_MACHINE,
-        text::shell_args(&[crate::advice::path_arg(&path)])
+        advice::ON_ANOTHER_MACHINE,
+        text::shell_args(&[advice::path_arg(&path)])
     ));
     Ok(Exit::Success)
 }

@@ -1,7 +1,7 @@
 //! `polity ledger head`: shows the header of the last final block.
 
-use super::{super::Context, header_fields};
-use crate::{connect, out};
+use super::header_fields;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::NodeApi;
 use client::{exit::Exit, failure::Failure};
 

@@ -7,7 +7,7 @@ mod head;
 pub(super) mod sanctions;
 mod tx;
 
-use super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure, ledger::describe_tx};
 use protocol::Header;
 

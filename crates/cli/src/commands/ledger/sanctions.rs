@@ -1,7 +1,6 @@
 //! `polity ledger sanctions`: lists the sanctions against owners.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{NodeApi, SanctionInfo};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::Right;

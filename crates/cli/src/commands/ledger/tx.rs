@@ -1,7 +1,7 @@
 //! `polity ledger tx`: shows a transaction.
 
-use super::{super::Context, describe_tx};
-use crate::{connect, out};
+use super::describe_tx;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::NodeApi;
 use client::{exit::Exit, failure::Failure};
 use identity::Digest;

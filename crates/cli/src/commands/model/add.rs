@@ -1,7 +1,7 @@
 //! `polity model add`: downloads a model, converts it, stores it and names it.
 
-use super::{Context, manifest_name, name::set};
-use crate::{connect, step_display::StepDisplay};
+use super::{manifest_name, name::set};
+use crate::{context::Context, local_node::connect, terminal::step_display::StepDisplay};
 use api::{
     Metadata,
     request::{

@@ -1,6 +1,6 @@
 //! Prints the answers of `polity model run`.
 
-use crate::out::{self, Out};
+use crate::terminal::out::{self, Out};
 use client::{failure::Failure, model::Model, text};
 use inference::AnswerFile;
 use model_format::{Answer, Finish};

@@ -1,7 +1,7 @@
 //! `polity model describe`
 
-use super::{Context, manifest_name};
-use crate::{connect, out};
+use super::manifest_name;
+use crate::{context::Context, local_node::connect, terminal::out};
 use client::{
     exit::Exit,
     failure::Failure,

@@ -1,7 +1,6 @@
 //! `polity model list`
 
-use super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{EntryInfo, request::list::SearchNames};
 use client::{exit::Exit, failure::Failure, names, text};
 

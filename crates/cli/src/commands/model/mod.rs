@@ -4,15 +4,12 @@ mod add;
 mod answers;
 mod describe;
 mod generation_options;
-pub(super) mod install;
 mod list;
-pub(super) mod rerun_files;
 mod run;
 mod serve;
-mod sources;
 
-use super::{Context, name};
-use crate::connect;
+use super::name;
+use crate::{context::Context, local_node::connect};
 use client::{exit::Exit, failure::Failure, model::registry};
 use serde::Serialize;
 

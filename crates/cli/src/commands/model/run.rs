@@ -1,17 +1,18 @@
 //! `polity model run`: orders a job that answers prompts or files with a model.
 
-use super::{answers, generation_options::GenerationOptions, install::program_file};
+use super::{answers, generation_options::GenerationOptions};
 use crate::{
-    commands::{
-        Context,
+    content::bar::Bar,
+    context::Context,
+    installing::models::program_file,
+    local_node::connect,
+    ordering::{
+        job::{limit_options, origin::Origin},
         job_plan::stem,
         order_job::{OrderRequest, order_with_dir},
         private_job,
         run_options::{ExecutionOptions, ResultOptions},
     },
-    connect,
-    content::bar::Bar,
-    job::{limit_options, origin::Origin},
 };
 use client::{
     Session,

@@ -1,9 +1,8 @@
 //! `polity model serve`: answers clients of OpenAI's API with verified jobs.
 
 use crate::{
-    commands::{Context, web::hold},
-    connect,
-    interruption::Interruption,
+    commands::web::hold, context::Context, local_node::connect,
+    terminal::interruption::Interruption,
 };
 use client::{
     DataDir, Session, exit::Exit, failure::Failure, machine, text, text_file, whole_file,

@@ -1,7 +1,6 @@
 //! `polity name describe`
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     EntryInfo,
     request::{call, list::GetName},

@@ -7,8 +7,7 @@ mod status;
 
 pub(super) use describe::metadata_fields;
 
-use super::Context;
-use crate::connect;
+use crate::{context::Context, local_node::connect};
 use api::request::{call, list::RemoveName};
 use client::{exit::Exit, failure::Failure};
 

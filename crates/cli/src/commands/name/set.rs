@@ -1,7 +1,6 @@
 //! `polity name set`
 
-use super::super::Context;
-use crate::{connect, content::bar::Bar};
+use crate::{content::bar::Bar, context::Context, local_node::connect};
 use api::{
     Code, Metadata, NodeApi,
     request::{

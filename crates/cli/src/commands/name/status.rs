@@ -1,7 +1,6 @@
 //! `polity name status`
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     CatalogStatus, ReplicaAgreement, ReplicaInfo,
     request::{

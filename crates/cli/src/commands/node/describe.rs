@@ -1,7 +1,8 @@
 //! `polity node describe`: shows the user's node, or what it knows about another one.
 
-use super::super::Context;
-use crate::{connect, device_names::DeviceNames, out};
+use crate::{
+    context::Context, local_node::connect, lookup::device_names::DeviceNames, terminal::out,
+};
 use api::{LostRight, NodeApi, NodeInfo, Reach, Status};
 use client::{exit::Exit, failure::Failure, text};
 use protocol::{Distinct, service::Features};

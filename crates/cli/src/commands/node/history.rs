@@ -1,7 +1,6 @@
 //! `polity node history`: shows the load, speed and traffic of the user's node by the hour.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     HourlyLoad,
     request::{call, list::GetLoadHistory},

@@ -1,10 +1,14 @@
 //! `polity node list`: lists the admitted nodes.
 
-use super::super::{Context, scheduling_options::label};
 use crate::{
-    connect,
-    device_names::{DeviceNames, NAME_LABEL},
-    out,
+    context::Context,
+    local_node::connect,
+    lookup::{
+        device_names::{DeviceNames, NAME_LABEL},
+        node_groups,
+    },
+    ordering::scheduling_options::label,
+    terminal::out,
 };
 use api::{LostRight, NodeApi, NodeInfo};
 use client::{exit::Exit, failure::Failure, text};
@@ -48,9 +52,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let mut nodes = node.nodes().await?;
     nodes.retain(|node| has_labels(node, &args.label));
     if args.groups {
-        let groups = super::groups::groups(&nodes);
-        context.out.data(&groups, || super::groups::table(&groups))?;
-        if let Some(note) = super::groups::unmeasured_note(&nodes) {
+        let groups = node_groups::groups(&nodes);
+        context.out.data(&groups, || node_groups::table(&groups))?;
+        if let Some(note) = node_groups::unmeasured_note(&nodes) {
             context.out.print_message(format!("Note: {note}."));
         }
         return Ok(Exit::Success);
@@ -132,34 +136,9 @@ fn sanctions(nodes: &[NodeInfo]) -> String {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
-    use identity::PublicKey;
-    use protocol::Profile;
-
-    pub(in crate::commands) fn node(n: u8, labels: &[(&str, &str)]) -> NodeInfo {
-        let key = PublicKey([n; 32]);
-        let labels = labels.iter().map(|(name, value)| (name.to_string(), value.to_string()));
-        let profile = Profile { labels: labels.collect(), ..Profile::default() };
-        NodeInfo {
-            node: key,
-            owner: key,
-            owner_name: "Elm".into(),
-            party: key,
-            barred_until: None,
-            lost: Vec::new(),
-            validator: false,
-            connected: true,
-            addresses: Vec::new(),
-            about: None,
-            features: None,
-            profile: Some(profile),
-            reach: None,
-            relay: None,
-            rtt_ms: None,
-            load: None,
-        }
-    }
+    use crate::commands::tests::values::node;
 
     #[test]
     fn the_column_for_labels_appears_if_any_node_has_labels() {

@@ -1,11 +1,11 @@
 //! `polity node cordon`, `uncordon`, `drain` and `window`: takes a node out of service for
 //! maintenance, and back.
 
-use super::super::Context;
 use crate::{
-    connect,
-    device_names::DeviceNames,
-    quorum::{why_ledger_stops_without, why_queue_stops_without},
+    context::Context,
+    diagnosis::quorum::{why_ledger_stops_without, why_queue_stops_without},
+    local_node::connect,
+    lookup::device_names::DeviceNames,
 };
 use api::{ClusterApi, ClusterChange, NodeApi};
 use client::{exit::Exit, failure::Failure, text};

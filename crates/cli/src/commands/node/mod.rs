@@ -1,13 +1,12 @@
 //! `polity node …`: lists the nodes of the network, and takes nodes out of service.
 
 mod describe;
-pub(super) mod groups;
 mod history;
 pub(super) mod list;
 mod maintenance;
 mod remove;
 
-use super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\

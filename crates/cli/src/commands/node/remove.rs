@@ -1,7 +1,9 @@
 //! `polity node remove`: takes a node of the owner out of the network.
 
-use super::super::{Context, confirm::confirmed};
-use crate::{connect, device_names::DeviceNames};
+use crate::{
+    context::Context, local_node::connect, lookup::device_names::DeviceNames,
+    terminal::confirm::confirmed,
+};
 use api::{
     NodeApi,
     request::{call, list::RemoveNode},

@@ -2,8 +2,8 @@
 
 mod key;
 
-use super::{Context, web::hold};
-use crate::{connect, interruption::Interruption};
+use super::web::hold;
+use crate::{context::Context, local_node::connect, terminal::interruption::Interruption};
 use client::{exit::Exit, failure::Failure, whole_file};
 use s3_endpoint::{AccessKey, REGION};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,7 +1,12 @@
 //! `polity service buy`, and the use of a licence in `call` and `open`.
 
 use super::Node;
-use crate::commands::{Context, grant, vouch::find_owner};
+use crate::{
+    commands::{grant, vouch::find_owner},
+    context::Context,
+    options::licence::LicenceOptions,
+    terminal::out,
+};
 use api::{
     LICENCE_PREFIX, LicenceRequest,
     request::{call, list::BuyLicence},
@@ -29,7 +34,7 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "NAME")]
     name: String,
     #[command(flatten)]
-    licence: grant::LicenceOptions,
+    licence: LicenceOptions,
     /// How long the licence lasts, rounded up to whole minutes
     #[arg(long = "for", value_name = "DURATION", default_value = "30d", value_parser = text::parse_duration)]
     duration: Duration,
@@ -53,7 +58,7 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
     let mut fields = Vec::from_iter(info.grant.map(|id| ("licence", id.to_string())));
     fields.extend(cost_fields(&info.cost));
     fields.extend([("until", text::format_time(info.until)), ("total", info.amount.to_string())]);
-    context.out.data(&info, || crate::out::fields(&fields))?;
+    context.out.data(&info, || out::fields(&fields))?;
     context.out.print_advice(match info.grant.map(text::short_id) {
         Some(id) => format!("Use it with: polity service call {} --licence {id}", args.name),
         None => format!("Nothing was bought. To buy it, use: --budget {}", info.amount),

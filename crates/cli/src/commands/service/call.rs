@@ -1,7 +1,7 @@
 //! `polity service call`
 
 use super::{Node, buy::licensed_name, get};
-use crate::{commands::Context, out::Out};
+use crate::{context::Context, terminal::out::Out};
 use api::NodeApi;
 use client::{
     exit::Exit,

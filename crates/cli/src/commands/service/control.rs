@@ -1,11 +1,11 @@
 //! `polity service scale`, `stop`, `resume` and `remove`, and waiting until a change has taken
 //! effect.
 
-use super::{
-    super::{Context, confirm::confirmed},
-    Node, change, get,
+use super::{Node, change, get};
+use crate::{
+    context::Context,
+    terminal::{confirm::confirmed, out::Out},
 };
-use crate::out::Out;
 use api::{
     InstanceInfo, ServiceChange, ServiceInfo,
     request::{call, list::RemoveService},

@@ -3,7 +3,7 @@
 use super::{Node, get, publish::url};
 use crate::{
     commands::trust,
-    out::{self, Out},
+    terminal::out::{self, Out},
 };
 use api::{
     InstanceInfo, ServiceInfo,

@@ -1,7 +1,7 @@
 //! `polity service logs`
 
 use super::{Node, get};
-use crate::out::Out;
+use crate::terminal::out::Out;
 use api::{
     Code,
     request::{call, list::GetServiceLog},

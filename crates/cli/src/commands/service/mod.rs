@@ -12,7 +12,7 @@ mod transfer;
 
 pub(super) use publish::listen_address;
 
-use super::Context;
+use crate::{context::Context, local_node::connect};
 use api::{
     Client, ServiceChange, ServiceInfo,
     request::{
@@ -76,7 +76,7 @@ pub(super) enum Command {
 }
 
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
-    let node = &Arc::new(crate::connect::node(&context.data()?)?);
+    let node = &Arc::new(connect::node(&context.data()?)?);
     match command {
         Command::Pack(args) => pack::run(args, node, context).await,
         Command::Run(args) => run::run(*args, node, context).await,

@@ -1,10 +1,7 @@
 //! `polity service pack`
 
-use super::{
-    super::{Context, install, job_plan::open_program},
-    Node,
-};
-use crate::out::Out;
+use super::{super::install, Node};
+use crate::{context::Context, ordering::job_plan::open_program, terminal::out::Out};
 use api::{
     MaintenanceTask, PinMode,
     request::{call, list::SetName},

@@ -1,7 +1,10 @@
 //! `polity service open` and `polity service publish`
 
 use super::{Node, buy::licensed_name, change, get};
-use crate::{commands::Context, interruption::Interruption, out::Out};
+use crate::{
+    context::Context,
+    terminal::{interruption::Interruption, out::Out},
+};
 use api::{NodeApi, ServiceChange, ServiceInfo};
 use client::{exit::Exit, failure::Failure, text, whole_file};
 use futures::{StreamExt, stream::FuturesUnordered};

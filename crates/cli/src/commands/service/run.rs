@@ -1,11 +1,11 @@
 //! `polity service run` and `polity service update`
 
-use super::{
-    super::{Context, program_args::ProgramArgs, scheduling_options},
-    Node, change, control,
-    pack::find_or_pack,
+use super::{Node, change, control, pack::find_or_pack};
+use crate::{
+    context::Context,
+    lookup::device_names::DeviceNames,
+    ordering::{program_args::ProgramArgs, scheduling_options},
 };
-use crate::device_names::DeviceNames;
 use api::{
     Code, NodeApi, ServiceChange, ServiceOrder,
     request::{

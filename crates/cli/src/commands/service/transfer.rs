@@ -1,7 +1,7 @@
 //! `polity service import` and `polity service export`
 
 use super::{Node, describe, get, pack};
-use crate::out::Out;
+use crate::terminal::out::Out;
 use client::{
     exit::Exit,
     failure::Failure,

@@ -1,10 +1,13 @@
 //! `polity snapshot create`
 
-use super::{super::Context, node, options::PlanOptions, print_problems, progress_bar};
-use crate::{interruption::Interruption, out::Out};
+use super::{node, options::PlanOptions, print_problems, progress_bar};
+use crate::{
+    context::Context,
+    terminal::{interruption::Interruption, out::Out},
+};
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;
-use snapshot::{Created, Node, Plan, Summary};
+use snapshot::{Created, Node, SnapshotPlan, Summary};
 use tokio::signal::unix::{SignalKind, signal};
 
 const USAGE: &str = "polity snapshot create [OPTIONS] <NAME> <PATH...|--stdout-of|--stdin>";
@@ -43,7 +46,7 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let plan = Plan { fresh: args.fresh, ..args.plan.into_plan(args.name)? };
+    let plan = SnapshotPlan { fresh: args.fresh, ..args.plan.into_plan(args.name)? };
     let out = context.out;
     plan.check()?;
     let node = node(context)?;

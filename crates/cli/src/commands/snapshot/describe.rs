@@ -1,12 +1,12 @@
 //! `polity snapshot describe`
 
 use super::{
-    super::{Context, name::metadata_fields},
+    super::name::metadata_fields,
     node,
     options::{KeyOptions, NodeOption, open},
     record,
 };
-use crate::out;
+use crate::{context::Context, terminal::out};
 use api::EntryInfo;
 use client::{exit::Exit, failure::Failure, text};
 use data_encoding::HEXLOWER;

@@ -1,10 +1,10 @@
 //! `polity snapshot diff`
 
 use super::{
-    super::Context,
     node,
     options::{KeyOptions, NodeOption, open},
 };
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;
 use snapshot::{Change, Difference};

@@ -1,7 +1,7 @@
 //! `polity snapshot list`
 
-use super::{super::Context, node, record};
-use crate::out;
+use super::{node, record};
+use crate::{context::Context, terminal::out};
 use api::{EntryInfo, request::list::SearchNames};
 use client::{exit::Exit, failure::Failure, names, text};
 use snapshot::Summary;

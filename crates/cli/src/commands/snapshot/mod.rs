@@ -11,10 +11,9 @@ mod restore;
 mod schedule;
 mod verify;
 
-use super::Context;
-use crate::{connect, content::bar::Bar, out::Out};
+use crate::{content::bar::Bar, context::Context, local_node::connect, terminal::out::Out};
 use client::{exit::Exit, failure::Failure, text};
-use snapshot::{Node, Problem, Progress};
+use snapshot::{Node, Problem, ProgressCallback};
 use std::sync::Arc;
 
 /// Problems of one kind that are printed. The JSON has all.
@@ -78,7 +77,7 @@ fn node(context: &Context<'_>) -> Result<Node, Failure> {
 }
 
 /// A bar, and what moves it.
-fn progress_bar(out: Out) -> (Arc<Bar>, Progress) {
+fn progress_bar(out: Out) -> (Arc<Bar>, ProgressCallback) {
     let bar = Arc::new(Bar::new(out, None));
     let shown = bar.clone();
     let progress = move |more, all| {

@@ -1,10 +1,12 @@
 //! The options that several commands of `polity snapshot` share.
 
-use super::super::Context;
+use crate::context::Context;
 use api::EntryInfo;
 use client::{failure::Failure, text_file};
 use protocol::Durability;
-use snapshot::{Encryption, Machine, Node, Plan, SecretFile, Selection, Snapshot, Source, Unlock};
+use snapshot::{
+    Encryption, Machine, Node, SecretFile, Selection, Snapshot, SnapshotPlan, Source, Unlock,
+};
 use std::path::{Path, PathBuf};
 
 const EXCLUDE_FILE_BYTES: u64 = 1 << 20;
@@ -61,7 +63,7 @@ pub(super) struct PlanOptions {
 
 impl PlanOptions {
     /// Without paths and without a command the source is stdin.
-    pub(super) fn into_plan(self, name: String) -> Result<Plan, Failure> {
+    pub(super) fn into_plan(self, name: String) -> Result<SnapshotPlan, Failure> {
         let mut exclude = Vec::new();
         for path in &self.exclude_from {
             exclude.extend(read_patterns(path)?);
@@ -88,7 +90,7 @@ impl PlanOptions {
             record,
             ..
         } = self;
-        Ok(Plan {
+        Ok(SnapshotPlan {
             name,
             source,
             exclude,
@@ -101,7 +103,7 @@ impl PlanOptions {
             durability,
             tags,
             record,
-            ..Plan::default()
+            ..SnapshotPlan::default()
         })
     }
 }

@@ -1,7 +1,7 @@
 //! `polity snapshot record`, and how other commands show records.
 
-use super::{super::Context, node, options::NodeOption};
-use crate::out::Out;
+use super::{node, options::NodeOption};
+use crate::{context::Context, terminal::out::Out};
 use api::EntryInfo;
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::{Value, json};

@@ -1,10 +1,7 @@
 //! `polity snapshot remove` and `polity snapshot prune`
 
-use super::{
-    super::{Context, name},
-    node,
-    options::NodeOption,
-};
+use super::{super::name, node, options::NodeOption};
+use crate::context::Context;
 use api::EntryInfo;
 use client::{exit::Exit, failure::Failure, text};
 use snapshot::{

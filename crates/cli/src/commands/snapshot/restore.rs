@@ -1,12 +1,11 @@
 //! `polity snapshot restore`
 
 use super::{
-    super::Context,
     node,
     options::{KeyOptions, NodeOption, open},
     print_problems, progress_bar,
 };
-use crate::{connect, content::bar::rate};
+use crate::{content::bar::rate, context::Context, local_node::connect};
 use api::EntryInfo;
 use client::{
     content::{

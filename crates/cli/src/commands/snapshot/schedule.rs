@@ -1,7 +1,7 @@
 //! `polity snapshot schedule`
 
-use super::{super::Context, node, options::PlanOptions};
-use crate::out;
+use super::{node, options::PlanOptions};
+use crate::{context::Context, terminal::out};
 use api::request::{call, list::CheckName};
 use client::{data::DirOrigin, exit::Exit, failure::Failure, local_time, machine, text};
 use serde_json::{Value, json};

@@ -1,11 +1,11 @@
 //! `polity snapshot verify`
 
 use super::{
-    super::Context,
     node,
     options::{KeyOptions, NodeOption, open},
     print_problems, progress_bar,
 };
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure, text};
 
 #[derive(Debug, clap::Args)]

@@ -1,7 +1,7 @@
 //! Finds out in which tiers content is, and what a recall would download.
 
-use super::{super::Context, policy};
-use crate::{connect, out};
+use super::policy;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     request::{call, list::LocateContent},
     tiers::ContentLocation,

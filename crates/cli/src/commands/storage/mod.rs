@@ -8,8 +8,7 @@ mod status;
 mod tier;
 mod tier_add;
 
-use super::Context;
-use crate::{connect, content::maintenance};
+use crate::{content::maintenance, context::Context, local_node::connect};
 use api::{
     MaintenanceTask,
     tiers::{Tier, TierChange},

@@ -1,7 +1,6 @@
 //! `polity storage pins`: lists pinned content.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{PinInfo, PinMode, StorageApi, USER_LABEL, path};
 use client::{exit::Exit, failure::Failure, text};
 

@@ -1,7 +1,7 @@
 //! `polity storage policy`: says when content moves to colder tiers.
 
-use super::{super::Context, location, tier, time_ms};
-use crate::connect;
+use super::{location, tier, time_ms};
+use crate::{context::Context, local_node::connect};
 use api::{
     request::{call, list::GetTiers},
     tiers::{Tier, TierChange, TierPolicy},

@@ -1,7 +1,7 @@
 //! `polity storage where`: shows which nodes hold the shards of an object, or else its tiers.
 
-use super::{super::Context, location};
-use crate::{connect, out};
+use super::location;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{HolderInfo, ProtectedObjectInfo, StorageApi};
 use client::{exit::Exit, failure::Failure, names::ContentName, text};
 

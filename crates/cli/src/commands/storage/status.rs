@@ -1,7 +1,6 @@
 //! `polity storage status`: shows the size and the state of a node's store.
 
-use super::super::Context;
-use crate::{connect, out};
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{StorageApi, StoreStats};
 use client::{
     exit::Exit,

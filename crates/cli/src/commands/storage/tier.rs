@@ -1,7 +1,7 @@
 //! `polity storage tier`: lists, fills, checks, restores and removes the tiers of a node.
 
-use super::{super::Context, tier_add};
-use crate::{connect, out};
+use super::tier_add;
+use crate::{context::Context, local_node::connect, terminal::out};
 use api::{
     request::{
         call,

@@ -1,10 +1,7 @@
 //! `polity storage tier add`: saves the second copy of a tier's key, then gives the node the tier.
 
-use super::{
-    super::Context,
-    tier::{self, Which},
-};
-use crate::connect;
+use super::tier::{self, Which};
+use crate::{context::Context, local_node::connect};
 use api::tiers::{TierChange, TierKeyText};
 use client::{exit::Exit, failure::Failure, machine, text, text_file, whole_file};
 use data_encoding::HEXLOWER;

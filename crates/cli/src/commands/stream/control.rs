@@ -1,10 +1,7 @@
 //! `polity stream pause`, `resume`, `stop` and `remove`.
 
-use super::{
-    super::{Context, confirm::confirmed},
-    select::FlowArg,
-    summary,
-};
+use super::select::FlowArg;
+use crate::{context::Context, diagnosis::flow_summary, terminal::confirm::confirmed};
 use api::{
     Client, FlowChange, FlowInfo, FlowState,
     request::{call, list::RemoveFlow},
@@ -73,7 +70,7 @@ pub(super) async fn remove_if_confirmed(
     yes: bool,
     context: &Context<'_>,
 ) -> Result<bool, Failure> {
-    let (name, read) = (&info.name, summary::lines(summary::input(info).0));
+    let (name, read) = (&info.name, flow_summary::lines(flow_summary::input(info).0));
     if !yes {
         context.out.print_message(format!(
             "The flow {name} has read {read}. Removing it deletes its streams and states. What its \

@@ -1,7 +1,7 @@
 //! `polity stream describe`: shows the progress of each part of a flow.
 
-use super::{super::Context, explain, select::FlowArg, summary};
-use crate::out;
+use super::{explain, select::FlowArg};
+use crate::{context::Context, diagnosis::flow_summary, terminal::out};
 use api::{FlowInfo, SinkInfo, StageInfo};
 use client::{
     exit::Exit,
@@ -34,11 +34,12 @@ pub(super) fn live_table(info: &FlowInfo) -> String {
     let stage = |stage: &StageInfo| {
         let [lines, rate] = output(info, &stage.name);
         let [late, dead] = [stage.late_lines, stage.dead_lines].map(format_number);
-        let lag = summary::lag(stage.lag_lines, stage.lag_ms);
+        let lag = flow_summary::lag(stage.lag_lines, stage.lag_ms);
         vec![format!("stage {}", stage.name), lines, rate, lag, late, dead]
     };
     let sink = |sink: &SinkInfo| {
-        let (lines, lag) = (format_number(sink.lines), summary::lag(sink.lag_lines, sink.lag_ms));
+        let (lines, lag) =
+            (format_number(sink.lines), flow_summary::lag(sink.lag_lines, sink.lag_ms));
         vec![format!("sink {}", sink.name), lines, none(), lag, none(), none()]
     };
     let sources = info.spec.sources.keys().map(source);
@@ -49,7 +50,7 @@ pub(super) fn live_table(info: &FlowInfo) -> String {
 fn head(info: &FlowInfo) -> String {
     out::fields(&[
         ("flow", info.name.clone()),
-        ("state", summary::state(info).into()),
+        ("state", flow_summary::state(info).into()),
         ("started", local_time::format(info.started)),
         ("machine", format!("…{}", info.machine.short())),
         ("orders", format!("{} without a receipt yet", info.open_orders)),
@@ -145,19 +146,20 @@ fn guarantee(sink: &SinkSpec) -> String {
 
 /// The lines of a stream, and its rate unless it has ended.
 fn output(info: &FlowInfo, stream: &str) -> [String; 2] {
-    let Some(stream) = summary::stream(info, stream) else { return ["-".into(), "-".into()] };
-    let rate = if stream.ended { "ended".into() } else { summary::rate(stream.lines_per_second) };
+    let Some(stream) = flow_summary::stream(info, stream) else { return ["-".into(), "-".into()] };
+    let rate =
+        if stream.ended { "ended".into() } else { flow_summary::rate(stream.lines_per_second) };
     [format_number(stream.lines), rate]
 }
 
 fn dead_lines(info: &FlowInfo, source: &str) -> String {
-    format_number(summary::stream(info, &side_name(source, DEAD)).map_or(0, |dead| dead.lines))
+    format_number(flow_summary::stream(info, &side_name(source, DEAD)).map_or(0, |dead| dead.lines))
 }
 
 fn lag(lines: u64, ms: u64) -> String {
     match lines {
         0 => "-".into(),
-        _ => format!("{}, {}", summary::lines(lines), summary::lag(lines, ms)),
+        _ => format!("{}, {}", flow_summary::lines(lines), flow_summary::lag(lines, ms)),
     }
 }
 

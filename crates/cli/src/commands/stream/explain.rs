@@ -1,6 +1,7 @@
 //! `polity stream explain`: says why a flow waits or has failed.
 
-use super::{super::Context, select::FlowArg, summary};
+use super::select::FlowArg;
+use crate::{context::Context, diagnosis::flow_summary};
 use api::{FlowInfo, FlowNotice, FlowState, NoticeLevel};
 use client::{exit::Exit, failure::Failure, text};
 use serde_json::json;
@@ -11,12 +12,13 @@ pub(super) async fn run(args: FlowArg, context: &Context<'_>) -> Result<Exit, Fa
     context.out.data(&whole, || {
         let mut text = format!("{}\n", state_text(&info));
         text.extend(info.notices.iter().map(|notice| notice_text(notice, context)));
-        text.extend(summary::side_streams(&info).map(|stream| {
-            let (flow, lines, stream) = (&info.name, summary::lines(stream.lines), &stream.name);
+        text.extend(flow_summary::side_streams(&info).map(|stream| {
+            let (flow, lines, stream) =
+                (&info.name, flow_summary::lines(stream.lines), &stream.name);
             let next = context.advice(&format!("polity stream read {flow}/{stream}"));
             format!("{stream} has {lines}; see them with: {next}\n")
         }));
-        text.extend(summary::late_advice(&info));
+        text.extend(flow_summary::late_advice(&info));
         text
     })?;
     Ok(Exit::Success)
@@ -25,7 +27,7 @@ pub(super) async fn run(args: FlowArg, context: &Context<'_>) -> Result<Exit, Fa
 fn state_text(info: &FlowInfo) -> String {
     let name = &info.name;
     match info.state {
-        FlowState::Running if summary::failure(info).is_some() => {
+        FlowState::Running if flow_summary::failure(info).is_some() => {
             format!("A part of the flow {name} has failed, and waits until you change something.")
         }
         FlowState::Running if info.notices.is_empty() => {
@@ -51,7 +53,7 @@ pub(super) fn notice_text(notice: &FlowNotice, context: &Context<'_>) -> String 
         NoticeLevel::Warning => "warning",
         NoticeLevel::Waiting => "waiting",
     };
-    let message = summary::full_text(notice).replace('\n', "\n  | ");
+    let message = flow_summary::full_text(notice).replace('\n', "\n  | ");
     let next = notice.next.as_ref().map(|next| context.advice(next));
     let next = next.map(|next| format!("  {}\n", text::escape(&next))).unwrap_or_default();
     format!("{level}: {message}\n{next}")

@@ -14,12 +14,11 @@ mod run;
 mod select;
 mod send;
 mod start;
-pub(super) mod summary;
 mod trace;
 mod trial;
 mod watch;
 
-use super::Context;
+use crate::context::Context;
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\

@@ -1,7 +1,7 @@
 //! Prints the lines of streams. A reader that is slow delays only the stream, not the whole
 //! command.
 
-use crate::out::Out;
+use crate::terminal::out::Out;
 use api::{CsvError, CsvTable, NodeApi, StreamLines, StreamPage, request::list::ReadStream};
 use client::{
     exit::Exit,

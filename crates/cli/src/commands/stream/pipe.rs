@@ -1,14 +1,18 @@
 //! `polity stream pipe`: a flow of one stage between stdin and stdout.
 
 use super::{
-    super::Context,
     code_options::CodeOptions,
     output::{self, LinePrinter},
-    select, start, summary,
+    select, start,
     watch::{FlowDisplay, Progress},
 };
-use crate::interruption::Interruption;
-use crate::{connect, job::limit_options, out::Out};
+use crate::{
+    context::Context,
+    diagnosis::flow_summary,
+    local_node::connect,
+    ordering::job::limit_options,
+    terminal::{interruption::Interruption, out::Out},
+};
 use api::{
     Client, Code, StreamPage,
     request::{call, list::RemoveFlow},
@@ -236,7 +240,7 @@ async fn serve(
     };
     tokio::select! {
             ended = try_join(try_join(feed, sides), display.until_finished(flow)) => {
-    if let Some(advice) = summary::late_advice(&ended?.1).filter(|_| !context.out.json) {
+    if let Some(advice) = flow_summary::late_advice(&ended?.1).filter(|_| !context.out.json) {
     context.out.print_message(advice);
     }
     }
@@ -246,7 +250,7 @@ async fn serve(
     if dead_lines.get() == 0 {
         return Ok(Exit::Success);
     }
-    let lines = summary::lines(dead_lines.get());
+    let lines = flow_summary::lines(dead_lines.get());
     Err(Failure::new(Exit::Program(1), format!("{lines} could not be processed"))
         .next("the reasons are above"))
 }

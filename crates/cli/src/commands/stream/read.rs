@@ -1,11 +1,11 @@
 //! `polity stream read`: prints the lines of a stream.
 
 use super::{
-    super::Context,
     output::{self, LinePrinter},
     select::{self, StreamArgs},
-    summary, watch,
+    watch,
 };
+use crate::{context::Context, diagnosis::flow_summary};
 use api::{ApiError, request::list::ReadStream};
 use client::{
     exit::Exit,
@@ -78,7 +78,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 && first.first_line > after + 1
             {
                 let (lines, line) =
-                    (summary::lines(first.first_line - after - 1), first.first_line);
+                    (flow_summary::lines(first.first_line - after - 1), first.first_line);
                 out.print_message(format!("The cluster does not keep {lines} before line {line}."));
             }
             if printed.is_some() || !page.batches.is_empty() {

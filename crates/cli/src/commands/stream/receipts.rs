@@ -1,11 +1,10 @@
 //! `polity stream receipts`: writes the receipts of a flow's orders.
 
 use super::{
-    super::Context,
     select::{FlowArg, SelectedFlow},
     watch,
 };
-use crate::advice::path_arg;
+use crate::{context::Context, terminal::advice::path_arg};
 use api::{
     FlowOrderInfo, FlowState, NodeApi,
     request::{call, list::ListFlowOrders},

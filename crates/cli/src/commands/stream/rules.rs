@@ -1,6 +1,7 @@
 //! `polity stream rules`: changes the rules of a running stage.
 
-use super::{super::Context, select::StageArgs, start, trial};
+use super::{select::StageArgs, start, trial};
+use crate::context::Context;
 use api::FlowChange;
 use client::{exit::Exit, failure::Failure, flow::CodeBuilder, job::upload};
 use std::path::{Path, PathBuf};

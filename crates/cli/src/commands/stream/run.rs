@@ -1,14 +1,15 @@
 //! `polity stream run`: starts a flow from a flow file, and watches it.
 
 use super::{
-    super::Context,
     control, describe,
     output::{self, LinePrinter},
-    select, start, summary,
+    select, start,
     watch::{FlowDisplay, Progress},
 };
-use crate::connect;
-use crate::interruption::Interruption;
+use crate::{
+    context::Context, diagnosis::flow_summary, local_node::connect,
+    terminal::interruption::Interruption,
+};
 use api::{Client, FlowInfo, FlowState};
 use client::{
     connect::Tcp,
@@ -122,7 +123,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         keep_programs(&mut spec, earlier, context);
     }
     let info = start::flow(&node, &name, spec, context).await?;
-    let has_ended = |source: &String| summary::stream(&info, source).is_some_and(|it| it.ended);
+    let has_ended =
+        |source: &String| flow_summary::stream(&info, source).is_some_and(|it| it.ended);
     if earlier.is_some() && served.stdin.as_ref().is_some_and(has_ended) && has_input()? {
         let message =
             format!("the flow {name} has read its stdin to the end, and takes no more lines");
@@ -258,7 +260,7 @@ async fn watch(
         FlowDisplay::new(context, if has_table { Progress::Table } else { Progress::Lines });
     let flow = FlowHandle { node, name: &info.name, on_repeat: &|error| display.on_repeat(error) };
     let feed = async {
-        let is_open = |source: &&str| summary::stream(info, source).is_none_or(|it| !it.ended);
+        let is_open = |source: &&str| flow_summary::stream(info, source).is_none_or(|it| !it.ended);
         if let Some(source) = served.stdin.as_deref().filter(is_open) {
             let source = (source, info.spec.sources[source].format);
             flow.feed(source, (Path::new("stdin"), io::stdin()), true).await?;
@@ -292,24 +294,24 @@ fn print_result(
     if served.stdout.is_none() {
         context.out.data(info, || describe::live_table(info))?;
     }
-    let read = summary::lines(summary::input(info).0);
+    let read = flow_summary::lines(flow_summary::input(info).0);
     context.out.print_message(format!("The flow {name} has finished, after {read}."));
-    for stream in summary::side_streams(info) {
-        let (lines, stream) = (summary::lines(stream.lines), &stream.name);
+    for stream in flow_summary::side_streams(info) {
+        let (lines, stream) = (flow_summary::lines(stream.lines), &stream.name);
         let text =
             format!("{stream} has {lines}; see them with: polity stream read {name}/{stream}");
         context.out.print_message(context.advice(&text));
     }
-    if let Some(advice) = summary::late_advice(info) {
+    if let Some(advice) = flow_summary::late_advice(info) {
         context.out.print_message(advice);
     }
-    let dead_lines = summary::unread_dead_lines(info);
+    let dead_lines = flow_summary::unread_dead_lines(info);
     if dead_lines == 0 {
         return Ok(Exit::Success);
     }
     context.out.print_message(format!(
         "{} could not be processed. If you expect dead lines, give their stream a sink.",
-        summary::lines(dead_lines)
+        flow_summary::lines(dead_lines)
     ));
     Ok(Exit::Program(1))
 }

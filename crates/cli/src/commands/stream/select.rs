@@ -1,7 +1,6 @@
 //! Finds the flow, the stage and the stream that a user names.
 
-use super::super::Context;
-use crate::connect;
+use crate::{context::Context, local_node::connect};
 use api::{
     ApiError, Client, Code, FlowChange, FlowInfo, StageInfo, StreamInfo,
     request::{

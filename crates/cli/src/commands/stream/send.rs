@@ -1,10 +1,10 @@
 //! `polity stream send`: sends the lines of a file or of stdin to a source.
 
 use super::{
-    super::Context,
     select::{self, FlowArg},
-    summary, watch,
+    watch,
 };
+use crate::{context::Context, diagnosis::flow_summary};
 use api::ApiError;
 use client::{exit::Exit, failure::Failure, flow::FlowHandle, job::content::open_file};
 use protocol::flow::SourceAddress;
@@ -60,7 +60,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let appended = flow.feed((&source, sources[&source].format), input, args.end).await?;
     context.out.data(&appended, String::new)?;
     let (lines, end) =
-        (summary::lines(appended.lines), if args.end { "and has ended" } else { "now" });
+        (flow_summary::lines(appended.lines), if args.end { "and has ended" } else { "now" });
     context.out.print_message(format!("The source {source} has {lines} {end}."));
     Ok(Exit::Success)
 }

@@ -1,6 +1,10 @@
 //! What `run` and `pipe` do before a flow works: they read its code, and send it to the node.
 
-use super::super::{Context, install, job_plan::open_program, scheduling_options};
+use super::super::install;
+use crate::{
+    context::Context,
+    ordering::{job_plan::open_program, scheduling_options},
+};
 use api::{
     Client, FlowInfo, NodeApi,
     request::{call, list::StartFlow},

@@ -1,7 +1,7 @@
 //! `polity stream trace`: shows how a line came about.
 
-use super::{super::Context, select::StreamArgs};
-use crate::out;
+use super::select::StreamArgs;
+use crate::{context::Context, terminal::out};
 use api::{
     LineRange, LineTrace, TracedBatch, TracedStep, TracedTask,
     request::{call, list::TraceLine},

@@ -1,11 +1,11 @@
 //! `polity stream try`, `diff` and `swap`: changes the code of a running stage.
 
 use super::{
-    super::Context,
     code_options::CodeOptions,
     select::{self, SelectedFlow, StageArgs},
-    start, summary, watch,
+    start, watch,
 };
+use crate::{context::Context, diagnosis::flow_summary};
 use api::{
     ApiError, FlowChange, FlowInfo, FlowState, NoticeLevel, StageInfo, TrialComparison,
     request::{
@@ -158,7 +158,7 @@ fn comparison_text(comparison: &TrialComparison) -> String {
         _ => format!("The outputs differ in {differing} of {all} steps (- stage, + trial).\n"),
     };
     if *behind_lines > 0 {
-        text.push_str(&format!("The trial is {} behind.\n", summary::lines(*behind_lines)));
+        text.push_str(&format!("The trial is {} behind.\n", flow_summary::lines(*behind_lines)));
     }
     for difference in differences {
         text.push_str(&format!("\nstep {}\n", difference.step));
@@ -206,14 +206,15 @@ async fn wait_for_swap(
         };
         check_trial(&info, &before.name)?;
         if matches!(info.state, FlowState::Paused | FlowState::Stopped) {
-            let message = format!("the swap waits, because the flow is {}", summary::state(&info));
+            let message =
+                format!("the swap waits, because the flow is {}", flow_summary::state(&info));
             return Err(Failure::new(Exit::Refused, message)
                 .next(format!("continue it with: polity stream resume {name}")));
         }
         if trial.lag_lines > 0 && !std::mem::replace(&mut is_reported, true) {
             context.out.print_message(format!(
                 "The trial first has to read {}. The swap also happens if you press Ctrl-C.",
-                summary::lines(trial.lag_lines)
+                flow_summary::lines(trial.lag_lines)
             ));
         }
         tokio::time::sleep(watch::INTERVAL).await;
@@ -227,7 +228,7 @@ fn check_trial(info: &FlowInfo, stage: &str) -> Result<(), Failure> {
     let Some(failed) = notices.find(|notice| notice.level == NoticeLevel::Failed) else {
         return Ok(());
     };
-    let (message, next) = (summary::full_text(failed), failed.next.clone());
+    let (message, next) = (flow_summary::full_text(failed), failed.next.clone());
     Err(Failure { exit: Exit::Stopped, message, next })
 }
 

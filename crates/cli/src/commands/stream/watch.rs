@@ -1,6 +1,7 @@
 //! Watches a flow until it ends: as a table on a terminal, or as occasional lines.
 
-use super::{super::Context, describe, explain, summary};
+use super::{describe, explain};
+use crate::{context::Context, diagnosis::flow_summary};
 use api::{ApiError, Code, FlowInfo, FlowNotice, FlowState, NodeApi, NoticeLevel};
 use client::{exit::Exit, failure::Failure, flow::FlowHandle};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -62,7 +63,7 @@ impl<'a> FlowDisplay<'a> {
             let info = flow.info().await?;
             self.is_away.set(false);
             let name = &info.name;
-            match (info.state, summary::failure(&info)) {
+            match (info.state, flow_summary::failure(&info)) {
                 (FlowState::Finished, _) => {
                     // The warnings of parts can be about the results.
                     let warnings =
@@ -78,7 +79,7 @@ impl<'a> FlowDisplay<'a> {
                     .next(format!("continue it with: polity stream resume {name}")));
                 }
                 (_, Some(notice)) => {
-                    let (message, next) = (summary::full_text(notice), notice.next.clone());
+                    let (message, next) = (flow_summary::full_text(notice), notice.next.clone());
                     return Err(Failure { exit: Exit::Stopped, message, next });
                 }
                 (FlowState::Running | FlowState::Paused, None) => self.show(&info),
@@ -107,11 +108,11 @@ impl<'a> FlowDisplay<'a> {
     }
 
     fn show(&self, info: &FlowInfo) {
-        self.report(summary::problems(info));
+        self.report(flow_summary::problems(info));
         if let Some(table) = &self.table {
             table.set_message(format!("{}\n{}", progress_text(info), describe::live_table(info)));
         }
-        let ((printed, before), (lines, _)) = (self.last_line.get(), summary::input(info));
+        let ((printed, before), (lines, _)) = (self.last_line.get(), flow_summary::input(info));
         if self.progress == Progress::Lines && lines != before && printed.elapsed() >= LINE_INTERVAL
         {
             self.last_line.set((Instant::now(), lines));
@@ -142,8 +143,8 @@ pub(super) fn repeat_text(error: &ApiError) -> String {
 }
 
 fn progress_text(info: &FlowInfo) -> String {
-    let (lines, rate) = summary::input(info);
-    let (lines, rate) = (summary::lines(lines), summary::rate(rate));
-    let (state, lag) = (summary::state(info), summary::longest_lag(info));
+    let (lines, rate) = flow_summary::input(info);
+    let (lines, rate) = (flow_summary::lines(lines), flow_summary::rate(rate));
+    let (state, lag) = (flow_summary::state(info), flow_summary::longest_lag(info));
     format!("{}: {state}, {lines} read, {rate}, lag {lag}", info.name)
 }

@@ -2,7 +2,7 @@
 //! check what happens to the state.
 
 use super::{polity::Fault, world::World};
-use crate::background;
+use crate::local_node::background;
 use api::{Quota, backup};
 use client::exit::Exit;
 use std::{fs, os::unix::fs::PermissionsExt};

@@ -190,8 +190,8 @@ fn an_unclear_row_is_named_and_refused() {
     let cut = &c[..c.len() - 40];
     let begun = &c[8..];
     for (text, row, expected) in [
-        (format!("{a}\n{b}\n{cut}"), "lines.txt, line 3: ", "not copied whole"),
-        (format!("{a}\n> {cut}\n\n{b}"), "lines.txt, line 2: ", "not copied whole"),
+        (format!("{a}\n{b}\n{cut}"), "lines.txt, line 3: ", "not copied completely"),
+        (format!("{a}\n> {cut}\n\n{b}"), "lines.txt, line 2: ", "not copied completely"),
         (format!("{a}\n{b}\n{begun}"), "lines.txt, line 3, ", "not a founding line"),
         (
             format!("{a}\n{b}\nLab 3 follows tomorrow"),

@@ -77,7 +77,7 @@ fn too_few_owners_for_the_verification_are_refused() {
     let world = World::with(Fault::None, 2);
     let run = "run @program.wasm -o @out";
     assert_eq!(world.run_polity(&format!("{run} --verify 3of5")), Exit::Refused);
-    assert_eq!(world.run_polity(run), Exit::Success, "the best there is");
+    assert_eq!(world.run_polity(run), Exit::Success, "the best available");
     let Ok(held) = world.check_receipt().result else { panic!("the receipt is invalid") };
     assert_eq!(held.receipt.body.order.payload.verification.to_string(), "2of2");
 }

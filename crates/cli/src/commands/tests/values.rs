@@ -1,9 +1,11 @@
 //! Small values for tests.
 
-use api::{JobState, JobSummary, Status};
+use api::{JobState, JobSummary, NodeInfo, Status};
 use identity::{Digest, NetworkId, PublicKey};
 use objects::{Cid, Codec};
-use protocol::{Distinct, End, Height, JobId, Outcome, TaskIndex, TaskSpec, TaskTable, Time};
+use protocol::{
+    Distinct, End, Height, JobId, Outcome, Profile, TaskIndex, TaskSpec, TaskTable, Time,
+};
 
 /// The outcome of a task that wrote nothing.
 pub(crate) fn outcome(task: u32, end: End) -> Outcome {
@@ -87,5 +89,29 @@ pub(crate) fn summary() -> JobSummary {
         open: false,
         private: false,
         finished: None,
+    }
+}
+
+pub(crate) fn node(n: u8, labels: &[(&str, &str)]) -> NodeInfo {
+    let key = PublicKey([n; 32]);
+    let labels = labels.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+    let profile = Profile { labels: labels.collect(), ..Profile::default() };
+    NodeInfo {
+        node: key,
+        owner: key,
+        owner_name: "Elm".into(),
+        party: key,
+        barred_until: None,
+        lost: Vec::new(),
+        validator: false,
+        connected: true,
+        addresses: Vec::new(),
+        about: None,
+        features: None,
+        profile: Some(profile),
+        reach: None,
+        relay: None,
+        rtt_ms: None,
+        load: None,
     }
 }

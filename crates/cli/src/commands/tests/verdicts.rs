@@ -4,7 +4,7 @@ use super::{
     lies,
     world::{Engine, FakeLaunch, World, run_polity},
 };
-use crate::launch;
+use crate::local_node::launch;
 use client::{
     exit::Exit,
     verify::{self, Checked, NetworkPins, RerunInputs},
@@ -191,7 +191,7 @@ fn contradicting_statements_are_evidence_without_a_task() {
     assert_eq!(checked.exit(), Exit::Success);
     assert_contains_in_order(
         &checked.text(),
-        &["PROVEN    …", "of owner 3 (…", "ruled in two ways about task 3"],
+        &["PROVEN    …", "of owner 3 (…", "gave two different verdicts on task 3"],
     );
     assert_eq!(world.run_polity("verify @evidence.polity --rerun"), Exit::Usage);
 }
@@ -281,13 +281,13 @@ fn a_rerun_with_another_outcome_or_engine_has_its_own_exit_code() {
     assert_eq!(wrong.exit(), Exit::Unverified);
     assert_contains_in_order(
         &wrong.text(),
-        &["a.csv: another result on this machine: it differs in fuel"],
+        &["a.csv: a different result on this machine: it differs in fuel"],
     );
     let another = rerun(&world, receipt, Engine::Another);
     assert_eq!(another.exit(), Exit::NotComparable);
     assert_contains_in_order(
         &another.text(),
-        &["this machine has another engine", "the job's ", "here  "],
+        &["this machine has a different engine", "the job's ", "here  "],
     );
 }
 

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     commands,
-    launch::{Launch, UpOptions},
+    local_node::launch::{Launch, UpOptions},
 };
 use client::{
     data::DataDir,

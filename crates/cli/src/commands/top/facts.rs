@@ -1,6 +1,6 @@
 //! The data that `polity top` shows: the node's last answers, and the rate of finished tasks.
 
-use super::super::stream::summary;
+use crate::diagnosis::flow_summary;
 use api::{
     ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, Status, Totals, TrustInfo,
 };
@@ -222,7 +222,7 @@ pub(super) fn running_jobs(jobs: &[JobSummary]) -> Vec<&JobSummary> {
 pub(super) fn active_flows(flows: &[FlowInfo]) -> Vec<&FlowInfo> {
     let mut active: Vec<_> =
         flows.iter().filter(|flow| flow.state != FlowState::Finished).collect();
-    active.sort_by_key(|flow| summary::problems(flow).next().is_none());
+    active.sort_by_key(|flow| flow_summary::problems(flow).next().is_none());
     active
 }
 

@@ -7,8 +7,7 @@ mod plain;
 mod tests;
 mod view;
 
-use super::{Context, simulate::SimulateOptions};
-use crate::connect;
+use crate::{context::Context, local_node::connect, options::simulate::SimulateOptions};
 use api::{Code, NodeApi};
 use client::{exit::Exit, failure::Failure, flow::list_if_supported};
 use facts::Facts;

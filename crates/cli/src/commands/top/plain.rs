@@ -1,10 +1,7 @@
 //! Prints the data of `polity top` once as plain text.
 
-use super::{
-    super::stream::summary,
-    facts::{self, Facts},
-};
-use crate::out;
+use super::facts::{self, Facts};
+use crate::{diagnosis::flow_summary, terminal::out};
 use client::text;
 
 /// All data as tables.
@@ -33,9 +30,10 @@ pub(super) fn text(facts: &Facts) -> String {
         text.push_str(&format!("\n{problem}\n"));
         return text;
     }
-    let flows: Vec<_> = facts::active_flows(&answer.flows).into_iter().map(summary::row).collect();
+    let flows: Vec<_> =
+        facts::active_flows(&answer.flows).into_iter().map(flow_summary::row).collect();
     if !flows.is_empty() {
-        text.push_str(&format!("\n{}", out::table(&summary::HEAD, &flows)));
+        text.push_str(&format!("\n{}", out::table(&flow_summary::HEAD, &flows)));
     }
     let jobs = facts::running_jobs(&answer.jobs);
     if jobs.is_empty() {

@@ -1,9 +1,7 @@
 //! Draws the data of `polity top` on a terminal.
 
-use super::{
-    super::stream::summary,
-    facts::{self, Answer, Facts},
-};
+use super::facts::{self, Answer, Facts};
+use crate::diagnosis::flow_summary;
 use api::{FlowInfo, JobSummary, NodeInfo};
 use client::text;
 use ratatui::{
@@ -215,11 +213,13 @@ impl View {
 }
 
 fn draw_flows(frame: &mut Frame<'_>, area: Rect, flows: &[&FlowInfo]) {
-    let rows = flows.iter().map(|it| Row::new(summary::row(it)).style(colour(summary::state(it))));
+    let rows = flows
+        .iter()
+        .map(|it| Row::new(flow_summary::row(it)).style(colour(flow_summary::state(it))));
     let widths = [16, 7, 13, 9, 7].map(Constraint::Length).into_iter();
     let table = Table::new(rows, widths.chain([Constraint::Fill(1)]));
     let title = format!(" flows: {} ", flows.len());
-    frame.render_widget(framed(table, title, &summary::HEAD, false), area);
+    frame.render_widget(framed(table, title, &flow_summary::HEAD, false), area);
 }
 
 /// Adds title and heading to a list. The selected one is brighter.

@@ -1,7 +1,11 @@
 //! `polity trust boot …`: enrols the TPMs of nodes, and pins what the nodes must have booted.
 
-use super::super::{Context, confirm::confirmed};
-use crate::{connect, device_names::DeviceNames, out};
+use crate::{
+    context::Context,
+    local_node::connect,
+    lookup::device_names::DeviceNames,
+    terminal::{confirm::confirmed, out},
+};
 use api::{
     BootInfo, BootState, BootValue, NodeApi,
     request::{

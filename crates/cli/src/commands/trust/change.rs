@@ -1,6 +1,7 @@
 //! `polity trust set`, `block` and `unblock`
 
-use super::{Context, load, print_warnings, subject};
+use super::{load, print_warnings, subject};
+use crate::context::Context;
 use api::{
     NodeApi, TrustChange, TrustInfo,
     request::{call, list::ChangeTrust},

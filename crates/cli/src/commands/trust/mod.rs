@@ -7,8 +7,8 @@ mod subject;
 
 pub(super) use report::{reason, service_reputation};
 
-use super::{Context, service::Node};
-use crate::connect;
+use super::service::Node;
+use crate::{context::Context, local_node::connect};
 use api::{
     ApiError, Code, NodeApi, TrustInfo,
     request::{

@@ -1,7 +1,7 @@
 //! The texts of `polity trust list` and `polity trust describe`.
 
 use super::subject::{self, owner_name};
-use crate::out;
+use crate::terminal::out;
 use api::{OwnerTrust, TrustInfo, evidence_id};
 use client::text;
 use protocol::{

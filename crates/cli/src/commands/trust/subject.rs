@@ -2,9 +2,12 @@
 
 use super::super::service::{self, Node};
 use crate::{
-    device_names::DeviceNames,
-    id_lookup::{NODES, find_id},
-    owner_lookup, pasted,
+    lookup::{
+        device_names::DeviceNames,
+        id_lookup::{NODES, find_id},
+        owner_lookup,
+    },
+    terminal::pasted,
 };
 use api::{NodeApi, TrustInfo};
 use client::{failure::Failure, text};

@@ -1,6 +1,7 @@
 //! `polity validator expel`: votes to expel an owner from the network.
 
-use super::super::{Context, confirm::confirmed, vouch::find_owner};
+use super::super::vouch::find_owner;
+use crate::{context::Context, terminal::confirm::confirmed};
 use api::{
     ExpulsionInfo, NamedOwner, NodeApi,
     request::{call, list::ExpelOwner},

@@ -3,12 +3,14 @@
 mod expel;
 mod recover;
 
-use super::Context;
 use crate::{
-    connect,
-    device_names::DeviceNames,
-    id_lookup::{ItemNames, find_id},
-    out,
+    context::Context,
+    local_node::connect,
+    lookup::{
+        device_names::DeviceNames,
+        id_lookup::{ItemNames, find_id},
+    },
+    terminal::out,
 };
 use api::{
     NodeApi, NodeInfo, ValidatorInfo, ValidatorsInfo,

@@ -1,12 +1,13 @@
 //! `polity validator recover`: proposes a recovery of the ledger, or agrees to one.
 
-use super::{
-    super::{Context, confirm::confirmed},
-    describe_tolerance, find_nodes, names,
-};
+use super::{describe_tolerance, find_nodes, names};
 use crate::{
-    device_names::DeviceNames,
-    id_lookup::{ItemNames, find_id},
+    context::Context,
+    lookup::{
+        device_names::DeviceNames,
+        id_lookup::{ItemNames, find_id},
+    },
+    terminal::confirm::confirmed,
 };
 use api::{
     NodeApi, NodeInfo, RecoveryInfo, ValidatorsInfo,

@@ -4,7 +4,8 @@ mod regression;
 mod rounds;
 mod script;
 
-use super::{super::Context, approve::read_learner, dataset_name, site_options::SiteOptions};
+use super::{approve::read_learner, dataset_name, site_options::SiteOptions};
+use crate::context::Context;
 use client::{Exit, Failure, text, whole_file};
 use protocol::datasets::training::Learner;
 use rounds::Rounds;

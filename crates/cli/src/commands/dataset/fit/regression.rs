@@ -1,7 +1,7 @@
 //! Runs the rounds of a regression until it converges, and prints its coefficients.
 
 use super::{Args, Rounds, failure, number, read_table};
-use crate::out;
+use crate::terminal::out;
 use client::{Failure, text};
 use statistics::training::{
     Coefficient, DEFAULT_MIN_CELL, Design, Family, Newton, Regression, Total,

@@ -1,7 +1,7 @@
 //! Sends the rounds of one fit to the sites, and continues without those that drop out.
 
-use super::{Args, Context, Report};
-use crate::connect;
+use super::{Args, Report};
+use crate::{context::Context, local_node::connect};
 use api::{
     Code,
     datasets::{Base64, LeftOutSite, RoundAnswer, SiteChoice},

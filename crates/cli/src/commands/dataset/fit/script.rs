@@ -1,6 +1,7 @@
 //! Runs the rounds of a training script, and keeps its model as JSON.
 
-use super::{Args, Context, Rounds, failure, number, read_table};
+use super::{Args, Rounds, failure, number, read_table};
+use crate::context::Context;
 use bytes::Bytes;
 use client::{
     Exit, Failure, text, text_file,
@@ -10,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use statistics::training::{
     DEFAULT_MIN_CELL, Total,
-    averaging::{Model, Progress},
+    averaging::{Model, RoundFigures},
     plain_table,
 };
 use std::{path::Path, time::Instant};
@@ -64,7 +65,7 @@ pub(super) async fn fit(
             };
             Ok((model.apply(&total).map_err(failure)?, total.sites))
         };
-        let (Progress { rows, clipped_sites, loss }, sites) = match applied.await {
+        let (RoundFigures { rows, clipped_sites, loss }, sites) = match applied.await {
             Ok(applied) => applied,
             Err(failure) => {
                 if round > 1 {

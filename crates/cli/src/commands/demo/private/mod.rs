@@ -5,7 +5,7 @@ mod observations;
 mod patients;
 
 use super::{Demo, network::DemoNetwork};
-use crate::out;
+use crate::terminal::out;
 use client::{DataDir, Exit, Failure, text, training::CAPTURED_MESSAGES};
 use identity::PublicKey;
 use observations::Observations;

@@ -1,6 +1,6 @@
 //! A table of the nodes that ran the tasks of a job.
 
-use crate::out;
+use crate::terminal::out;
 use api::{ReplicaState, TaskDetail, TaskState};
 use client::{job::names::OwnerNames, text};
 use identity::PublicKey;

@@ -3,9 +3,10 @@
 mod executors;
 mod tasks;
 
-use super::super::Context;
-use crate::commands::{fleet, model::manifest_name};
-use crate::{connect, job::select, out};
+use crate::{
+    commands::model::manifest_name, context::Context, fleet, local_node::connect,
+    ordering::job::select, terminal::out,
+};
 use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, Status, TaskDetail};
 use client::{
     exit::Exit,

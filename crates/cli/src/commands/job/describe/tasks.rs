@@ -1,7 +1,7 @@
 //! Shows the tasks of a job: their number by state, and a table of all or the most interesting
 //! ones.
 
-use crate::out;
+use crate::{ordering::job::explain, terminal::out};
 use api::{DisputeState, ReplicaState, TaskDetail, TaskState};
 use client::{job::job_progress, text};
 use protocol::{NotAgreed, Time};
@@ -133,7 +133,7 @@ fn remark(task: &TaskDetail) -> String {
     match &task.state {
         TaskState::Waiting { why } => why.clone(),
         TaskState::Running => format!("{} of {} answered", answered(task), active_replicas(task)),
-        TaskState::Disputed if crate::job::explain::gets_no_verdict(task) => {
+        TaskState::Disputed if explain::gets_no_verdict(task) => {
             "the owners of the validators run it again".into()
         }
         TaskState::Disputed => "the validators run it again".into(),

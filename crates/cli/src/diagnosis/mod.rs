@@ -1,0 +1,7 @@
+//! Puts the state of a network into words, for `status`, `doctor`, `top` and other commands.
+
+pub(crate) mod flow_summary;
+pub(crate) mod ledger_watch;
+pub(crate) mod parties;
+pub(crate) mod quorum;
+pub(crate) mod reachability;

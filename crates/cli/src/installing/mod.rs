@@ -1,0 +1,4 @@
+//! Installs the programs that run scripts and models.
+
+pub(crate) mod model_sources;
+pub(crate) mod models;

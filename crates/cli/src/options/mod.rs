@@ -1,0 +1,5 @@
+//! Options and value parsers that several commands share. Those of jobs are in `ordering`.
+
+pub(crate) mod addresses;
+pub(crate) mod licence;
+pub(crate) mod simulate;

@@ -1,0 +1,156 @@
+//! Joins the outputs of a run for `--collect`, and says what is missing.
+
+use super::run_context::RunContext;
+use crate::{
+    ordering::job::{
+        collect::{Collect, Collected},
+        replaced_files::CollectedFiles,
+    },
+    terminal::out::Out,
+};
+use client::{
+    failure::Failure,
+    job::{
+        follow::{EndReason, FollowResult},
+        job_progress::Stage,
+        results::TaskResult,
+    },
+    text,
+};
+use protocol::TaskSpec;
+use serde_json::{Value, json};
+use std::{
+    borrow::Cow,
+    collections::{BTreeSet, HashMap, HashSet},
+};
+
+/// The maximum number of task names in one line.
+const NAMED: usize = 3;
+
+/// The available results of successful tasks, by their names.
+fn successful_results(
+    followed_result: &FollowResult,
+    run: &RunContext<'_>,
+) -> HashMap<String, TaskResult> {
+    let missing: HashSet<_> =
+        followed_result.missing_results.iter().map(|(name, _)| name.as_str()).collect();
+    let followed = followed_result.job_progress.stages().filter_map(|(task, stage)| {
+        let outcome = followed_result
+            .job_progress
+            .outcome(task)
+            .filter(|outcome| outcome.end.is_success())?;
+        let agreed = matches!(stage, Stage::Agreed | Stage::Final(_));
+        let name = || followed_result.table.name(task.0 as usize).unwrap_or_default().into_owned();
+        agreed.then(|| TaskResult { name: name(), outcome: outcome.clone() })
+    });
+    let all = run.known.iter().cloned().chain(followed);
+    let there = all.filter(|done| !missing.contains(done.name.as_str()));
+    there.map(|done| (done.name.clone(), done)).collect()
+}
+
+/// Joins the outputs for each `--collect`. Also returns whether every one had something to join.
+pub(super) fn join(
+    followed_result: &FollowResult,
+    run: &RunContext<'_>,
+    out: Out,
+) -> Result<(Value, bool), Failure> {
+    let (mut all, mut all_there) = (Vec::new(), true);
+    if run.collect.is_empty() {
+        return Ok((all.into(), all_there));
+    }
+    if followed_result.why != EndReason::Done {
+        out.print_message(
+            "--collect has written nothing yet. The same command does so when the job ends.",
+        );
+        return Ok((all.into(), all_there));
+    }
+    let done = successful_results(followed_result, run);
+    let written = CollectedFiles::of(run.data);
+    let specs: Vec<Cow<'_, TaskSpec>> = run.table.tasks().collect();
+    let tasks: Vec<_> = specs.iter().map(|spec| (&**spec, done.get(&spec.name))).collect();
+    let task_list = |tasks: &[&str]| {
+        let mut named = tasks.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
+        if tasks.len() > NAMED {
+            named.push_str(", …");
+        }
+        format!("{} ({named})", text::plural(tasks.len(), "task"))
+    };
+    let failed: Vec<_> = tasks
+        .iter()
+        .filter(|(_, done)| done.is_none())
+        .map(|(spec, _)| spec.name.as_str())
+        .collect();
+    for one in run.collect {
+        let one = &one.clone().at(|file| run.results.current_path(file));
+        let Collected { joined, without, other_header, previous } =
+            one.join(&tasks, run.results, run.header, &written)?;
+        let (count, of) = (text::format_number(joined as u64), text::plural(tasks.len(), "task"));
+        let others = [
+            ("left out because they failed", failed.clone()),
+            (
+                "left out because they did not write it",
+                without.iter().map(String::as_str).collect(),
+            ),
+            (
+                "kept whole because their first line differs",
+                other_header.iter().map(String::as_str).collect(),
+            ),
+        ];
+        let others = others.iter().filter(|(_, names)| !names.is_empty());
+        let others: String =
+            others.map(|(what, names)| format!("; {what}: {}", task_list(names))).collect();
+        out.print_message(format!(
+            "{}: {count} of {of} collected{others}",
+            text::escape(&one.to_arg())
+        ));
+        if let (Some(file), Some(previous)) = (one.file(), &previous) {
+            // The file may be a link, and the earlier content is beside its target.
+            let beside = previous.file_name().map(|name| file.with_file_name(name));
+            let previous = beside.filter(|beside| beside.exists()).unwrap_or(previous.clone());
+            out.print_message(format!(
+                "{} had other content, which is now in {}.",
+                text::path(file),
+                text::path(&previous)
+            ));
+        }
+        if let Some(file) = one.file().filter(|_| joined > 0) {
+            run.results.record_joined(file)?;
+        }
+        if joined == 0 {
+            all_there = false;
+            print_nothing_joined(one, &done, out);
+        }
+        all.push(json!({
+            "collect": one.to_arg(),
+            "joined": joined,
+            "failed": failed,
+            "without": without,
+            "other_header": other_header,
+            "previous": previous,
+        }));
+    }
+    Ok((all.into(), all_there))
+}
+
+/// Prints why nothing was joined, and what the user may have meant.
+fn print_nothing_joined(collect: &Collect, done: &HashMap<String, TaskResult>, out: Out) {
+    if let Some(file) = collect.file() {
+        let now = if file.exists() { "stays as it was" } else { "was not written" };
+        out.print_message(format!("{} {now}.", text::path(file)));
+    }
+    let Some(output) = collect.output().filter(|_| !done.is_empty()) else { return };
+    let outputs = done.values().flat_map(|done| &done.outcome.outputs);
+    let paths: BTreeSet<_> = outputs.map(|output| output.path.as_str()).collect();
+    let mut wrote: Vec<_> = paths.iter().take(NAMED).map(|path| text::escape(path)).collect();
+    if paths.len() > NAMED {
+        wrote.push("…".into());
+    }
+    let wrote = if wrote.is_empty() { "nothing".into() } else { wrote.join(", ") };
+    out.print_message(format!("No task wrote /out/{output}. Their files in /out: {wrote}"));
+    if let Some((_, text)) = collect.with_equals_sign() {
+        out.print_message(format!(
+            "If the = is part of the file's name, write:\n  --collect {}",
+            text::shell_quote(&text)
+        ));
+    }
+}

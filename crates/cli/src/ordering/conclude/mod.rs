@@ -1,0 +1,451 @@
+//! Completes a run for `run`, `rerun` and `job get`: follows the job, stores results and receipt,
+//! verifies the receipt, and decides the exit code.
+
+mod contests;
+mod failed_tasks;
+mod joined_outputs;
+mod notes;
+mod replaced_results;
+mod run_context;
+mod trust_watch;
+
+pub(crate) use replaced_results::announce;
+pub(crate) use run_context::RunContext;
+
+use super::job::{cost, progress_display::ProgressDisplay};
+use crate::{
+    terminal::{
+        advice::{ON_ANOTHER_MACHINE, command_line, path_arg},
+        out::{self, Out, Tone},
+    },
+    verifying::rerun_files,
+};
+use api::NodeApi;
+use client::{
+    exit::Exit,
+    failure::Failure,
+    job::{
+        follow::{EndReason, FollowResult, FollowedJob, WaitOptions, follow},
+        job_progress::{Dispute, Stage, Wait},
+        layout,
+        names::OwnerNames,
+        receipt,
+        results::remove_foreign_witnesses,
+    },
+    text,
+    verify::single_owner,
+    witness::WitnessSummary,
+};
+use identity::PublicKey;
+use protocol::{Genesis, Report, TaskIndex};
+use serde_json::{Value, json};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashMap},
+    path::{Path, PathBuf},
+};
+
+/// The maximum number of task names in one line.
+const NAMED: usize = 3;
+
+/// The result of a run.
+struct Conclusion {
+    followed_result: FollowResult,
+    exit: Exit,
+    /// The path of the receipt, if there is exactly one.
+    receipt: Option<PathBuf>,
+    /// Refuted nodes, and the tasks that they lied about.
+    refuted: BTreeMap<PublicKey, Vec<TaskIndex>>,
+    shows: Option<String>,
+    contests: Vec<contests::TaskSides>,
+    usage: Vec<cost::OwnerUsage>,
+}
+
+impl Conclusion {
+    /// Whether all results and receipts of the run are on disk.
+    fn is_complete(&self) -> bool {
+        let followed = &self.followed_result;
+        followed.why == EndReason::Done
+            && (self.receipt.is_some() || followed.job.is_none())
+            && followed.missing_results.is_empty()
+            && self.exit != Exit::Unverified
+    }
+}
+
+/// Follows the job, if there is one, stores all results, verifies the receipt, and prints how the
+/// run ended. Also returns whether all tasks have results, whatever the witnesses say.
+pub(crate) async fn conclude<N: NodeApi>(
+    node: &N,
+    genesis: &Genesis,
+    mut run: RunContext<'_>,
+    followed: Option<FollowedJob>,
+    wait_options: WaitOptions,
+    out: Out,
+) -> Result<(Exit, bool), Failure> {
+    let RunContext { results, known, .. } = &run;
+    let followed_result = {
+        let (tasks, sealed) =
+            followed.as_ref().map_or((0, false), |job| (job.table.len(), job.sealed));
+        let mut display = ProgressDisplay::new(out, run.data, tasks, sealed);
+        let job = followed.as_ref().map(|followed| followed.job);
+        let result = {
+            let following =
+                follow(node, followed, known, results, wait_options, interrupted(), &mut display);
+            let mut following = std::pin::pin!(following);
+            tokio::select! {
+                result = &mut following => result,
+                () = trust_watch::report(node, job, run.data, out) => following.await,
+            }
+        };
+        let result = result?;
+        display.close();
+        result
+    };
+    let mut conclusion =
+        store_receipt(node, genesis, &run, followed_result, wait_options, out).await?;
+    if conclusion.is_complete() {
+        replaced_results::replace(&conclusion.followed_result, &mut run, out)?;
+        remove_foreign_witnesses(run.results.dir(), genesis.network())?;
+        let receipt = conclusion.receipt.is_some();
+        conclusion.receipt = receipt.then(|| run.results.dir().join(layout::RECEIPT));
+        let files =
+            client::job::fetch::JobFiles::of(node, conclusion.followed_result.job, run.table);
+        if let Err(failure) = rerun_files::save(&files, run.table, run.results.dir()).await {
+            out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
+        }
+    }
+    let names_owners = !conclusion.refuted.is_empty()
+        || !conclusion.contests.is_empty()
+        || !conclusion.usage.is_empty();
+    if names_owners && conclusion.followed_result.names.is_empty() {
+        conclusion.followed_result.names = OwnerNames::fetch(node).await?;
+    }
+    let kept = run.results.kept_files();
+    if !kept.is_empty() {
+        let named: Vec<_> = kept.iter().take(NAMED).map(|path| text::path(path)).collect();
+        let more = if kept.len() > NAMED { ", …" } else { "" };
+        out.print_message(format!(
+            "Results that you had changed were written again. Your versions are now: {}{more}",
+            named.join(", ")
+        ));
+    }
+    print_refuted(&conclusion, out);
+    for line in contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data) {
+        out.print_message(line);
+    }
+    let prints_output =
+        !out.json && run.table.len() == 1 && wait_options.wait != Wait::Outcome && !run.quiet;
+    let mut advice = notes::print(&conclusion.followed_result, &run, !prints_output, out);
+    if conclusion.followed_result.why == EndReason::Done {
+        let printed = failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
+        advice.retain(|line| Some(line) != printed.as_ref());
+    }
+    advice.iter().for_each(|line| out.print_message(line));
+    if !conclusion.usage.is_empty() {
+        out.print_message(cost::usage_line(&conclusion.usage, &conclusion.followed_result.names));
+    }
+    print_ending(&conclusion, &run, out);
+    if let Some(shows) = &conclusion.shows {
+        out.print_message(shows);
+    }
+    if run.data.guest_grant()?.is_some() {
+        crate::commands::network::print_usage(node, out).await;
+    }
+    let (collected, all_there) = joined_outputs::join(&conclusion.followed_result, &run, out)?;
+    if !all_there && conclusion.exit == Exit::Success {
+        conclusion.exit = Exit::Unverified;
+    }
+    let has_results = matches!(conclusion.exit, Exit::Success | Exit::Program(_) | Exit::Stopped);
+    let witnesses = ask_witnesses(&mut conclusion, &run, out).await;
+    if out.json {
+        let mut summary = summary(&conclusion, &run);
+        summary["collected"] = collected;
+        if let Some(witnesses) = witnesses {
+            summary["witnesses"] = json!(witnesses);
+        }
+        out.data(&summary, String::new)?;
+    } else if prints_output {
+        print_single_output(&run, out)?;
+    }
+    Ok((conclusion.exit, has_results))
+}
+
+/// Carries out `--witness`. A failure changes the exit code, but the results stay.
+async fn ask_witnesses(
+    conclusion: &mut Conclusion,
+    run: &RunContext<'_>,
+    out: Out,
+) -> Option<WitnessSummary> {
+    let mut options = run.witness.clone()?;
+    if conclusion.exit != Exit::Success {
+        out.print_message("No witnesses were asked, because the job did not succeed.");
+        return None;
+    }
+    options.budget = options.budget.map(|budget| cost::remainder(budget, &conclusion.usage));
+    let asked = crate::commands::witness::ask(run.results.dir(), options, run.data, out).await;
+    conclusion.exit = asked.as_ref().map_or_else(|failure| failure.exit, |summary| summary.exit);
+    asked.inspect_err(|failure| out.fail(failure)).ok()
+}
+
+/// Resolves when the user presses Ctrl-C.
+async fn interrupted() -> Result<(), Failure> {
+    tokio::signal::ctrl_c().await.map_err(Failure::internal)
+}
+
+/// Fetches and stores the receipt, if there is one, and removes temporary files.
+async fn store_receipt<N: NodeApi>(
+    node: &N,
+    genesis: &Genesis,
+    run: &RunContext<'_>,
+    followed_result: FollowResult,
+    wait_options: WaitOptions,
+    out: Out,
+) -> Result<Conclusion, Failure> {
+    let results = &*run.results;
+    let (exit, refuted) = (followed_result.exit(), followed_result.job_progress.refuted());
+    let mut conclusion = Conclusion {
+        followed_result,
+        exit,
+        receipt: None,
+        refuted,
+        shows: run.shows.clone(),
+        contests: Vec::new(),
+        usage: Vec::new(),
+    };
+    match conclusion.followed_result.job {
+        Some(job)
+            if conclusion.followed_result.job_progress.is_finished()
+                && wait_options.wait == Wait::Final =>
+        {
+            let bytes = node.receipt(job).await?;
+            conclusion.receipt = Some(results.write_receipt(&bytes)?);
+            match receipt::check(&bytes, genesis, job, &conclusion.followed_result.job_progress) {
+                // The verified receipt takes precedence over the events.
+                Ok((receipt, report)) => {
+                    conclusion.usage = cost::usage(&receipt, &report);
+                    conclusion.refuted = refuted_nodes(&report);
+                    conclusion.contests = contests::of(&receipt, &report);
+                    conclusion.shows = single_owner::label_receipt(genesis, &report);
+                }
+                Err(reason) => {
+                    out.print_message(format!(
+                        "{} the receipt: {reason}",
+                        out.paint(Tone::Bad, "FAIL:")
+                    ));
+                    conclusion.exit = Exit::Unverified;
+                }
+            }
+        }
+        None if conclusion.followed_result.why == EndReason::Done => match &run.receipt {
+            Some(bytes) => conclusion.receipt = Some(results.write_receipt(bytes)?),
+            None => results.finish()?,
+        },
+        _ => results.remove_drafts()?,
+    }
+    Ok(conclusion)
+}
+
+/// Refuted nodes according to a receipt, and the tasks that they lied about.
+fn refuted_nodes(report: &Report) -> BTreeMap<PublicKey, Vec<TaskIndex>> {
+    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (task, nodes) in &report.refuted {
+        nodes.iter().for_each(|(node, _)| all.entry(*node).or_default().push(*task));
+    }
+    all
+}
+
+/// Prints the refuted nodes, if there are any.
+fn print_refuted(conclusion: &Conclusion, out: Out) {
+    let Conclusion { followed_result: FollowResult { table, names, .. }, refuted, .. } = conclusion;
+    if refuted.is_empty() {
+        return;
+    }
+    let row = |(node, tasks): (&PublicKey, &Vec<TaskIndex>)| {
+        let name = |task: &TaskIndex| {
+            let name = table.name(task.0 as usize);
+            name.map_or_else(|| task.to_string(), Cow::into_owned)
+        };
+        let mut which: Vec<_> = tasks.iter().take(NAMED).map(name).collect();
+        if tasks.len() > NAMED {
+            which.push("…".into());
+        }
+        let owner = names.owner(node);
+        let (owner, called) = owner
+            .map(|(owner, name)| (text::short_id(owner), name.to_string()))
+            .unwrap_or_default();
+        vec![text::short_id(node), owner, called, tasks.len().to_string(), which.join(" ")]
+    };
+    let rows: Vec<_> = refuted.iter().map(row).collect();
+    out.print_message(out.paint(Tone::Bad, "The validators found wrong results from these nodes:"));
+    out.print_message(out::table(&["NODE", "OWNER", "NAME", "TASKS", ""], &rows).trim_end());
+}
+
+fn refuted_json(refuted: &BTreeMap<PublicKey, Vec<TaskIndex>>, names: &OwnerNames) -> Value {
+    let one = |(node, tasks): (&PublicKey, &Vec<TaskIndex>)| {
+        let owner = names.owner(node);
+        json!({
+            "node": node,
+            "owner": owner.map(|(owner, _)| owner),
+            "owner_name": owner.map(|(_, name)| name),
+            "tasks": tasks,
+        })
+    };
+    refuted.iter().map(one).collect()
+}
+
+fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
+    let followed_result = &conclusion.followed_result;
+    let command = |words: &str| command_line(run.data, words, &[]);
+    let with_path = |words: &str, path: &Path| command_line(run.data, words, &[path_arg(path)]);
+    let dir = text::path(run.results.dir());
+    let job = followed_result.job.map(text::short_id);
+    let back = match &job {
+        Some(job) => with_path(&format!("job get {job} -o"), run.results.requested_dir()),
+        None => "the same command again".into(),
+    };
+    match (followed_result.why, &job) {
+        (EndReason::Interrupted, Some(job)) => out.print_message(format!(
+            "The job keeps running. Wait for it again with the same command, or with:\n  \
+             {back}\nCancel it with:\n  {}",
+            command(&format!("job cancel {job}"))
+        )),
+        (EndReason::Interrupted, None) => {
+            out.print_message(
+                "No job was submitted. The same command fetches the rest of the results.",
+            );
+        }
+        (EndReason::TimedOut, _) => {
+            out.print_message(format!(
+                "--timeout has expired, so the job ends. Fetch the available results with:\n  \
+                 {back}"
+            ));
+        }
+        (EndReason::Done, _) => {}
+    }
+    if followed_result.why != EndReason::Done {
+        return;
+    }
+    if !followed_result.missing_results.is_empty() {
+        let missing = text::plural(followed_result.missing_results.len(), "task");
+        out.print_message(format!(
+            "The results of {missing} could not be fetched. Try again with:\n  {back}"
+        ));
+    }
+    let known = run.known.len();
+    let counts = followed_result.job_progress.counts();
+    let (all, settled) = (counts.tasks + known, counts.settled + known);
+    let of = format!("{} of {}", text::format_number(settled as u64), text::plural(all, "task"));
+    let failed = match failed_tasks::failed(followed_result).len() {
+        0 => String::new(),
+        failed => format!(", {} failed", text::format_number(failed as u64)),
+    };
+    match (&conclusion.receipt, known, job) {
+        (Some(receipt), 0, _) => {
+            let verify = with_path("verify", receipt);
+            let (what, them) = match settled {
+                0 => ("no task has a result; the receipt is".into(), "it"),
+                _ => (format!("{of} final{failed}; results and receipt are"), "them"),
+            };
+            out.print_message(format!(
+                "{what} in {dir}\nCheck {them} {ON_ANOTHER_MACHINE}:\n  {verify}"
+            ));
+        }
+        (Some(_), ..) | (None, _, None) => {
+            let before = match known == all {
+                true => "known from earlier runs".into(),
+                false => {
+                    format!("{} of them known from earlier runs", text::format_number(known as u64))
+                }
+            };
+            let receipts = if run.receipt.is_some() { "receipt" } else { "receipts" };
+            out.print_message(format!(
+                "{of} final, {before}{failed}; results and {receipts} are in {dir}\n\
+                 Check them {ON_ANOTHER_MACHINE}:\n  {}",
+                with_path("verify", run.results.dir())
+            ));
+        }
+        (None, _, Some(_)) => {
+            out.print_message(format!("Not final yet. Fetch the receipt with:\n  {back}"))
+        }
+    }
+}
+
+fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
+    let followed_result = &conclusion.followed_result;
+    let (results, job_progress) = (&*run.results, &followed_result.job_progress);
+    let mut tasks: Vec<_> = job_progress
+        .stages()
+        .map(|(task, stage)| {
+            let (state, height, why) = match stage {
+                Stage::Waiting => ("waiting", None, None),
+                Stage::Running => ("running", None, None),
+                Stage::Seen(_) => ("outcome", None, None),
+                Stage::Agreed => ("agreed", None, None),
+                Stage::Final(height) => ("final", Some(height), None),
+                Stage::Unsettled(why) => ("unsettled", None, Some(why)),
+            };
+            let dispute = job_progress.dispute(task).map(|dispute| match dispute {
+                Dispute::Open => "open",
+                Dispute::Decided { .. } => "decided",
+                Dispute::Undecided => "undecided",
+            });
+            let name = followed_result.table.name(task.0 as usize).unwrap_or_default();
+            let value = json!({
+                "task": task,
+                "name": name,
+                "state": state,
+                "height": height,
+                "why": why,
+                "dispute": dispute,
+                "end": job_progress.end(task),
+                "fuel": job_progress.outcome(task).map(|outcome| outcome.fuel),
+                "outputs": job_progress.outcome(task).map(|outcome| &outcome.outputs),
+            });
+            (name, value)
+        })
+        .collect();
+    tasks.extend(run.known.iter().map(|done| {
+        let value = json!({
+            "task": done.outcome.task,
+            "name": done.name,
+            "state": "known",
+            "job": done.outcome.job,
+            "end": done.outcome.end,
+            "fuel": done.outcome.fuel,
+            "outputs": done.outcome.outputs,
+        });
+        (Cow::Borrowed(done.name.as_str()), value)
+    }));
+    let order: HashMap<_, _> =
+        run.table.tasks().enumerate().map(|(at, spec)| (spec.into_owned().name, at)).collect();
+    tasks.sort_by_key(|(name, _)| order.get(name.as_ref()).copied().unwrap_or(usize::MAX));
+    json!({
+        "job": followed_result.job,
+        "dir": results.dir(),
+        "receipt": conclusion.receipt,
+        "exit": conclusion.exit.code(),
+        "tasks": tasks.into_iter().map(|(_, value)| value).collect::<Vec<_>>(),
+        "known": run.known.len(),
+        "counts": job_progress.counts(),
+        "refuted": refuted_json(&conclusion.refuted, &followed_result.names),
+        "shows": conclusion.shows,
+        "contests": conclusion.contests,
+        "usage": conclusion.usage,
+    })
+}
+
+/// Prints the output of a run's only task, as the program itself would.
+fn print_single_output(run: &RunContext<'_>, out: Out) -> Result<(), Failure> {
+    let (name, dir) = (run.table.name(0).unwrap_or_default(), run.results.dir());
+    let read = |path: PathBuf| match std::fs::read(&path) {
+        Ok(bytes) => Ok(bytes),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(Failure::file(&path, &error)),
+    };
+    let stderr = read(dir.join(layout::printed_path("stderr", &name)))?;
+    let (stderr, _) = client::job::task_report::TaskReport::split(&stderr);
+    if !stderr.is_empty() {
+        out.print_lines(String::from_utf8_lossy(stderr).trim_end());
+    }
+    out.program_output(&read(dir.join(layout::printed_path("stdout", &name)))?)
+}

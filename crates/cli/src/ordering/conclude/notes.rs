@@ -1,0 +1,72 @@
+//! Prints the notes of a run's tasks, whose other output stays in the directory of the results.
+
+use super::run_context::RunContext;
+use crate::{
+    ordering::job::{task_notes::TaskNotes, task_reports::TaskReports},
+    terminal::out::Out,
+};
+use client::{
+    job::{
+        follow::FollowResult,
+        layout,
+        task_report::{REPORT_BYTES, TaskReport},
+    },
+    text, whole_file,
+};
+use objects::{Cid, Codec};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashSet},
+    fs::File,
+    io::{self, BufReader},
+};
+
+/// Reads one file for each distinct text on stderr, and none if the tasks printed nothing there.
+/// Prints the notes if `with_notes`, and returns the advice that follows from the tasks' reports.
+pub(super) fn print(
+    followed: &FollowResult,
+    run: &RunContext<'_>,
+    with_notes: bool,
+    out: Out,
+) -> Vec<String> {
+    let (progress, empty) = (&followed.job_progress, Cid::of(Codec::Raw, b""));
+    let missing: HashSet<_> = followed.missing_results.iter().map(|(name, _)| &**name).collect();
+    let new = progress.stages().filter_map(|(task, _)| {
+        let stderr = progress.outcome(task).map(|it| it.stderr).filter(|cid| *cid != empty)?;
+        Some((followed.table.name(task.0 as usize)?, stderr))
+    });
+    let known = run.known.iter().map(|done| (Cow::from(&done.name), done.outcome.stderr));
+    // For each text: its position, the name of its first task, and the number of its tasks.
+    let mut texts = BTreeMap::new();
+    for (at, (name, stderr)) in known.chain(new).enumerate() {
+        if stderr != empty && !missing.contains(&*name) {
+            texts.entry(stderr).or_insert((at, name, 0)).2 += 1;
+        }
+    }
+    let mut texts: Vec<_> = texts.into_values().collect();
+    texts.sort();
+    let mut notes = TaskNotes::default();
+    let mut reports = TaskReports::default();
+    for (_, name, tasks) in texts {
+        let path = run.results.dir().join(layout::printed_path("stderr", &name));
+        let read = whole_file::read_end(&path, REPORT_BYTES as u64).and_then(|end| {
+            reports.add(TaskReport::split(&end).1, tasks);
+            match with_notes {
+                true => notes.add(BufReader::new(File::open(&path)?), &name, tasks),
+                false => Ok(()),
+            }
+        });
+        match read {
+            // The command fetches no files of a task on which the nodes have not agreed.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => {
+                out.print_message(format!("{}: {error}", text::path(&path)));
+                break;
+            }
+            Ok(()) => {}
+        }
+    }
+    let dir = text::path(&run.results.dir().join(layout::OWN_DIR).join("stderr"));
+    notes.lines(&dir).iter().for_each(|line| out.print_message(line));
+    reports.lines(run.table, &run.origin.script_dir, run.results.dir())
+}

@@ -1,0 +1,37 @@
+//! Tells the user when blocks or trust settings keep the followed job waiting.
+
+use crate::{
+    ordering::job::explain::{Explanation, JobFacts},
+    terminal::{advice, out::Out},
+};
+use api::NodeApi;
+use client::{data::DataDir, failure::Failure};
+use protocol::{JobId, TaskIndex};
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// A job that ends sooner causes no request.
+const FIRST_CHECK: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Prints the cause once. It ends at the first error, because the code that follows the job reports
+/// a node that does not answer.
+pub(super) async fn report(node: &impl NodeApi, job: Option<JobId>, data: &DataDir, out: Out) {
+    let Some(job) = job else { return };
+    sleep(FIRST_CHECK).await;
+    while let Ok(found) = find_cause(node, job).await {
+        if let Some(Explanation { text, next }) = found {
+            let next = next.map(|next| format!("\n  > {next}")).unwrap_or_default();
+            out.interject(&advice::for_data_dir(data, &format!("The job waits. {text}{next}")));
+            return;
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn find_cause(node: &impl NodeApi, job: JobId) -> Result<Option<Explanation>, Failure> {
+    let detail = node.job(job, TaskIndex(0)).await?;
+    let (nodes, status) = (node.nodes().await?, node.status().await?);
+    let facts = JobFacts::new(&detail, &nodes, &status);
+    Ok(facts.waiting_for_trust())
+}

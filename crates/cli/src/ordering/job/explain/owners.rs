@@ -1,0 +1,262 @@
+//! Explains which owners could run a task, and why nodes were passed over.
+
+use super::{Explanation, JobFacts, NAMED, capitalized, private::NOT_NAMED};
+use crate::{
+    diagnosis::reachability::{self, Reached},
+    ordering::job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
+};
+use api::{NodeInfo, ReplicaState, TaskDetail};
+use client::text;
+use identity::PublicKey;
+use protocol::{
+    NoResult, Time,
+    draw::{Skip, SkipReason},
+};
+use std::collections::BTreeMap;
+
+/// Whether nodes of a party can be drawn and asked.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Availability {
+    Available,
+    Disconnected,
+    Barred(Time),
+}
+
+impl JobFacts<'_> {
+    /// Lists the parties that could run a task now, and those that could not.
+    pub(super) fn candidates(&self) -> Explanation {
+        let all = self.parties();
+        let named = |is: &dyn Fn(Availability) -> bool| -> Vec<String> {
+            let of = all.values().filter(|(_, availability)| is(*availability));
+            let mut names: Vec<_> = of.map(|(name, _)| name.clone()).collect();
+            names.sort();
+            names
+        };
+        let available = named(&|availability| availability == Availability::Available);
+        let disconnected = named(&|availability| availability == Availability::Disconnected);
+        let word = if self.status.distinct == protocol::Distinct::Nodes { "node" } else { "owner" };
+        let has = match available.len() {
+            0 => "none is connected".to_string(),
+            1 => format!("only {} is connected", available[0]),
+            count => format!("{count} are connected ({})", listed(&available)),
+        };
+        let (required_agreement, owners) =
+            (capitalized(&self.required_agreement()), text::plural(all.len(), word));
+        let mut text = format!("{required_agreement}, and of {owners} {has}.");
+        let mut next = None;
+        if !disconnected.is_empty() {
+            text.push_str(&format!(" Not connected: {}.", listed(&disconnected)));
+            next = Some(
+                "start them with 'polity up' on their machines; see which are connected with: \
+                 polity node list"
+                    .to_string(),
+            );
+            if let Some(Reached::No(message, advice)) = reachability::of(self.status) {
+                text.push_str(&format!(" {message}"));
+                next = Some(advice);
+            }
+        }
+        for (name, availability) in all.values() {
+            if let Availability::Barred(until) = availability {
+                text.push_str(&format!(" {name} gets no tasks until {}.", self.until(*until)));
+                next = next.or_else(|| Some("polity ledger sanctions".into()));
+            }
+        }
+        Explanation { text, next }
+    }
+
+    /// All parties with their names and availability.
+    fn parties(&self) -> BTreeMap<PublicKey, (String, Availability)> {
+        let mut all: BTreeMap<PublicKey, (String, Availability)> = BTreeMap::new();
+        for node in self.nodes.iter().filter(|info| !self.is_outsider(&info.node)) {
+            let availability = match (node.barred_until, node.connected) {
+                (Some(until), _) => Availability::Barred(until),
+                (None, true) => Availability::Available,
+                (None, false) => Availability::Disconnected,
+            };
+            let entry = all.entry(node.party).or_insert_with(|| (self.owner(node), availability));
+            // One available machine makes the whole party available.
+            if availability == Availability::Available {
+                entry.1 = availability;
+            }
+        }
+        all
+    }
+
+    /// The owner's name. With one owner, or without a name, the end of the node's key.
+    pub(super) fn owner(&self, node: &NodeInfo) -> String {
+        if self.status.distinct == protocol::Distinct::Nodes || node.owner_name.is_empty() {
+            return format!("…{}", node.node.short());
+        }
+        node.owner_name.clone()
+    }
+
+    /// The nodes that were passed over, grouped by reason.
+    pub(super) fn passed_over(&self, task: &TaskDetail) -> Option<Explanation> {
+        let mut reasons: BTreeMap<String, Vec<PublicKey>> = BTreeMap::new();
+        for Skip { node, reason } in &task.skipped {
+            let text = self.skip_reason(task, node, *reason);
+            reasons.entry(text).or_default().push(*node);
+        }
+        let named =
+            |(reason, nodes): (&String, &Vec<PublicKey>)| format!("{}: {reason}", self.list(nodes));
+        let parts: Vec<_> = reasons.iter().map(named).collect();
+        if parts.is_empty() {
+            return None;
+        }
+        let explanation =
+            Explanation::new(format!("These nodes did not run it: {}.", parts.join("; ")));
+        let advice =
+            self.no_results(task).into_iter().find_map(|reason| self.no_result_advice(reason));
+        let sanctioned = task.skipped.iter().any(|skip| skip.reason == SkipReason::Sanctioned);
+        let sanctions = sanctioned.then(|| "polity ledger sanctions".to_string());
+        Some(Explanation { next: advice.or(sanctions), ..explanation })
+    }
+
+    /// Explains a task that stopped for the same reason on every node that tried it, if the program
+    /// or its limits are to blame, not the nodes.
+    pub(super) fn stopped_everywhere(&self, task: &TaskDetail) -> Option<Explanation> {
+        let [reason] = self.no_results(task)[..] else { return None };
+        let text = match reason {
+            NoResult::WallTime => {
+                let wall = self.duration(self.detail.order.payload.limits.wall_ms);
+                format!("Not agreed: it ran longer than {wall}, which is the limit of --wall.")
+            }
+            NoResult::StackOverflow => "Not agreed: the program's stack overflowed.".into(),
+            _ => return None,
+        };
+        Some(Explanation { text, next: self.no_result_advice(reason) })
+    }
+
+    /// The reasons why nodes returned no result for this task. The most informative one comes
+    /// first.
+    fn no_results(&self, task: &TaskDetail) -> Vec<NoResult> {
+        let mut all: Vec<_> = task.replicas.iter().filter_map(|r| r.no_result).collect();
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    /// Why a node was passed over, in words.
+    fn skip_reason(&self, task: &TaskDetail, node: &PublicKey, reason: SkipReason) -> String {
+        let ended = task.replicas.iter().filter(|r| r.node == *node && is_over(r.state));
+        let no_result = ended.filter_map(|replica| replica.no_result).next();
+        let why = match (no_result, reason) {
+            (Some(no_result), SkipReason::NoResult | SkipReason::Refused | SkipReason::Busy) => {
+                self.no_result_text(no_result)
+            }
+            (_, SkipReason::Offline) => "not connected".into(),
+            (_, SkipReason::Busy) => "busy, or stopped answering".into(),
+            (_, SkipReason::Refused) => "refused the job".into(),
+            (_, SkipReason::Lost) => "did not answer in time".into(),
+            (_, SkipReason::NoResult) => "could not run it".into(),
+            (_, SkipReason::Refuted) => "gave a wrong result".into(),
+            (_, SkipReason::Sanctioned) => "sanctioned".into(),
+            (_, SkipReason::Unfit) if self.is_outsider(node) => NOT_NAMED.into(),
+            (_, SkipReason::Unfit) => match self.distrust(node) {
+                Some(reason) => self.ineligible_reason(reason),
+                None => "does not meet the job's requirements, or takes no tasks now".into(),
+            },
+        };
+        let odd = reason != SkipReason::Offline && no_result != Some(NoResult::OtherEngine);
+        match self.node_problem(node).filter(|_| odd) {
+            Some(node_problem) => format!("{why} ({node_problem})"),
+            None => why,
+        }
+    }
+
+    /// Why a node could not run it, in words.
+    fn no_result_text(&self, reason: NoResult) -> String {
+        let limits = self.detail.order.payload.limits;
+        match reason {
+            NoResult::StackOverflow => "the program's stack overflowed".into(),
+            NoResult::HostOutOfMemory => "its machine ran out of memory".into(),
+            NoResult::WallTime => {
+                format!("it took longer than {}", self.duration(limits.wall_ms))
+            }
+            NoResult::Cancelled => "the node was stopping".into(),
+            NoResult::MissingObject => "it could not fetch the program or an input".into(),
+            NoResult::BadProgram => "it cannot run this kind of program".into(),
+            NoResult::HostFailure => "its disk is full, or its store failed".into(),
+            NoResult::Busy => "it was too busy".into(),
+            NoResult::LowPrice => "its price is higher than the job's".into(),
+            NoResult::NoCredit => "your credit with its owner is used up".into(),
+            NoResult::Refused => "it refused the job".into(),
+            NoResult::OtherEngine => {
+                "it has another version of the engine than the job needs".into()
+            }
+        }
+    }
+
+    /// Advice for a missing result, if there is any.
+    fn no_result_advice(&self, reason: NoResult) -> Option<String> {
+        Some(match reason {
+            NoResult::StackOverflow => {
+                "change the program so that its calls are nested less deeply".into()
+            }
+            NoResult::WallTime => {
+                let option = limit_options::raised_wall(&self.detail.order.payload.limits)?;
+                let command = match self.is_over() && !self.detail.order.payload.kind.is_private() {
+                    true => format!("polity rerun {} --failed {option}", self.id()),
+                    false => format!("polity run … {option}"),
+                };
+                format!("{FIRST_SEE_WHETHER_IT_ENDS}; then allow more time: {command}")
+            }
+            NoResult::HostOutOfMemory => "use less memory: polity run … --memory 512M".into(),
+            NoResult::MissingObject if !self.detail.missing.is_empty() => {
+                "submit it again with all its files: polity run …".into()
+            }
+            NoResult::BadProgram => {
+                "compile it for wasm32-wasip1 or wasm32-wasip2, then run: polity run …".into()
+            }
+            NoResult::HostFailure => {
+                "look for the problem on that machine with: polity doctor".into()
+            }
+            NoResult::Refused if self.is_private() => self.after_refusal(),
+            NoResult::Refused => "compare the clocks with: polity doctor".into(),
+            NoResult::OtherEngine => "compare the versions with: polity doctor".into(),
+            NoResult::LowPrice => {
+                "raise --price; see a node's price with: polity node describe NODE".into()
+            }
+            NoResult::NoCredit => {
+                "pay, or ask for more credit; see what you owe with: polity account list".into()
+            }
+            NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy => return None,
+        })
+    }
+
+    /// Content of the order that its home has lost.
+    pub(super) fn lost_content(&self) -> Option<Explanation> {
+        let missing = &self.detail.missing;
+        let first = missing.first()?;
+        let job = &self.detail.order.payload;
+        let what = |cid| match cid {
+            cid if cid == job.program => format!("the program {cid}"),
+            cid if cid == job.table => format!("the list of tasks {cid}"),
+            cid => format!("the input {cid}"),
+        };
+        let more = missing.len() - 1;
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        Some(
+            Explanation::new(format!("This node no longer has {}{more}.", what(*first)))
+                .next("submit it again with all its files: polity run …"),
+        )
+    }
+
+    /// Formats a list of nodes with their owners.
+    pub(super) fn list(&self, nodes: &[PublicKey]) -> String {
+        listed(&nodes.iter().map(|node| self.names.node(node)).collect::<Vec<_>>())
+    }
+}
+
+/// Whether a replica in this state no longer counts.
+fn is_over(state: ReplicaState) -> bool {
+    matches!(state, ReplicaState::Lost | ReplicaState::Refuted)
+}
+
+/// Formats a list: `a, b and 3 more`.
+fn listed(names: &[String]) -> String {
+    let more = names.len().saturating_sub(NAMED);
+    let named = names.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
+    if more > 0 { format!("{named} and {more} more") } else { named }
+}

@@ -1,0 +1,378 @@
+//! Turns a plan into results, for `run` and `rerun`. [`client::run`] decides what to order; this
+//! file applies the user's options and shows what happens.
+
+use super::{
+    conclude::{RunContext, announce, conclude},
+    job::{collect, cost::Estimate, origin::Origin, program_names, select},
+    private_job,
+    run_options::{ExecutionOptions, ResultOptions},
+};
+use crate::{
+    content::spread::put_and_spread,
+    diagnosis::parties,
+    local_node::connect,
+    lookup::device_names::DeviceNames,
+    terminal::{
+        advice::{command_line, path_arg},
+        out::Out,
+    },
+};
+use api::{NodeApi, request::list::NameProgram};
+use client::{
+    data::DataDir,
+    exit::Exit,
+    failure::Failure,
+    job::{
+        eligibility,
+        follow::WaitOptions,
+        job_progress::Wait,
+        known::KnownResults,
+        order::{self, Plan},
+        results::{self, ResultsDir},
+    },
+    run::{Reuse, Run, RunDraft, RunRequest},
+    session::Session,
+    text,
+    witness::WitnessOptions,
+};
+use objects::{CHUNK_BYTES, Cid};
+use protocol::{JobId, Placement, TaskSpec, Verification, limits};
+use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
+
+/// What `run` or `rerun` asks for.
+pub(crate) struct OrderRequest {
+    pub(crate) plan: Plan,
+    pub(crate) execution: ExecutionOptions,
+    /// Whether the verification is that of an earlier job, not one that the user asked for.
+    pub(crate) old_verification: bool,
+    pub(crate) result_options: ResultOptions,
+    pub(crate) origin: Origin,
+    /// The base for the name of the output directory, if the user named none.
+    pub(crate) name_base: String,
+    pub(crate) program_name: Option<NameProgram>,
+    pub(crate) reuse: Reuse,
+    pub(crate) dry_run: bool,
+}
+
+/// Orders the tasks that are neither known nor running, and waits for all results.
+pub(crate) async fn order(
+    request: OrderRequest,
+    data: &DataDir,
+    out: Out,
+) -> Result<Exit, Failure> {
+    Ok(order_with_dir(request, data, out).await?.0)
+}
+
+/// As [`order()`], and returns where the results are, if all tasks have theirs.
+pub(crate) async fn order_with_dir(
+    request: OrderRequest,
+    data: &DataDir,
+    mut out: Out,
+) -> Result<(Exit, Option<PathBuf>), Failure> {
+    let OrderRequest {
+        plan,
+        execution,
+        old_verification,
+        result_options,
+        origin,
+        name_base,
+        program_name,
+        reuse,
+        dry_run,
+    } = request;
+    if let Some(dir) = &result_options.output {
+        collect::check_task_names(&result_options.collect, dir, &plan.table)?;
+    }
+    if (plan.table.private().is_some()
+        || plan.box_arch.is_some()
+        || result_options.durability.is_some())
+        && data.guest_grant()?.is_some()
+    {
+        return Err(Failure::usage(
+            "a guest cannot use --private, --durability or boxes; nothing was sent",
+        )
+        .next("run this job through a node of your own"));
+    }
+    let (session, mut missing) = Session::open_for(connect::node(data)?, data, &plan).await?;
+    let table = plan.table_block.cid;
+    let plan = plan.with_places_for(&session.home.status)?;
+    if plan.table_block.cid != table {
+        missing.remove(&table);
+        missing.insert(plan.table_block.cid);
+    }
+    let request =
+        run_request(&session, data, plan, missing, &execution, old_verification, out).await?;
+    if result_options.witness {
+        let job = request.plan.job(&session.home, &request.options)?;
+        client::witness::check_before_job(&session, data, &job).await?;
+    }
+    let wait_options =
+        wait_options(&request.options, &result_options.wait, &result_options.collect);
+    let witness = result_options.witness.then(|| WitnessOptions {
+        inputs: Vec::new(),
+        price: request.options.scheduling.price,
+        budget: request.options.scheduling.budget,
+        timeout: request.options.timeout,
+    });
+    let draft = RunDraft::prepare(&session, request, reuse, &mut out).await?;
+    if dry_run {
+        if let Some(dir) = &result_options.output {
+            let run = draft.request().plan.run();
+            results::check_output_dir(dir, &run)?;
+            results::check_no_user_files(dir, &run)?;
+        }
+        return Ok((describe(draft.request(), draft.known(), out)?, None));
+    }
+    program_names::send(program_name, &session.node, data).await;
+    let (run, remaining) = draft.decide(&mut out).await?;
+    let results = open_results(&run, &result_options, &name_base, out)?;
+    let followed = match remaining.start(&session, results.as_ref(), &mut out).await {
+        Ok(followed) => followed,
+        Err(failure) => {
+            results.into_iter().for_each(ResultsDir::discard);
+            return Err(failure);
+        }
+    };
+    let mut results = match results {
+        Some(results) if !(result_options.detach && run.waits) => results,
+        results => return Ok((detach_from(run.job, results, data, out)?, None)),
+    };
+    let run_context = RunContext {
+        data,
+        origin: &origin,
+        table: &run.table,
+        limits: run.limits,
+        known: run.known_results(),
+        receipt: run.only_receipt().cloned(),
+        shows: run.known.parts.iter().find_map(|part| part.shows.clone()),
+        results: &mut results,
+        collect: &result_options.collect,
+        header: result_options.collect_header,
+        witness,
+        quiet: result_options.detach
+            || result_options.collect.iter().any(|one| one.file().is_none()),
+    };
+    let (node, genesis) = (&session.node, &session.home.genesis);
+    let (exit, has_results) =
+        conclude(node, genesis, run_context, followed, wait_options, out).await?;
+    if result_options.detach && !out.json {
+        out.bytes(format!("{}\n", run.job).as_bytes())?;
+    }
+    if result_options.with_page && results.has_receipt() {
+        crate::commands::verify::write_page(results.dir(), out)?;
+    }
+    let dir = results.dir().to_path_buf();
+    // Results are only spread if the run succeeded.
+    if let (Some(durability), Exit::Success) = (result_options.durability, exit) {
+        let node = Arc::new(connect::node(data)?);
+        // The lock file is not one of the results.
+        drop(results);
+        put_and_spread(node, &dir, durability, out).await?;
+    }
+    Ok((exit, has_results.then_some(dir)))
+}
+
+/// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job
+/// get`.
+fn open_results(
+    run: &Run,
+    options: &ResultOptions,
+    name_base: &str,
+    out: Out,
+) -> Result<Option<ResultsDir>, Failure> {
+    if options.detach && run.waits && options.output.is_none() && run.known.parts.is_empty() {
+        return Ok(None);
+    }
+    let dir = options.output.clone().unwrap_or_else(|| run.default_dir(name_base));
+    let results = ResultsDir::open_or_replace(dir, run.manifest(), run.limits.output_bytes)?;
+    announce(&results, out);
+    run.write_known_receipts(&results)?;
+    Ok(Some(results))
+}
+
+/// How far and how long to wait.
+fn wait_options<C>(options: &order::JobOptions, wait: &Option<Wait>, collect: &[C]) -> WaitOptions {
+    let wait = wait.unwrap_or(Wait::Final);
+    // With a single replica the first outcome is also the agreed one, and `--collect` needs files.
+    let least = options.verification.k == 1 || !collect.is_empty();
+    let wait = if least { wait.max(Wait::Agreed) } else { wait };
+    WaitOptions { wait, timeout: options.timeout }
+}
+
+/// Chooses verification and scheduling by the user's options, and says what they are.
+async fn run_request(
+    session: &Session<impl NodeApi>,
+    data: &DataDir,
+    plan: Plan,
+    missing: BTreeSet<Cid>,
+    execution: &ExecutionOptions,
+    old_verification: bool,
+    out: Out,
+) -> Result<RunRequest, Failure> {
+    let (node, home) = (&session.node, &session.home);
+    if plan.box_arch.is_some() {
+        check_box(execution, &session.node).await?;
+    }
+    let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
+    let online = client::nodes::parties_online(node, &home.status, asked).await?;
+    let is_private = plan.table.private().is_some();
+    let found = match is_private {
+        true => Ok(private_job::verification(session, execution, out).await?),
+        false => order::verification(asked, online, home.status.distinct),
+    };
+    let has_one_founder = parties::has_one_founder(&home.genesis);
+    let (verification, how, refusal) = match (found, execution.verify) {
+        (Ok((verification, _)), None) if has_one_founder && !is_private => {
+            let how = "single, compared with nothing (the network has one founder)";
+            (verification, how.to_string(), None)
+        }
+        (Ok((verification, _)), _)
+            if verification.k > 1 && home.status.parties_before_outage.is_some() =>
+        {
+            let how = format!("{verification} (waits until your node reaches the others again)");
+            (verification, how, None)
+        }
+        (Ok((verification, how)), _) => (verification, how, None),
+        (Err(refusal), Some(asked)) => {
+            let refusal = match has_one_founder {
+                true => parties::needs_second_founder(&format!("--verify {asked}")),
+                false => parties::explain_shortage(refusal, &client::nodes::admitted(node).await?),
+            };
+            (asked, format!("{asked}, as you asked"), Some(refusal))
+        }
+        (Err(refusal), None) => return Err(refusal),
+    };
+    let how =
+        if plan.box_arch.is_some() { "none: a box is one machine's word".into() } else { how };
+    let how = if old_verification { format!("{verification}, as before") } else { how };
+    let placement = execution.placement.unwrap_or(Placement::Fast);
+    let count = text::plural(plan.table.len(), "task");
+    let size = match plan.size_bytes() {
+        0 => String::new(),
+        bytes => format!(", {} of program and inputs", text::format_size(bytes)),
+    };
+    let first = match execution.needs.queue_text() {
+        Some(first) => format!(", {first}"),
+        None => String::new(),
+    };
+    out.print_message(format!("{count}{size}, verification {how}, placement {placement}{first}"));
+    let max_fuel = home.genesis.params.verdict_fuel;
+    if plan.limits.fuel > max_fuel && !is_private && plan.box_arch.is_none() {
+        out.print_message(format!(
+            "This job is too large to be disputed while it runs: a task may use {} fuel, and \
+             validators rerun at most {}. If nodes disagree, the task may end without a result.",
+            text::count_arg(plan.limits.fuel),
+            text::count_arg(max_fuel),
+        ));
+    }
+    let mut after = Vec::new();
+    for text in &execution.after {
+        let job = select::job(node, data, text).await?;
+        if !after.contains(&job) {
+            after.push(job);
+        }
+    }
+    if after.len() > limits::AFTER {
+        let (got, most) = (after.len(), limits::AFTER);
+        return Err(Failure::usage(format!("--after names {got} jobs; the maximum is {most}")));
+    }
+    let nodes = if execution.needs.has_requirements() { node.nodes().await? } else { Vec::new() };
+    let names = match execution.needs.node.is_empty() {
+        true => DeviceNames::default(),
+        false => DeviceNames::fetch(node).await?,
+    };
+    let scheduling = execution.needs.scheduling(&nodes, &names)?;
+    let (timeout, deadline) = (execution.timeout, execution.needs.deadline);
+    let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
+    if !nodes.is_empty() {
+        let (job, selection) = (plan.job(home, &options)?, execution.needs.node_selection());
+        eligibility::check_selected(&job, &home.owner(), &nodes, selection)?;
+    }
+    Ok(RunRequest { plan, options, after, missing, refusal })
+}
+
+/// Prints what would be ordered.
+fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit, Failure> {
+    let RunRequest { plan, options, missing, refusal, .. } = request;
+    // A run whose results are all known needs no new job.
+    let refusal = refusal.as_ref().filter(|_| known.count() < plan.table.len());
+    let task = |task: Cow<'_, TaskSpec>| {
+        let args = plan.table.args_of(&task);
+        serde_json::json!({ "name": task.name, "args": args, "params": task.params })
+    };
+    let missing = missing.len();
+    let estimate = Estimate::of(request, known);
+    let whole = serde_json::json!({
+        "program": plan.program,
+        "table": plan.table_block.cid,
+        "verification": options.verification.to_string(),
+        "placement": options.placement,
+        "limits": plan.limits,
+        "terms": options.scheduling,
+        "deadline": options.deadline.map(|deadline| deadline.to_string()),
+        "seed": plan.seed,
+        "tasks": plan.table.tasks().map(task).collect::<Vec<_>>(),
+        "known": known.count(),
+        "blocks_to_send": missing,
+        "cost": estimate,
+        "refusal": refusal.map(|refusal| &refusal.message),
+    });
+    out.data(&whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
+    let most = text::format_size((missing * CHUNK_BYTES) as u64);
+    out.print_message(format!("{} to send, {most} at most", text::plural(missing, "block")));
+    if let Some(estimate) = estimate {
+        out.print_message(estimate.text());
+    }
+    if let Some(refusal) = refusal {
+        out.print_message(format!("Warning: the job would be refused: {}", refusal.message));
+        if let Some(next) = &refusal.next {
+            out.print_advice(next);
+        }
+    }
+    out.print_message("No job was submitted: this was a dry run.");
+    Ok(Exit::Success)
+}
+
+/// Ends the command while the job continues.
+fn detach_from(
+    job: JobId,
+    results: Option<ResultsDir>,
+    data: &DataDir,
+    out: Out,
+) -> Result<Exit, Failure> {
+    let dir = match &results {
+        Some(results) => {
+            results.remove_drafts()?;
+            Some(results.requested_dir())
+        }
+        None => None,
+    };
+    let whole = serde_json::json!({ "job": job, "dir": dir });
+    out.data(&whole, || format!("{job}\n"))?;
+    let short = text::short_id(job);
+    let next = match dir {
+        Some(dir) => command_line(data, &format!("job get {short} -o"), &[path_arg(dir)]),
+        None => command_line(data, &format!("job get {short}"), &[]),
+    };
+    out.print_message(format!("Fetch its results with:\n  {next}"));
+    Ok(Exit::Success)
+}
+
+async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<(), Failure> {
+    if execution.verify.is_some_and(|it| it != Verification::SINGLE) {
+        return Err(Failure::usage(
+            "a box runs on your own nodes, and its results are not compared",
+        )
+        .next("leave out --verify"));
+    }
+    // Another node of the owner may run boxes although this one does not.
+    let (me, nodes) = (node.status().await?, client::nodes::admitted(node).await?);
+    let has_others = me.distinct != protocol::Distinct::Nodes
+        && nodes.iter().any(|it| it.owner == me.owner && it.node != me.node);
+    match api::request::call(node, api::request::list::GetBoxes {}).await {
+        Err(error) if !has_others => {
+            Err(Failure::new(Exit::Refused, format!("your node runs no boxes: {}", error.message)))
+        }
+        _ => Ok(()),
+    }
+}

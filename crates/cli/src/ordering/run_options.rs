@@ -1,0 +1,355 @@
+//! The options that describe a job, in groups. `run`, `rerun` and job files share them.
+
+use super::{
+    job::{
+        collect::{self, Collect},
+        job_file::{file_path_text, path_text},
+        wait,
+    },
+    program_args::ProgramArgs,
+    scheduling_options::SchedulingOptions,
+};
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use client::{
+    failure::Failure,
+    job::{
+        argument, files,
+        grid::{self, Grid},
+        inputs::{self, Inputs},
+        job_progress::Wait,
+        path_list::ListBase,
+        pattern,
+        stored::StoredInputs,
+    },
+    text,
+};
+use protocol::{Durability, Limits, Placement, Verification};
+use std::{
+    collections::BTreeMap,
+    env,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "This time")]
+pub(crate) struct RunFlags {
+    /// Run every task, even if its result is known or the same job is running
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    /// Check everything, but submit no job
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Also save this command line as a job file, to repeat it with 'polity run JOB.toml'
+    #[arg(long, value_name = "JOB.toml")]
+    pub(crate) save: Option<PathBuf>,
+}
+
+/// Which tasks run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+#[command(next_help_heading = "Tasks")]
+pub(crate) struct TaskOptions {
+    /// Run one task for each file. Give paths, quoted patterns such as 'data/*.csv', - for a list
+    /// of paths on stdin, or @LIST for a file with such a list. {} in --arg stands for the file's
+    /// name. A pattern can also begin with s3://BUCKET/, a name or a CID
+    #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1..)]
+    pub(crate) each: Vec<String>,
+    /// Paths in the lists of --each end with a NUL byte, as from 'find -print0'
+    #[arg(short = '0', long)]
+    pub(crate) null: bool,
+    /// Files, directories, names or s3://BUCKET/PATH that every task can read; - is the program's
+    /// stdin
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    pub(crate) input: Vec<PathBuf>,
+    /// Run one task for each combination of values. Ranges include both ends, and a step can
+    /// follow: 1..10, 0..100:5, 0.1..0.5:0.1. The program reads x from its environment; {x} in
+    /// --arg stands for its value; in a notebook, it overrides x in the cell tagged 'parameters'
+    #[arg(long, value_name = "x=1..10,y=a,b")]
+    pub(crate) param: Vec<String>,
+    /// Run one task for each row of a CSV file, whose first row names the parameters. Empty rows
+    /// and columns are ignored
+    #[arg(long, value_name = "FILE.csv")]
+    pub(crate) param_file: Option<PathBuf>,
+    /// Run N tasks, numbered by the parameter 'index': 20 gives 0 to 19
+    #[arg(long, value_name = "N|A..B")]
+    pub(crate) array: Option<String>,
+    #[command(flatten)]
+    pub(crate) args: ProgramArgs,
+    /// A variable for the program's environment. NAME alone copies the value from your environment.
+    /// Everybody who runs or verifies the job can read it
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(crate) env: Vec<String>,
+    /// A pip requirements file with the packages that the script imports. Your pip fetches those
+    /// that the interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
+    #[arg(long, value_name = "FILE")]
+    pub(crate) requirements: Option<PathBuf>,
+    /// Text that seeds the program's random numbers, together with the script's bytes and each
+    /// task's files, arguments and variables. For numbers that survive an edit, seed in the script:
+    /// default_rng(N). Default: none, so every run gets the same random numbers
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) seed: Option<String>,
+    /// The directory of relative patterns in `--each`, if not the working directory.
+    #[arg(skip)]
+    pub(crate) dir: Option<PathBuf>,
+    /// The paths of the program and the inputs that stand for names of the catalog.
+    #[arg(skip)]
+    pub(crate) names: Vec<PathBuf>,
+    /// The files of `--each` and `--input` that the node has already.
+    #[arg(skip)]
+    pub(crate) stored: StoredInputs,
+    /// Where relative paths in lists of `--each` start.
+    #[arg(skip)]
+    pub(crate) lists: ListBase,
+    /// For the paths of `--input` that come from a job file: the paths that its author gave.
+    #[arg(skip)]
+    pub(crate) written: BTreeMap<PathBuf, PathBuf>,
+}
+
+/// How tasks run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+#[command(next_help_heading = "How they run")]
+pub(crate) struct ExecutionOptions {
+    /// How many owners must get the same result: 2of3 is 2 of at most 3, single compares nothing.
+    /// Default: 2of3; 2of2 with two owners; 3of3 on your machine alone, which runs each task three
+    /// times
+    #[arg(long, value_name = "single|KofN")]
+    pub(crate) verify: Option<Verification>,
+    /// When nodes are drawn: fast, at once; sealed, after the ledger has the job. Your node could
+    /// steer either draw, so reviewers need witnesses. Default: fast
+    #[arg(long, value_name = "fast|sealed")]
+    pub(crate) placement: Option<Placement>,
+    /// Maximum work per task, at about one unit per instruction: 500G, 5T. Default: 1T
+    #[arg(long, value_name = "N", value_parser = text::parse_count)]
+    pub(crate) fuel: Option<u64>,
+    /// Maximum memory per task: 64M, 2G. Default: 512M
+    #[arg(long, value_name = "M", value_parser = text::parse_size)]
+    pub(crate) memory: Option<u64>,
+    /// Maximum size of everything that a task writes and prints: 64M, 1G. Default: 64M
+    #[arg(long, value_name = "B", value_parser = text::parse_size)]
+    pub(crate) output_limit: Option<u64>,
+    /// How long a task may run on one node before another node tries it: 30s, 1h. Default: 10m
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    pub(crate) wall: Option<Duration>,
+    /// How long the whole job may take: 90s, 10m, 2h. Default: 1d
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    pub(crate) timeout: Option<Duration>,
+    /// Start only after this job has succeeded, which means that every task ended with exit code 0
+    #[arg(long, value_name = "JOB")]
+    pub(crate) after: Vec<String>,
+    #[command(flatten)]
+    pub(crate) needs: SchedulingOptions,
+}
+
+/// Where results go.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+#[command(next_help_heading = "Results")]
+pub(crate) struct ResultOptions {
+    /// Directory for the results: new, empty, or with results of an earlier run, which the new ones
+    /// replace when they are complete (not for --all-nodes). Default: a new one in the working
+    /// directory
+    #[arg(short, long, value_name = "DIR")]
+    pub(crate) output: Option<PathBuf>,
+    /// What to wait for. Default: final
+    #[arg(long, value_parser = wait::parser())]
+    pub(crate) wait: Option<Wait>,
+    /// Write what all tasks printed into one FILE, or with =PATH the files /out/PATH that they
+    /// wrote. {} and {x} work as in --arg. FILE can be - for stdout; write a = in its name as ==
+    #[arg(long, value_name = "FILE[=PATH]", value_parser = Collect::parse)]
+    pub(crate) collect: Vec<Collect>,
+    /// Keep the first line once if all outputs begin with it, as CSV files do
+    #[arg(long, requires = "collect")]
+    pub(crate) collect_header: bool,
+    /// Write verify.html beside the receipt: a page that lets anybody verify it in a browser
+    #[arg(long, conflicts_with = "detach")]
+    pub(crate) with_page: bool,
+    /// If the job succeeds, have the owners of most validators repeat it, as 'polity witness' does
+    #[arg(long, conflicts_with_all = ["detach", "wait"])]
+    pub(crate) witness: bool,
+    /// Submit the job, print its id, and do not wait
+    #[arg(long, conflicts_with = "collect")]
+    pub(crate) detach: bool,
+    /// Also store the results on other nodes, and print their CID: 4+2 makes 6 pieces, any 4 of
+    /// which are enough; x3 makes three copies
+    #[arg(long, value_name = "K+M|xN", conflicts_with = "detach")]
+    pub(crate) durability: Option<Durability>,
+}
+
+/// The newer values, or the older ones if there are none.
+fn or_older<T>(now: Vec<T>, before: Vec<T>) -> Vec<T> {
+    if now.is_empty() { before } else { now }
+}
+
+impl TaskOptions {
+    /// The tasks with their inputs and parameters.
+    pub(crate) fn inputs(&mut self) -> Result<Inputs, Failure> {
+        let grid = Grid::of(&self.param, self.param_file.as_deref(), self.array.as_deref())?;
+        grid.check(1)?;
+        let mut inputs = if self.each.is_empty() {
+            inputs::single(&self.input)?
+        } else {
+            let stdin = Path::new("-");
+            if self.input.iter().any(|path| path == stdin) && self.each.iter().any(|one| one == "-")
+            {
+                return Err(Failure::usage("--each - and --input - both read stdin")
+                    .next("write the list of files to a file, and name that: --each @LIST"));
+            }
+            let mut local = self.each.clone();
+            local.retain(|pattern| !self.names.contains(&pattern.into()));
+            let mut own = inputs::sweep(&local, &self.pattern_options(self.lists.clone()))?;
+            self.stored.add_tasks_to(&mut own)?;
+            own.with_common(&self.input)?
+        };
+        let given =
+            self.input.iter().map(|path| (&**path, &**self.written.get(path).unwrap_or(path)));
+        inputs.record_paths(&given.collect());
+        self.stored.add_common_to(&mut inputs);
+        inputs.env = argument::variables(&self.env, |name| env::var(name).ok())?;
+        inputs.for_each_case(&grid, &mut self.args.0)
+    }
+
+    /// The files that list tasks: the parameter table and the lists of `--each`.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = PathBuf> {
+        let dir = self.dir.as_deref().unwrap_or(Path::new(""));
+        let lists = self.each.iter().filter_map(|pattern| pattern.strip_prefix('@'));
+        lists.map(|list| dir.join(list)).chain(self.param_file.clone())
+    }
+
+    fn pattern_options(&self, lists: ListBase) -> files::PatternOptions<'_> {
+        files::PatternOptions { dir: self.dir.as_deref(), null: self.null, lists }
+    }
+
+    /// Where relative paths in the lists start, as seen from `dir`. `None` without lists.
+    pub(crate) fn directory(&self, dir: &Path) -> Result<Option<String>, Failure> {
+        let lists: Vec<_> = self.each.iter().filter(|one| one.starts_with('@')).cloned().collect();
+        let begin = match &self.lists {
+            _ if lists.is_empty() => return Ok(None),
+            ListBase::Here => Path::new("."),
+            ListBase::In(begin) => begin,
+            ListBase::HereOrIn(beside) => {
+                let is_in = |begin| files::all(&lists, &self.pattern_options(begin)).is_ok();
+                if is_in(ListBase::Here) {
+                    Path::new(".")
+                } else if is_in(ListBase::In(beside.clone())) {
+                    beside
+                } else {
+                    return Err(Failure::usage(
+                        "the paths in its lists start in two different directories",
+                    )
+                    .next("write absolute paths into the lists"));
+                }
+            }
+        };
+        path_text(begin, dir).map(Some)
+    }
+
+    /// A pattern of `--each` as seen from `dir`.
+    pub(crate) fn pattern_from(&self, pattern: &str, dir: &Path) -> Result<String, Failure> {
+        let below = |rest: &str| match &self.dir {
+            Some(from) => from.join(rest),
+            None => rest.into(),
+        };
+        if self.names.contains(&pattern.into()) {
+            return Ok(pattern.into());
+        }
+        if pattern == "-" {
+            return file_path_text(Path::new(pattern), dir);
+        }
+        if let Some(path) = pattern.strip_prefix('@') {
+            return Ok(format!("@{}", path_text(&below(path), dir)?));
+        }
+        let seen = path_text(&below(pattern), dir)?;
+        // The added part of the path must not contain characters that patterns interpret.
+        let way = seen.strip_suffix(pattern.trim_start_matches("./")).unwrap_or_default();
+        if !pattern::is_plain(way) {
+            return Err(Failure::usage(format!(
+                "{way}: this path has characters that patterns use"
+            ))
+            .next("save the job file in the directory of the data"));
+        }
+        Ok(seen)
+    }
+}
+
+/// Combines `--param` values. A parameter of the command line replaces one with the same name.
+pub(crate) fn merge_params(now: Vec<String>, before: Vec<String>) -> Vec<String> {
+    if now.is_empty() || before.is_empty() {
+        return or_older(now, before);
+    }
+    let name = |part: &String| part.split('=').next().unwrap_or_default().trim().to_string();
+    let mut all: Vec<_> = before.iter().flat_map(|text| grid::split_params(text)).collect();
+    for part in now.iter().flat_map(|text| grid::split_params(text)) {
+        match all.iter_mut().find(|other| name(other) == name(&part)) {
+            Some(other) => *other = part,
+            None => all.push(part),
+        }
+    }
+    all
+}
+
+impl ExecutionOptions {
+    /// The limits for each task, with `defaults` for options that are not given.
+    pub(crate) fn limits(&self, defaults: Limits) -> Limits {
+        Limits {
+            fuel: self.fuel.unwrap_or(defaults.fuel),
+            memory_bytes: self.memory.unwrap_or(defaults.memory_bytes),
+            output_bytes: self.output_limit.unwrap_or(defaults.output_bytes),
+            wall_ms: self.wall.map_or(defaults.wall_ms, text::as_ms),
+        }
+    }
+}
+
+impl ResultOptions {
+    /// Checks that every file of `--collect` can be written.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        collect::check_distinct_files(&self.collect)?;
+        self.collect.iter().try_for_each(|collect| collect.check(self.output.as_deref()))
+    }
+}
+
+/// The command line as clap parsed it, from which `--save` takes the words. Must be the first field
+/// of its struct, because clap takes the values out field by field.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TypedArgs(pub(crate) ArgMatches);
+
+impl FromArgMatches for TypedArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(matches.clone()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0 = matches.clone();
+        Ok(())
+    }
+}
+
+impl Args for TypedArgs {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+/// All options that a job file can contain.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct RunOptions {
+    #[command(flatten)]
+    pub(crate) typed: TypedArgs,
+    /// A script in Python (.py) or JavaScript (.js); a notebook (.ipynb); a program, as a
+    /// WebAssembly file for WASI; python or javascript, for the interpreter alone; or a job file
+    /// that --save wrote
+    #[arg(value_name = "PROGRAM|JOB.toml")]
+    pub(crate) program: PathBuf,
+    #[command(flatten)]
+    pub(crate) tasks: TaskOptions,
+    #[command(flatten)]
+    pub(crate) execution: ExecutionOptions,
+    /// Keep program, data, names and results among your nodes and those of --owner. These compare
+    /// their results, and nobody else audits them
+    #[arg(long, help_heading = "When and where they run")]
+    pub(crate) private: bool,
+    #[command(flatten)]
+    pub(crate) result_options: ResultOptions,
+}

@@ -1,0 +1,3 @@
+//! Steps of `polity verify` and `polity witness` that other commands take too.
+
+pub(crate) mod rerun_files;
