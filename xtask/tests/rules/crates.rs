@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::{path::PathBuf, process::Command, sync::LazyLock};
 
 /// The key `layer` of `[package.metadata.polity]`. Lower layers come first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Debug, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Layer {
     /// Files, tasks and arithmetic. `concurrency` uses values, the others no crate of the workspace.

@@ -20,7 +20,7 @@ fn may_depend(from: &str, to: &str) -> bool {
         // The limits on streams count peers by their keys, and read the events of a port.
         Layer::Base => from == "concurrency" && other == Layer::Values,
         Layer::Simulation | Layer::Adapters | Layer::Interfaces if other == Layer::Base => true,
-        Layer::Values => other == Layer::Values && position(to) < position(from),
+        Layer::Values => other == Layer::Values && height(to) < height(from),
         Layer::StateMachines => other == Layer::Values,
         // The command line adds options and printing to what `client` and `snapshot` do for every program.
         Layer::Interfaces => {
@@ -80,8 +80,9 @@ fn layer_of(name: &str) -> Option<Layer> {
     crates::named(name).map(|member| member.layer)
 }
 
-fn position(name: &str) -> Option<usize> {
-    VALUES.iter().position(|value| *value == name)
+/// Sorts crates from the bottom up.
+pub(crate) fn height(name: &str) -> (Option<Layer>, Option<usize>) {
+    (layer_of(name), VALUES.iter().position(|value| *value == name))
 }
 
 /// Whether the folders of two crates allow a dependency, whatever their layers are.

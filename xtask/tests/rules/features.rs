@@ -3,8 +3,8 @@
 
 use crate::{
     assert_rule,
-    crates::{self, CRATES, Layer, root},
-    feature_tree,
+    crates::{self, Layer, root},
+    dependencies, feature_tree,
     source::{files, mentions},
 };
 use std::{collections::BTreeSet, process::Command};
@@ -66,7 +66,7 @@ fn the_program_uses_no_feature_that_only_tests_select() {
 fn the_tests_of_one_crate_get_the_features_of_the_whole_workspace() -> anyhow::Result<()> {
     let workspace = feature_tree::features(&root(), "--workspace --locked")?;
     let mut violations = BTreeSet::new();
-    for member in crates::all().iter().filter(|member| member.layer != Layer::Xtask) {
+    for member in crates::all().iter().filter(|member| member.layer != Layer::Tools) {
         let add = |line: &str| format!("add to the dev-dependencies of {}: {line}", member.name);
         if !member.dependencies.iter().any(|it| it.name == "test-features" && it.dev) {
             violations.insert(add("test-features.workspace = true"));
@@ -74,9 +74,8 @@ fn the_tests_of_one_crate_get_the_features_of_the_whole_workspace() -> anyhow::R
         }
         let differences = feature_tree::differences(&root(), &member.name, &workspace)?;
         // A feature of a higher crate selects those of the crates below it.
-        let highest = CRATES.iter().rev().find_map(|(name, _)| {
-            differences.iter().find(|(package, _)| package.is_local && package.name == *name)
-        });
+        let local = differences.iter().filter(|(package, _)| package.is_local);
+        let highest = local.max_by_key(|(package, _)| dependencies::height(&package.name));
         if let Some((package, features)) = highest {
             let features: Vec<_> = features.split(',').collect();
             let name = &package.name;
