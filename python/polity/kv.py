@@ -1,4 +1,4 @@
-"""Keys, sets and locks that an owner's programs share. See docs/guides/python.md."""
+"""Keys, sets and locks that an owner's programs share. See docs/reference/python.md."""
 
 from __future__ import annotations
 

@@ -9,7 +9,10 @@ from page_examples import follow, run
 pytestmark = pytest.mark.scientific
 
 
-@pytest.mark.parametrize(("page", "examples"), [("python.md", 2), ("functions.md", 3)])
+@pytest.mark.parametrize(
+    ("page", "examples"),
+    [("guides/python.md", 1), ("reference/python.md", 1), ("guides/functions.md", 3)],
+)
 def test_the_page_works(node, tmp_path, page, examples):
     assert len(follow(page, tmp_path)) == examples
 
@@ -21,6 +24,6 @@ def test_the_page_on_models_works(node, tmp_path, monkeypatch):
             exports = server.stdout.readline() + server.stdout.readline()
             for name in ("OPENAI_BASE_URL", "OPENAI_API_KEY"):
                 monkeypatch.setenv(name, run(["sh", "-ec", f'{exports}printf %s "${name}"'], "."))
-            assert len(follow("models.md", tmp_path)) == 2
+            assert len(follow("guides/models.md", tmp_path)) == 2
         finally:
             server.terminate()

@@ -8,6 +8,8 @@ use std::{
     os::unix::fs::{PermissionsExt, symlink},
 };
 
+const COMPILED_PROGRAMS: &str = "docs/guides/compiled-programs.md";
+
 #[test]
 fn the_readme_commands_work() {
     let newcomer = Newcomer::new();
@@ -74,19 +76,19 @@ fn the_api_of_the_decube_paper_works_from_top_to_bottom() {
 
 #[test]
 fn the_rust_guide_works() {
-    Newcomer::new().follow("docs/guides/compiled-programs.md");
+    Newcomer::new().follow_sections(COMPILED_PROGRAMS, &["Rust", "Run it"]);
 }
 
 #[test]
 fn the_c_guide_works() {
-    Newcomer::new().follow("docs/reference/c.md");
+    Newcomer::new().follow_sections(COMPILED_PROGRAMS, &["C", "Run it"]);
 }
 
 #[test]
 fn the_assemblyscript_guide_works() {
     let newcomer = Newcomer::new();
     // The packages that `npm install` on the page gives, at the versions that the page names.
-    let page = fs::read_to_string(root().join("docs/reference/assemblyscript.md")).unwrap();
+    let page = fs::read_to_string(root().join(COMPILED_PROGRAMS)).unwrap();
     let package = root().join("examples/guests/assemblyscript/package.json");
     let package: serde_json::Value = serde_json::from_slice(&fs::read(package).unwrap()).unwrap();
     for (name, version) in package["devDependencies"].as_object().unwrap() {
@@ -94,5 +96,7 @@ fn the_assemblyscript_guide_works() {
         assert!(page.contains(&format!(" {name}@{version}")), "the page installs another {name}");
     }
     symlink(tools().join("node_modules"), newcomer.at("work/node_modules")).unwrap();
-    newcomer.follow("docs/reference/assemblyscript.md");
+    let files = root().join("examples/guests/assemblyscript/files.ts");
+    fs::copy(files, newcomer.at("work/files.ts")).unwrap();
+    newcomer.follow_sections(COMPILED_PROGRAMS, &["AssemblyScript", "Run it"]);
 }

@@ -53,7 +53,22 @@ impl Newcomer {
     /// Follows all steps of a page.
     pub(crate) fn follow(&self, page: &str) {
         let text = fs::read_to_string(root().join(page)).unwrap();
-        let steps = steps(&text);
+        self.follow_text(page, &text);
+    }
+
+    /// Follows only the sections with these headings, on a page that offers alternatives.
+    pub(crate) fn follow_sections(&self, page: &str, headings: &[&str]) {
+        let text = fs::read_to_string(root().join(page)).unwrap();
+        let mut sections = Vec::new();
+        for &heading in headings {
+            let section = text.split("\n## ").find(|part| part.lines().next() == Some(heading));
+            sections.push(section.unwrap_or_else(|| panic!("{page} has no section {heading}")));
+        }
+        self.follow_text(page, &sections.join("\n"));
+    }
+
+    fn follow_text(&self, page: &str, text: &str) {
+        let steps = steps(text);
         assert!(steps.len() > 2, "{page} has no steps");
         for step in steps {
             match step {

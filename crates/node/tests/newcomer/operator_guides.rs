@@ -222,7 +222,7 @@ fn guide(name: &str) -> String {
 #[test]
 fn the_guides_on_founding_trust_members_and_recovery_work() {
     let mut machines = Machines::new();
-    for name in ["install", "trust", "members"] {
+    for name in ["start/install", "start/found-or-join", "trust", "members"] {
         machines.follow(&guide(name));
     }
     machines.join("lab-a", "lab-f", "Lab F");

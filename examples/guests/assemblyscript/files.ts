@@ -1,23 +1,5 @@
-# Programs in AssemblyScript
+// Reads text from /in and writes text to /out, which the WASI shim has no functions for.
 
-You need [polity](../start/install.md), and Node.js 18 or later with npm. In an empty directory:
-
-```sh
-npm install assemblyscript@0.27.37 @assemblyscript/wasi-shim@0.1.0
-```
-
-The shim implements `console`, `process` and `Math.random` with WASI. This file makes the compiler use it:
-
-```json asconfig.json
-{
-  "extends": "./node_modules/@assemblyscript/wasi-shim/asconfig.json",
-  "options": { "optimizeLevel": 3, "outFile": "words.wasm" }
-}
-```
-
-The shim has no functions for files. These two read text from `/in` and write text to `/out`:
-
-```ts files.ts
 import {
   errno, errnoToString, fd_filestat_get, fd_read, fd_write, filestat, oflags, path_open, rights
 } from "bindings/wasi_snapshot_preview1";
@@ -58,41 +40,3 @@ function open(directory: u32, name: string, how: oflags, may: rights): u32 {
 function check(error: errno, name: string): void {
   if (error) throw new Error(name + ": " + errnoToString(error));
 }
-```
-
-The program counts the words of a file:
-
-```ts words.ts
-import { read, write } from "./files";
-
-const name = process.argv[1];
-const words = read(name).split("\n").join(" ").split(" ").filter(word => word.length > 0).length;
-console.log(`${words} words`);
-write(name, `${words}\n`);
-```
-
-Build the program and run it once for each file that matches the pattern. `{}` stands for the name of the file. If you have no node, the command starts one in the background:
-
-```console
-$ npx asc words.ts
-$ echo 'to be or not to be' > hamlet.txt
-$ echo 'call me Ishmael' > moby.txt
-$ polity run words.wasm --each '*.txt' --arg {} -o out
-…
-2 of 2 tasks final; results and receipt are in out
-…
-$ cat out/hamlet.txt out/moby.txt
-6
-3
-$ polity job logs
-hamlet.txt: 6 words
-moby.txt: 3 words
-$ polity verify out
-ONLY ITS AUTHOR computed this…
-…
-Results   4 files, unchanged: …
-…
-OK, but this rests on its author's word
-```
-
-An uncaught error ends the task with a non-zero exit code and prints the reason to stderr. The tests use the versions above; their lock file is in `examples/guests/assemblyscript`.
