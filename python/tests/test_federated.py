@@ -284,9 +284,9 @@ def test_the_examples_of_the_manual_run(sites, script, tmp_path, monkeypatch):
     approve(sites, script)
     approve(sites, "logistic", "--columns=age,stage,died")
     monkeypatch.setenv("PYTHONWARNINGS", "error")
-    (statistics,) = follow("datasets.md", tmp_path, console=False)
+    (statistics,) = follow("guides/datasets.md", tmp_path, console=False)
     assert re.search(r"mean +age", statistics)
-    regression, _ = follow("federated.md", tmp_path, console=False)
+    regression, _ = follow("guides/federated.md", tmp_path, console=False)
     assert "stage=III" in regression
 
 

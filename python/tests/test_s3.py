@@ -355,6 +355,5 @@ def test_the_examples_of_the_manual_run(settings, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", settings["access_key_id"])
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", settings["secret_access_key"])
     monkeypatch.setenv("PYTHONWARNINGS", "error")
-    (stored,) = follow("s3.md", tmp_path, console=False)
-    (counted,) = follow("buckets.md", tmp_path, console=False)
+    stored, counted = follow("guides/buckets.md", tmp_path, console=False)
     assert (stored.strip(), counted.strip()) == ("JFK,44.96", "1")

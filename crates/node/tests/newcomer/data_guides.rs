@@ -25,9 +25,12 @@ fn the_pages_for_three_owners_work() {
 
     let owners = [("data/polity", "Lab A"), ("work/lab-b", "Lab B"), ("work/lab-c", "Lab C")];
     let _nodes = found(&user, &owners);
-    for page in ["storage", "snapshots", "private-jobs", "datasets", "statistics", "federated"] {
-        user.follow(&format!("docs/{page}.md"));
-    }
+    user.follow("docs/guides/storage.md");
+    user.follow("docs/guides/snapshots.md");
+    user.follow("docs/guides/private-jobs.md");
+    user.follow("docs/guides/datasets.md");
+    user.follow("docs/reference/statistics.md");
+    user.follow("docs/guides/federated.md");
 }
 
 #[test]
@@ -36,7 +39,6 @@ fn the_pages_for_one_owner_work() {
     user.follow("docs/guides/anonymize.md");
     user.follow("docs/reference/kv.md");
     let _endpoint = S3Endpoint::serve(&user, &[]);
-    user.follow("docs/reference/buckets.md");
     user.follow("docs/guides/buckets.md");
 }
 
