@@ -4,8 +4,11 @@
 //! to stderr. [`Launch`] provides the node and the Wasm engine, which this crate cannot depend on.
 //!
 //! The crate [`client`] does what other programs can do too: it prepares and follows jobs, moves
-//! content, and verifies receipts. Here are the commands, `commands/<noun>/<verb>.rs` each, what
-//! they print, and `background`, which starts a node when the user has configured none.
+//! content, and verifies receipts. Here are the commands, `commands/<noun>/<verb>.rs` each.
+//!
+//! No group of commands imports another. What they share is in the floors below, and each floor
+//! uses only those that follow it here: `commands`, `fleet`, `ordering`, `verifying`, `installing`,
+//! `membership`, `content`, `options`, `context`, `local_node`, `diagnosis`, `lookup`, `terminal`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -1,8 +1,10 @@
 //! `polity export`: writes content from a node's store to a CAR file.
 
-use super::import::left_out;
 use crate::{
-    content::bar::{Bar, rate},
+    content::{
+        bar::{Bar, rate},
+        left_out,
+    },
     context::Context,
     local_node::connect,
 };
@@ -88,7 +90,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if is_file {
         context.out.data(&report, || report.root.to_string())?;
     }
-    Ok(left_out(walker.left_out(), context.out))
+    Ok(left_out::report(walker.left_out(), context.out))
 }
 
 /// The output: a file that gets its final name when it is complete, or stdout.

@@ -3,11 +3,10 @@
 use crate::{
     content::{
         bar::{Bar, rate},
-        maintenance,
+        left_out, maintenance,
     },
     context::Context,
     local_node::connect,
-    terminal::out::Out,
 };
 use api::{MaintenanceTask, PinMode};
 use client::{
@@ -95,17 +94,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&report, || {
         report.roots.iter().map(|root| format!("{root}\n")).collect::<String>()
     })?;
-    Ok(left_out(&others, context.out))
-}
-
-/// Reports blocks that a CAR file lacks, or that the node cannot keep, and returns the exit code.
-pub(super) fn left_out(left_out: &LeftOut, out: Out) -> Exit {
-    let Some(first) = &left_out.first else { return Exit::Success };
-    let blocks = text::plural(left_out.count as usize, "block");
-    out.print_message(format!(
-        "{blocks} left out, because their codec or hash is not supported here; the first is {first}"
-    ));
-    Exit::Unverified
+    Ok(left_out::report(&others, context.out))
 }
 
 /// The CAR file, or stdin.

@@ -3,9 +3,9 @@
 
 use crate::{
     context::Context,
-    diagnosis::parties,
     local_node::connect,
     lookup::id_lookup::{ItemNames, find_id},
+    membership::invitation,
     terminal::out,
 };
 use api::{
@@ -60,17 +60,13 @@ enum Command {
     },
 }
 
-impl Args {
-    /// The arguments for inviting another machine of the same owner.
-    pub(super) fn for_own_machine(lifetime: Duration) -> Self {
-        Self { command: None, mine: true, lifetime }
-    }
-}
-
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     match &args.command {
-        None => create(&args, &node, context).await?,
+        None => {
+            let kind = if args.mine { InvitationKind::Machine } else { InvitationKind::Owner };
+            invitation::create(kind, args.lifetime, &node, context).await?;
+        }
         Some(Command::List) => {
             let invitations = call(&node, ListInvitations {}).await?;
             context.out.data(&invitations, || table(&invitations))?;
@@ -78,28 +74,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Some(Command::Revoke { id }) => withdraw(id, &node, context).await?,
     }
     Ok(Exit::Success)
-}
-
-async fn create(args: &Args, node: &impl NodeApi, context: &Context<'_>) -> Result<(), Failure> {
-    let genesis = context.data()?.genesis()?;
-    let kind = if args.mine { InvitationKind::Machine } else { InvitationKind::Owner };
-    let line = node.invite(kind, text::as_ms(args.lifetime)).await?;
-    let (id, expires) = (line.invitation.payload.key, line.invitation.payload.expires);
-    let whole = serde_json::json!({ "line": line, "id": id, "kind": kind, "expires": expires });
-    context.out.secret_data(&whole, &line.to_string())?;
-    let whom = if args.mine { "one more machine of yours" } else { "one new owner" };
-    let until = text::format_time(expires);
-    context.out.print_advice(format!(
-        "This line lets {whom} join until {until}.\n\
-         Keep it secret. On the other machine, pass it on stdin to:\n  \
-         polity up --join -\n\
-         To revoke it: polity invite revoke {}",
-        text::short_id(id)
-    ));
-    if !args.mine && genesis.as_ref().is_some_and(parties::has_one_founder) {
-        context.out.print_message(parties::one_founder_note());
-    }
-    Ok(())
 }
 
 async fn withdraw(id: &str, node: &impl NodeApi, context: &Context<'_>) -> Result<(), Failure> {

@@ -15,7 +15,7 @@ mod get;
 mod grant;
 mod help;
 mod import;
-pub(crate) mod install;
+mod install;
 mod invite;
 mod job;
 mod key;
@@ -25,7 +25,7 @@ mod ls;
 mod man;
 mod model;
 mod name;
-pub(crate) mod network;
+mod network;
 mod node;
 mod notebook;
 mod pin;
@@ -46,10 +46,10 @@ mod top;
 mod trust;
 mod up;
 mod validator;
-pub(crate) mod verify;
+mod verify;
 mod vouch;
 mod web;
-pub(crate) mod witness;
+mod witness;
 
 use crate::{
     context::{Context, block_on, block_on_and_leave, block_on_several},
@@ -185,7 +185,7 @@ enum Command {
     S3(s3::Args),
     /// Show and manage jobs
     #[command(subcommand)]
-    Job(job::Command),
+    Job(JobCommand),
     /// Show and manage the nodes of the network
     #[command(subcommand)]
     Node(node::Command),
@@ -212,6 +212,19 @@ enum Command {
     Completions(completions::Args),
     /// Print a manual page, or write all of them
     Man(man::Args),
+}
+
+/// `polity job`, with its aliases for two other commands.
+#[derive(Debug, Subcommand)]
+enum JobCommand {
+    #[command(flatten)]
+    Manage(job::Command),
+    /// The same as 'polity run'
+    #[command(hide = true)]
+    Run(Box<run::Args>),
+    /// The same as 'polity rerun'
+    #[command(hide = true)]
+    Rerun(Box<rerun::Args>),
 }
 
 impl Cli {
@@ -472,9 +485,11 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Network(command) => block_on(network::run(command, context)),
         Command::Edge(command) => block_on(edge::run(command, context)),
         Command::Vouch(args) => block_on(vouch::run(args, context)),
-        Command::Run(args) => run::run(*args, context),
+        Command::Run(args) | Command::Job(JobCommand::Run(args)) => run::run(*args, context),
         Command::Notebook(args) => notebook::run(&args, context),
-        Command::Rerun(args) => block_on(rerun::run(*args, context)),
+        Command::Rerun(args) | Command::Job(JobCommand::Rerun(args)) => {
+            block_on(rerun::run(*args, context))
+        }
         Command::Stream(command) => block_on(stream::run(command, context)),
         Command::Service(command) => block_on_and_leave(service::run(command, context)),
         Command::Model(command) => block_on(model::run(command, context)),
@@ -498,7 +513,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::S3(args) => block_on_several(s3::run(args, context)),
-        Command::Job(command) => job::run(command, context),
+        Command::Job(JobCommand::Manage(command)) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
         Command::Account(command) => block_on(account::run(command, context)),
         Command::Trust(command) => block_on(trust::run(command, context)),

@@ -1,20 +1,17 @@
 //! `polity network …`: the other networks in which the user runs jobs as a guest.
 
-use super::grant::accept;
 use crate::{
     context::Context,
+    membership::{
+        grant_file::{self, GrantFileOptions},
+        guest_usage::usage,
+    },
     terminal::out::{self, Out},
-};
-use api::{
-    GuestInfo, NodeApi,
-    request::{call, list::GetRights},
 };
 use client::{connect, data::DataDir, exit::Exit, failure::Failure, text};
 use futures::future::join_all;
 use serde_json::json;
-use std::{fs, time::Duration};
-
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+use std::fs;
 
 const ADD: &str = "\
 An owner in that network writes the file with 'polity grant KEY --may submit'.
@@ -44,7 +41,7 @@ pub(super) enum Command {
         /// Your name for the network
         name: String,
         #[command(flatten)]
-        grant: accept::Args,
+        grant: GrantFileOptions,
     },
     /// List the added networks, and what your grants have left
     #[command(after_help = "Examples:\n  polity network list --json")]
@@ -60,7 +57,7 @@ pub(super) enum Command {
 pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
     match command {
         Command::Add { name, grant } => {
-            accept::keep_in(&DataDir::for_network(&name)?, grant, context).await?;
+            grant_file::keep_in(&DataDir::for_network(&name)?, grant, context).await?;
             context.out.print_message(format!(
                 "Run a job there with: polity run PROGRAM --network {name}"
             ));
@@ -111,29 +108,4 @@ async fn list(out: Out) -> Result<(), Failure> {
     out.data(&entries, || {
         out::table(&["NAME", "NETWORK", "UNTIL", "SPENT", "LEFT", "STORAGE LEFT"], &rows)
     })
-}
-
-async fn usage(node: &impl NodeApi) -> Result<GuestInfo, Failure> {
-    let rights = tokio::time::timeout(ANSWER_TIMEOUT, call(node, GetRights {})).await;
-    let rights = rights.map_err(|_| Failure::new(Exit::NoNode, "the node does not answer"))??;
-    rights.guest.ok_or_else(|| Failure::usage("your grant does not allow jobs"))
-}
-
-/// Tells a guest what its grant has left after a job.
-pub(crate) async fn print_usage(node: &impl NodeApi, out: Out) {
-    const USED_UP: &str =
-        "is used up, so no further task runs. Ask the owner of the node for a new grant.";
-    out.print_message(match usage(node).await {
-        Ok(GuestInfo { storage_left_bytes: 0, .. }) => {
-            format!("The storage of your grant {USED_UP}")
-        }
-        Ok(GuestInfo { budget_left: Some(left), .. }) if left.is_zero() => {
-            format!("The budget of your grant {USED_UP}")
-        }
-        Ok(GuestInfo { spent, budget_left: Some(left), .. }) => {
-            format!("Your grant has spent {spent}, and has {left} left.")
-        }
-        Ok(GuestInfo { spent, .. }) => format!("Your grant has spent {spent}."),
-        Err(failure) => format!("Your budget is not shown: {}.", text::escape(&failure.message)),
-    });
 }

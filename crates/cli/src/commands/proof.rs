@@ -1,11 +1,12 @@
 //! `polity proof`: writes files that let others check a key, a name, a log, or that you have data.
 
-use super::verify;
 use crate::{
-    content::bar::{Bar, rate},
     context::Context,
     local_node::connect,
-    terminal::out::Out,
+    verifying::{
+        proofs::{parse_challenge, with_bar},
+        trusted_networks::load_pins,
+    },
 };
 use api::request::{
     Request, call,
@@ -13,7 +14,7 @@ use api::request::{
 };
 use bytes::Bytes;
 use client::{
-    embargo::{self, OnRead},
+    embargo,
     exit::Exit,
     failure::Failure,
     machine,
@@ -25,7 +26,6 @@ use identity::Digest;
 use protocol::proofs::ProofFile;
 use serde_json::json;
 use std::{
-    cell::Cell,
     path::{Path, PathBuf},
     str::FromStr,
     sync::Arc,
@@ -246,30 +246,6 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     Ok(Exit::Success)
 }
 
-pub(super) fn parse_challenge(text: &str) -> Result<Digest, Failure> {
-    text.trim_start_matches('\u{feff}').trim().parse().map_err(|_| {
-        Failure::usage("--challenge: a challenge has 52 letters and digits")
-            .next("the verifier creates one with: polity proof challenge")
-    })
-}
-
-/// Shows the progress of `work`, and afterwards how fast it read.
-pub(super) fn with_bar<T>(
-    out: Out,
-    work: impl FnOnce(OnRead<'_>) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let (bar, read_bytes) = (Bar::new(out, None), Cell::new(0));
-    let result = work(&|done: u64, all: u64| {
-        read_bytes.set(done);
-        bar.set(done, Some(all));
-    });
-    let time = bar.close();
-    if result.is_ok() && time.as_secs() > 0 {
-        out.print_message(format!("read {}", rate(read_bytes.get(), time)));
-    }
-    result
-}
-
 /// Gets a proof from the node, checks it as its reader will, and writes it.
 async fn fetch<R: Request<Answer = Bytes>>(
     request: impl FnOnce(Option<Digest>) -> R,
@@ -280,8 +256,7 @@ async fn fetch<R: Request<Answer = Bytes>>(
     embargo::check_output(&output, None)?;
     let node = connect::node(&context.data()?)?;
     let bytes = call(&node, request(challenge)).await?;
-    let (expected, pins) =
-        (Expectation { challenge, commitment: None }, verify::load_pins(None, context)?);
+    let (expected, pins) = (Expectation { challenge, commitment: None }, load_pins(None, context)?);
     let check = ProofCheck::of(&output, ProofFile::decode(&bytes), &expected, &pins)?;
     if let Some(error) = check.error() {
         let message = format!("your node's proof does not verify: {error}");

@@ -1,41 +1,22 @@
 //! `polity run`: runs a program once, once for each file, or once for each combination of
 //! parameters.
 
-use super::{EXIT_CODES, install};
+use super::EXIT_CODES;
 use crate::{
     context::{Context, block_on},
     fleet::{self, FleetOptions},
-    local_node::launch::Launch,
+    installing::interpreters,
     ordering::{
         job::{
             collect::{self, Collect},
             job_file,
-            origin::Origin,
-            program_names,
         },
-        job_plan::{open_program, plan_of, stem},
-        named_files,
-        order_job::{OrderRequest, order},
-        private_job,
-        program_args::ProgramArgs,
-        run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
+        named_files, private_job,
+        run_options::{RunFlags, RunOptions},
+        sweep,
     },
-    terminal::out::Out,
 };
-use client::{
-    data::DataDir,
-    exit::Exit,
-    failure::Failure,
-    job::{
-        interpreter::{Interpreter, is_published},
-        order::Plan,
-        param_warnings,
-    },
-    run::Reuse,
-    text,
-};
-use protocol::Verification;
-use std::path::{Path, PathBuf};
+use client::{exit::Exit, failure::Failure, job::param_warnings, text};
 
 /// `polity run`
 #[derive(Debug, clap::Args)]
@@ -118,36 +99,6 @@ Examples:
     )
 }
 
-impl Args {
-    /// The arguments of a sweep, for `polity demo`.
-    pub(super) fn sweep(
-        program: PathBuf,
-        each: Vec<String>,
-        args: ProgramArgs,
-        verify: Verification,
-        output: PathBuf,
-    ) -> Self {
-        let tasks = TaskOptions { each, args, ..TaskOptions::default() };
-        let execution = ExecutionOptions { verify: Some(verify), ..ExecutionOptions::default() };
-        let result_options = ResultOptions { output: Some(output), ..ResultOptions::default() };
-        Self {
-            options: RunOptions {
-                program,
-                tasks,
-                execution,
-                result_options,
-                ..RunOptions::default()
-            },
-            fleet: FleetOptions::default(),
-            flags: RunFlags::default(),
-        }
-    }
-
-    pub(super) fn program(&self) -> &Path {
-        &self.options.program
-    }
-}
-
 pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let named = args.options.program.clone();
     args.options = args.options.resolved()?;
@@ -175,8 +126,8 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
     if job_file::is_job_file(&named) {
         collect::check_inputs_are_kept(&args.options.result_options.collect, [named.as_path()])?;
     }
-    install::offer(&args.options.program, context)?;
-    let plan = check(&args, context.launch, context.out)?;
+    interpreters::offer(&args.options.program, context)?;
+    let plan = sweep::check(&args.options, context.launch, context.out)?;
     if let Some(path) = &args.flags.save {
         typed.save(path)?;
         context.out.print_message(format!("Saved the job file {}", text::path(path)));
@@ -202,50 +153,5 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
             "{{{name}}} in an argument stays as it is, because no parameter is named {name}"
         ));
     }
-    block_on(order_and_wait(args, plan, &context.data()?, context.out))
-}
-
-/// Checks everything that needs no node, and builds the plan.
-pub(super) fn check(args: &Args, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
-    let (program, script) = open_program(&args.options.program, launch)?;
-    let plan = plan_of(&args.options, program, script, out)?;
-    let has_public_program = is_published(plan.program);
-    if args.options.private { plan.into_private(has_public_program) } else { Ok(plan) }
-}
-
-/// Orders the tasks without known results, and waits for all results.
-pub(super) async fn order_and_wait(
-    args: Args,
-    plan: Plan,
-    data: &DataDir,
-    out: Out,
-) -> Result<Exit, Failure> {
-    let RunOptions { program, tasks, execution, result_options, .. } = args.options;
-    let flags = args.flags;
-    let origin = Origin {
-        script_dir: program.parent().unwrap_or(Path::new("")).into(),
-        has_requirements: tasks.requirements.is_some(),
-        drops_file_name: Interpreter::of(&program).is_some()
-            && !tasks.each.is_empty()
-            && Origin::omit_file_name(&tasks.args.0),
-    };
-    let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
-    let name_base = stem(&program);
-    let program_name = program_names::request_for(&program, &plan);
-    order(
-        OrderRequest {
-            plan,
-            execution,
-            old_verification: false,
-            result_options,
-            origin,
-            name_base,
-            program_name,
-            reuse,
-            dry_run: flags.dry_run,
-        },
-        data,
-        out,
-    )
-    .await
+    block_on(sweep::order_and_wait(args.options, &args.flags, plan, &context.data()?, context.out))
 }

@@ -1,24 +1,24 @@
 //! `polity verify`: checks a receipt with its result files, or evidence, without a node or a
 //! network.
 
-use super::proof;
 use crate::{
     content::bar::Bar,
     context::Context,
     local_node::launch::rerun,
-    terminal::{
-        out::{Out, Tone},
-        step_display::StepDisplay,
+    terminal::{out::Out, step_display::StepDisplay},
+    verifying::{
+        proofs,
+        report::{print_headline, write_page},
+        rerun_files,
+        trusted_networks::load_pins,
     },
-    verifying::rerun_files,
 };
 use client::{
-    data::DataDir,
     embargo,
     exit::Exit,
     failure::Failure,
     job::{interpreter, script::notebook},
-    pins, text,
+    text,
     verify::{
         self, Checked, Expectation, NetworkPins, ProofCheck, QuestionCheck, RerunInputs,
         RerunOrder, Review, Summary, Verdict, statement::StatementCheck,
@@ -155,30 +155,6 @@ impl Args {
     }
 }
 
-/// Writes `verify.html` into a directory, and says so.
-pub(crate) fn write_page(dir: &Path, out: Out) -> Result<(), Failure> {
-    let path = client::page::write(dir)?;
-    out.print_message(format!("To verify in a browser, open {}", text::path(&path)));
-    Ok(())
-}
-
-pub(super) fn load_pins(
-    genesis: Option<&str>,
-    context: &Context<'_>,
-) -> Result<NetworkPins, Failure> {
-    // A missing data directory is not an error here: the directories are only searched for pinned
-    // networks.
-    let data = match &context.data {
-        Some(_) => vec![context.data()?],
-        None => [DataDir::own(), DataDir::embedded()]
-            .into_iter()
-            .flatten()
-            .chain(DataDir::networks()?)
-            .collect(),
-    };
-    pins::load(genesis, &data)
-}
-
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let pins = load_pins(args.genesis.as_deref(), context)?;
     // With one of these options, a genuine receipt must not pass in place of a proof.
@@ -284,10 +260,10 @@ fn verify_proof(args: &Args, pins: &NetworkPins, out: Out) -> Result<Exit, Failu
     }
     let checked = match &args.released {
         Some(data) => {
-            proof::with_bar(out, |on_read| embargo::check_release(data, &args.file, on_read))?
+            proofs::with_bar(out, |on_read| embargo::check_release(data, &args.file, on_read))?
         }
         None => {
-            let challenge = args.challenge.as_deref().map(proof::parse_challenge).transpose()?;
+            let challenge = args.challenge.as_deref().map(proofs::parse_challenge).transpose()?;
             let commitment = args.commitment.as_deref().map(ProofCheck::read_commitment);
             let expected = Expectation { challenge, commitment: commitment.transpose()? };
             ProofCheck::new(&args.file, &expected, pins)?
@@ -334,18 +310,4 @@ fn verify_statement(
     out.data(&checked.json(), || checked.text())?;
     print_headline(checked.exit(), &checked.caveats(), out);
     Ok(checked.exit())
-}
-
-pub(super) fn print_headline(exit: Exit, caveats: &[String], out: Out) {
-    out.print_message(match exit {
-        Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
-        Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),
-        Exit::Unpinned => {
-            "The checks succeeded, but name the network that you trust: --genesis HASH".into()
-        }
-        Exit::NotComparable => {
-            "The checks succeeded, but the tasks that ran again cannot be compared".into()
-        }
-        _ => out.paint(Tone::Bad, "FAIL"),
-    });
 }

@@ -3,7 +3,6 @@
 use crate::{context::Context, diagnosis::parties, local_node::connect, lookup::owner_lookup};
 use api::NodeApi;
 use client::{exit::Exit, failure::Failure};
-use identity::PublicKey;
 
 const AFTER: &str = "\
 A new owner does not count as independent of the owner who invited it, so their
@@ -29,7 +28,7 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.data()?;
     let node = connect::node(&data)?;
-    let owner = find_owner(&node, &args.owner).await?;
+    let owner = owner_lookup::find_on(&node, &args.owner).await?;
     if data.genesis()?.as_ref().is_some_and(parties::has_one_founder) {
         return Err(parties::needs_second_founder("vouching"));
     }
@@ -39,8 +38,4 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     context.out.data(&whole, || tx.to_string())?;
     context.out.print_message(format!("{who} counts as an independent owner from now on."));
     Ok(Exit::Success)
-}
-
-pub(super) async fn find_owner(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
-    owner_lookup::find(text, &owner_lookup::names(&node.nodes().await?))
 }

@@ -1,24 +1,21 @@
 //! `polity web`: serves the view of a node or of a simulated network, and opens it in a browser.
 
-use super::service::listen_address;
 use crate::{
-    context::Context, local_node::connect, options::simulate::SimulateOptions,
+    context::Context,
+    local_node::connect,
+    options::{addresses::listen_address, simulate::SimulateOptions},
     terminal::interruption::Interruption,
 };
-use api::NodeApi;
 use client::{
-    data::DataDir,
     exit::Exit,
     failure::Failure,
     node::{RunningView, ViewedNode},
     whole_file,
 };
-use futures::StreamExt;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde_json::json;
 use std::{
-    convert::Infallible,
-    env, fs, future,
+    env, fs,
     io::{self, IsTerminal, Write},
     net::SocketAddr,
     pin::pin,
@@ -96,27 +93,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         opened => opened,
     };
     let mut enters = read_enters();
-    let mut holding = pin!(hold(real_node));
+    let mut holding = pin!(connect::hold(real_node));
     loop {
         tokio::select! {
             Some(()) = enters.recv() => print_link()?,
             never = &mut holding => match never {},
             () = interruption.wait() => return Ok(Exit::Success),
         }
-    }
-}
-
-/// Keeps a stream of the node open, because the node in the background ends when nobody uses it.
-pub(super) async fn hold(data: Option<DataDir>) -> Infallible {
-    let Some(data) = data else { return future::pending().await };
-    loop {
-        // The page tells the user when the node is away.
-        if let Ok(node) = client::connect::running(&data)
-            && let Ok(changes) = node.changes().await
-        {
-            changes.count().await;
-        }
-        tokio::time::sleep(RETRY).await;
     }
 }
 

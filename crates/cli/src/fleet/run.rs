@@ -5,8 +5,8 @@ use super::{
     submit::{CommandRequest, DeviceFilter, submit},
 };
 use crate::{
-    commands::install,
     context::{Context, block_on},
+    installing::interpreters,
     local_node::connect,
     ordering::{
         job::program_names,
@@ -102,7 +102,7 @@ fn prepare(
         check_absolute_path(&path).map_err(|error| Failure::usage(format!("--native: {error}")))?;
         ((Bytes::from(path.clone()).into(), None), Launch::Native(path))
     } else {
-        install::offer(path, context)?;
+        interpreters::offer(path, context)?;
         let opened = open_program(path, context.launch).map_err(|failure| {
             match path.is_absolute() && path.extension().is_none_or(|it| it == "sh") {
                 true => {

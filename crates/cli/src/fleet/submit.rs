@@ -9,6 +9,7 @@ use crate::{
     lookup::device_names::DeviceNames,
     ordering::scheduling_options::{self, SchedulingOptions},
     terminal::out,
+    verifying::report::write_page,
 };
 use api::NodeApi;
 use client::{
@@ -121,7 +122,7 @@ pub(super) async fn submit(
     let dir = output.unwrap_or_else(|| default_dir(name, job));
     let exit = follow::follow(&commander.node, &commander.genesis, info, &dir, context).await?;
     if with_page && exit != Exit::Interrupted {
-        crate::commands::verify::write_page(&dir, out)?;
+        write_page(&dir, out)?;
     }
     Ok(exit)
 }

@@ -49,7 +49,7 @@ pub(crate) async fn program_file(
     let state = if program.all_versions().is_empty() { "not installed" } else { "outdated" };
     let question = format!("The programs for models are {state}. Build them now (a few minutes)?");
     let can_ask = !context.out.json && context.out.terminal && io::stdin().is_terminal();
-    if can_ask && confirmed(false, &question, context)? {
+    if can_ask && confirmed(false, &question, context.out)? {
         install_all(None, context).await?;
     }
     program.find().ok_or_else(|| {

@@ -4,3 +4,4 @@ pub(crate) mod device_names;
 pub(crate) mod id_lookup;
 pub(crate) mod node_groups;
 pub(crate) mod owner_lookup;
+pub(crate) mod service_lookup;

@@ -2,7 +2,7 @@
 
 use super::id_lookup::{ItemNames, find_id};
 use crate::terminal::pasted;
-use api::NodeInfo;
+use api::{NodeApi, NodeInfo};
 use client::{failure::Failure, text};
 use identity::PublicKey;
 use std::collections::BTreeMap;
@@ -62,6 +62,11 @@ pub(crate) fn describe(owner: PublicKey, nodes: &[NodeInfo]) -> String {
         Some(info) => format!("{} (…{})", text::escape(&info.owner_name), owner.short()),
         None => format!("…{}", owner.short()),
     }
+}
+
+/// [`find`] among the owners that a node knows.
+pub(crate) async fn find_on(node: &impl NodeApi, text: &str) -> Result<PublicKey, Failure> {
+    find(text, &names(&node.nodes().await?))
 }
 
 #[cfg(test)]

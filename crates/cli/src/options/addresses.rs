@@ -4,7 +4,7 @@
 use client::failure::Failure;
 use std::{
     fs,
-    net::{IpAddr, Ipv4Addr, UdpSocket},
+    net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
 };
 
 /// The default port of a node.
@@ -150,6 +150,13 @@ fn with_ip(listen: &str, ip: IpAddr) -> String {
         .iter()
         .find_map(|every| listen.strip_prefix(every))
         .map_or_else(|| listen.to_string(), |rest| format!("{}/{rest}", ip_part(ip)))
+}
+
+pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let whole = text
+        .strip_prefix(':')
+        .map_or(text.replace("localhost:", "127.0.0.1:"), |port| format!("0.0.0.0:{port}"));
+    whole.parse().map_err(|_| "write it as :8443 or 127.0.0.1:8080")
 }
 
 #[cfg(test)]

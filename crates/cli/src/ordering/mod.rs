@@ -10,3 +10,4 @@ pub(crate) mod program_args;
 pub(crate) mod run_options;
 pub(crate) mod saved_job;
 pub(crate) mod scheduling_options;
+pub(crate) mod sweep;

@@ -16,6 +16,7 @@ use crate::{
         advice::{command_line, path_arg},
         out::Out,
     },
+    verifying::report::write_page,
 };
 use api::{NodeApi, request::list::NameProgram};
 use client::{
@@ -159,7 +160,7 @@ pub(crate) async fn order_with_dir(
         out.bytes(format!("{}\n", run.job).as_bytes())?;
     }
     if result_options.with_page && results.has_receipt() {
-        crate::commands::verify::write_page(results.dir(), out)?;
+        write_page(results.dir(), out)?;
     }
     let dir = results.dir().to_path_buf();
     // Results are only spread if the run succeeded.

@@ -1,6 +1,6 @@
 //! Asks for confirmation, before changes that no command can undo and before large downloads.
 
-use crate::context::Context;
+use super::out::Out;
 use client::failure::Failure;
 use std::io::{self, BufRead, IsTerminal, Read};
 
@@ -11,7 +11,7 @@ const ANSWER_BYTES: u64 = 64;
 ///
 /// # Errors
 /// Without a terminal there is no one to ask.
-pub(crate) fn confirmed(yes: bool, question: &str, context: &Context<'_>) -> Result<bool, Failure> {
+pub(crate) fn confirmed(yes: bool, question: &str, out: Out) -> Result<bool, Failure> {
     if yes {
         return Ok(true);
     }
@@ -19,7 +19,7 @@ pub(crate) fn confirmed(yes: bool, question: &str, context: &Context<'_>) -> Res
         return Err(Failure::usage("nothing was changed, because there is no terminal to ask you")
             .next("read the text above; if you want this, add --yes"));
     }
-    context.out.print_message(format!("{question} Type yes:"));
+    out.print_message(format!("{question} Type yes:"));
     let mut answer = String::new();
     let read = io::stdin().lock().take(ANSWER_BYTES).read_line(&mut answer);
     read.map_err(|error| Failure::file("stdin".as_ref(), &error))?;

@@ -1,3 +1,8 @@
 //! Steps of `polity verify` and `polity witness` that other commands take too.
 
+pub(crate) mod evidence;
+pub(crate) mod proofs;
+pub(crate) mod report;
 pub(crate) mod rerun_files;
+pub(crate) mod trusted_networks;
+pub(crate) mod witnesses;

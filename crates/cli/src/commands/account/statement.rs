@@ -1,7 +1,11 @@
 //! `polity account statement` and `polity account diff`.
 
-use super::{super::verify, owners};
-use crate::{context::Context, local_node::connect};
+use super::owners;
+use crate::{
+    context::Context,
+    local_node::connect,
+    verifying::{report::print_headline, trusted_networks::load_pins},
+};
 use api::request::{call, list::GetStatement};
 use client::{
     exit::Exit,
@@ -83,10 +87,9 @@ pub(super) async fn write(args: WriteArgs, context: &Context<'_>) -> Result<Exit
     let node = connect::node(&context.data()?)?;
     let owner = owners::find(&node, &args.owner).await?;
     let bytes = call(&node, GetStatement { owner, from, until }).await?;
-    let valid =
-        ValidStatement::verify(&bytes, &verify::load_pins(None, context)?).map_err(|why| {
-            Failure::new(Exit::Unverified, format!("your node's statement does not verify: {why}"))
-        })?;
+    let valid = ValidStatement::verify(&bytes, &load_pins(None, context)?).map_err(|why| {
+        Failure::new(Exit::Unverified, format!("your node's statement does not verify: {why}"))
+    })?;
     if let Some(dir) = &args.output {
         save(dir, &bytes, &valid)?;
     }
@@ -127,11 +130,11 @@ fn save(dir: &Path, bytes: &[u8], valid: &ValidStatement) -> Result<(), Failure>
 }
 
 pub(super) fn compare(args: &CompareArgs, context: &Context<'_>) -> Result<Exit, Failure> {
-    let pins = verify::load_pins(args.genesis.as_deref(), context)?;
+    let pins = load_pins(args.genesis.as_deref(), context)?;
     let (first, second) = (load(&args.first, &pins)?, load(&args.second, &pins)?);
     let comparison = Comparison::new(&first, &second)?;
     context.out.data(&comparison.json(), || comparison.text())?;
-    verify::print_headline(comparison.exit(), &comparison.caveats(), context.out);
+    print_headline(comparison.exit(), &comparison.caveats(), context.out);
     Ok(comparison.exit())
 }
 

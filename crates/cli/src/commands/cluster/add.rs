@@ -1,10 +1,10 @@
 //! `polity cluster add`: prints the line that lets another machine join the cluster.
 
-use super::super::invite;
-use crate::{context::Context, local_node::connect};
+use crate::{context::Context, local_node::connect, membership::invitation};
 use api::{ClusterApi, ClusterChange};
 use client::{exit::Exit, failure::Failure, text};
 use identity::PublicKey;
+use protocol::InvitationKind;
 use std::time::Duration;
 
 const AFTER: &str = "\
@@ -27,8 +27,10 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    if let Some(node) = args.node {
-        connect::node(&context.data()?)?.manage(ClusterChange::LetIn { node }).await?;
+    let node = connect::node(&context.data()?)?;
+    if let Some(key) = args.node {
+        node.manage(ClusterChange::LetIn { node: key }).await?;
     }
-    invite::run(invite::Args::for_own_machine(args.lifetime), context).await
+    invitation::create(InvitationKind::Machine, args.lifetime, &node, context).await?;
+    Ok(Exit::Success)
 }

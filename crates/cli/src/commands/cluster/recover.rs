@@ -55,7 +55,7 @@ pub(super) fn continue_from(
     let mut refused = None;
     let mut confirm = |saved: &SavedCluster| {
         context.out.print_message(describe(saved));
-        match confirm::confirmed(yes, question, context) {
+        match confirm::confirmed(yes, question, context.out) {
             Ok(agreed) => agreed,
             Err(failure) => {
                 refused = Some(failure);

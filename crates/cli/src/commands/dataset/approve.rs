@@ -1,7 +1,7 @@
 //! `polity dataset approve`, `revoke` and `approvals`: the code that may train on a dataset.
 
-use super::{super::install, dataset_name};
-use crate::{context::Context, local_node::connect, terminal::out};
+use super::dataset_name;
+use crate::{context::Context, installing::interpreters, local_node::connect, terminal::out};
 use api::{
     datasets::DatasetInfo,
     request::{call, list::GetDataset},
@@ -94,7 +94,7 @@ pub(super) fn read_learner(
         "logistic" => Ok((Learner::Logistic, None)),
         _ if name.ends_with(".py") => {
             let script = Script::read(name.as_ref())?;
-            install::offer(name.as_ref(), context)?;
+            interpreters::offer(name.as_ref(), context)?;
             match Interpreter::named("python").filter(|python| python.installed().is_none()) {
                 Some(python) => Err(python.missing()),
                 None => Ok((Learner::Script(script.cid()), Some(script))),

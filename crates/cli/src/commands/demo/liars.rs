@@ -1,7 +1,6 @@
 //! Checks that the ledger accuses the demo's lying nodes, and no others.
 
-use super::super::ledger::sanctions;
-use crate::local_node::connect;
+use crate::{diagnosis::sanctions, local_node::connect};
 use api::{EvidenceInfo, NodeApi, SanctionInfo};
 use client::{data::DataDir, exit::Exit, failure::Failure};
 use identity::{Digest, PublicKey};

@@ -8,7 +8,6 @@ mod network;
 mod private;
 mod tamper;
 
-use super::{ledger::evidence, run as run_command};
 use crate::{
     context::Context,
     installing::models::program_file,
@@ -16,8 +15,13 @@ use crate::{
         connect,
         launch::{Launch, rerun},
     },
-    ordering::program_args::ProgramArgs,
+    ordering::{
+        program_args::ProgramArgs,
+        run_options::{ExecutionOptions, ResultOptions, RunFlags, RunOptions, TaskOptions},
+        sweep,
+    },
     terminal::out::{Out, Tone},
+    verifying::{evidence, witnesses},
 };
 use client::{
     data::{DataDir, read_genesis},
@@ -96,7 +100,7 @@ pub(super) struct Args {
 
 /// What the nodes compute.
 enum Subject {
-    Sweep(Box<run_command::Args>),
+    Sweep(Box<RunOptions>),
     /// The source of a language model.
     Model(String),
     Hospitals,
@@ -119,13 +123,15 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 Some(program) => (program, args.each),
                 None => example::write(&dir.path.join("example"))?,
             };
-            let order = run_command::Args::sweep(
+            let verify = Some(Verification { k: 2, n: 3 });
+            let output = Some(dir.path.join("out"));
+            let order = RunOptions {
                 program,
-                each,
-                args.arguments,
-                Verification { k: 2, n: 3 },
-                dir.path.join("out"),
-            );
+                tasks: TaskOptions { each, args: args.arguments, ..TaskOptions::default() },
+                execution: ExecutionOptions { verify, ..ExecutionOptions::default() },
+                result_options: ResultOptions { output, ..ResultOptions::default() },
+                ..RunOptions::default()
+            };
             Subject::Sweep(Box::new(order))
         }
     };
@@ -218,13 +224,14 @@ impl Demo<'_> {
         match subject {
             Subject::Hospitals => self.run_private().await,
             Subject::Sweep(order) => {
-                let plan = run_command::check(&order, context.launch, context.out)?;
+                let plan = sweep::check(&order, context.launch, context.out)?;
                 let inputs = rerun_inputs(&plan, &order);
                 let started =
                     self.start(nodes, liars, "wrong-result", "lie about some results").await?;
                 self.step("A job: nodes of two different owners must agree on every result");
                 let home = started.network.first();
-                let exit = run_command::order_and_wait(*order, plan, home, self.out).await?;
+                let flags = RunFlags::default();
+                let exit = sweep::order_and_wait(*order, &flags, plan, home, self.out).await?;
                 if exit != Exit::Success {
                     self.step(why_it_ends(exit));
                     return Ok(exit);
@@ -277,7 +284,7 @@ impl Demo<'_> {
         self.step("An author can choose who runs a job, so most owners repeat it as witnesses");
         let results = self.dir.join("out");
         let options = WitnessOptions::default();
-        let witnesses = super::witness::ask(&results, options, network.first(), self.out).await?;
+        let witnesses = witnesses::ask(&results, options, network.first(), self.out).await?;
         if witnesses.exit != Exit::Success {
             return Ok(witnesses.exit);
         }
@@ -415,12 +422,12 @@ fn why_it_ends(exit: Exit) -> &'static str {
 }
 
 /// The program and the inputs of the demo, for running tasks again.
-fn rerun_inputs(plan: &Plan, order: &run_command::Args) -> RerunInputs {
+fn rerun_inputs(plan: &Plan, order: &RunOptions) -> RerunInputs {
     let files = plan.contents.iter().filter_map(|item| match &item.content {
         Content::File(path) => Some(path.clone()),
         Content::Bytes(_) | Content::Stored(_) => None,
     });
-    let program = Some(order.program().to_path_buf());
+    let program = Some(order.program.clone());
     RerunInputs { program, inputs: files.collect(), ..RerunInputs::default() }
 }
 

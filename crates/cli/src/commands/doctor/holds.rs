@@ -1,7 +1,7 @@
 //! Warns of locks and prepared commits that should have ended.
 
 use super::Check;
-use crate::commands::kv::describe_hold;
+use crate::diagnosis::holds::describe_hold;
 use api::{
     NodeApi,
     request::{call, list::ListHolds},

@@ -1,6 +1,7 @@
 //! Checks whom the node's owner observes or excludes, and whether enough parties remain.
 
-use super::{super::trust, Check};
+use super::Check;
+use crate::diagnosis::trust;
 use api::NodeApi;
 use protocol::trust::Level;
 

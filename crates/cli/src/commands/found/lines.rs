@@ -1,8 +1,7 @@
 //! Collects the founding lines from arguments and files. Any text that might be a damaged founding
 //! line is refused, because a genesis cannot be changed later.
 
-use super::super::key::ADVICE;
-use crate::{options::addresses, terminal::pasted};
+use crate::{membership::founding_advice::ADVICE, options::addresses, terminal::pasted};
 use api::{FoundingLine, LineError};
 use client::{failure::Failure, text, whole_file};
 use identity::{PublicKey, Signed};

@@ -1,9 +1,11 @@
 //! `polity grant KEY`: signs a grant, as an owner or as the holder of a wider one.
 
-use super::{find, held, own_key};
 use crate::{
     context::Context,
-    membership::api_address,
+    membership::{
+        api_address,
+        grants::{find, held, own_key},
+    },
     options::licence::LicenceOptions,
     ordering::scheduling_options::{distinct_labels, label},
 };

@@ -1,7 +1,9 @@
 //! `polity grant list`: lists the grants that the user gave or holds.
 
-use super::own_key;
-use crate::{context::Context, fleet::label_text, options::licence, terminal::out};
+use crate::{
+    context::Context, fleet::label_text, membership::grants::own_key, options::licence,
+    terminal::out,
+};
 use client::{connect, exit::Exit, failure::Failure, fleet::checked_grants, machine, text};
 use protocol::fleet::Grant;
 use serde_json::json;

@@ -1,22 +1,15 @@
 //! `polity grant …`: gives rights to other keys, and lists, accepts and revokes them.
 
-pub(super) mod accept;
+mod accept;
 mod give;
 mod list;
 mod revoke;
 
 use crate::{
     context::Context,
-    lookup::id_lookup::{ItemNames, find_id},
-    terminal::{pasted, secret_line},
+    membership::grant_file::{self, GrantFileOptions},
 };
-use api::{GrantLine, LineError};
-use client::{data::DataDir, exit::Exit, failure::Failure, owner_key};
-use identity::SecretKey;
-use protocol::fleet::GrantChain;
-
-const GRANTS: ItemNames =
-    ItemNames { singular: "grant", plural: "grants", list_command: "polity grant list" };
+use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
 A grant lets another key give commands to your devices, or write some of your
@@ -51,7 +44,7 @@ pub(super) struct Args {
 enum Command {
     /// Store a grant that somebody gave you, so your commands use it
     #[command(after_help = accept::AFTER)]
-    Accept(accept::Args),
+    Accept(GrantFileOptions),
     /// List the grants that you gave or hold
     List,
     /// Revoke a grant that you gave, and all grants derived from it
@@ -66,45 +59,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Some(_) if *args.give != give::Args::default() => Err(Failure::usage(
             "a subcommand cannot be combined with a key or the options of a new grant",
         )),
-        Some(Command::Accept(args)) => accept::run(args, context).await,
+        Some(Command::Accept(args)) => {
+            grant_file::keep_in(&context.own_data()?, args, context).await
+        }
         Some(Command::List) => list::run(context).await,
         Some(Command::Revoke(args)) => revoke::run(args, context).await,
         Some(Command::Token(args)) => accept::print_token(&args, context),
     }
-}
-
-fn own_key(data: &DataDir) -> Result<SecretKey, Failure> {
-    data.owner_key()?.ok_or_else(|| owner_key::missing(data))
-}
-
-/// The grants that others have given to the key of a directory.
-pub(super) fn held(data: &DataDir) -> Result<Vec<GrantChain>, Failure> {
-    let me = own_key(data)?.public();
-    Ok(data.grants()?.into_iter().filter(|chain| chain.last().by != me).collect())
-}
-
-/// The chain whose id begins or ends with `text`.
-pub(super) fn find(text: &str, chains: &[GrantChain]) -> Result<GrantChain, Failure> {
-    let id = find_id(text, &GRANTS, chains.iter().map(GrantChain::id))?;
-    let found = chains.iter().find(|chain| chain.id() == id).cloned();
-    found.ok_or_else(|| Failure::internal("the grant is gone"))
-}
-
-/// Reads a grant from a file, or from stdin for `-`.
-fn read(source: &str) -> Result<GrantLine, Failure> {
-    parse(source, &secret_line::read(source, pasted::GRANT)?)
-}
-
-fn parse(source: &str, text: &str) -> Result<GrantLine, Failure> {
-    let mut lines = pasted::rows(text, pasted::GRANT).into_iter().flat_map(|row| row.lines);
-    let line = match (lines.next(), lines.next()) {
-        (Some(line), None) => line,
-        (None, _) => Err(LineError::Prefix { noun: "grant", prefix: pasted::GRANT }),
-        (Some(_), Some(_)) => {
-            Err(LineError::Wrong { noun: "grant", reason: "there are several; give one".into() })
-        }
-    };
-    line.map_err(|error| {
-        Failure::usage(format!("{source}: {error}")).next("ask for the output of: polity grant KEY")
-    })
 }

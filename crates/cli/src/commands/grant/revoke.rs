@@ -1,7 +1,10 @@
 //! `polity grant revoke`: ends grants on this node and on the ledger.
 
-use super::{find, own_key, read};
-use crate::{context::Context, local_node::connect};
+use crate::{
+    context::Context,
+    local_node::connect,
+    membership::grants::{find, own_key, read},
+};
 use api::request::{call, list::RevokeGrant};
 use client::{data::DataDir, exit::Exit, failure::Failure, text};
 use futures::{StreamExt, stream};

@@ -54,12 +54,6 @@ pub(super) enum Command {
     Remove(remove::Args),
     /// Undo a command on the devices that have completed it
     Rollback(rollback::RollbackArgs),
-    /// The same as 'polity run'
-    #[command(hide = true)]
-    Run(Box<super::run::Args>),
-    /// The same as 'polity rerun'
-    #[command(hide = true)]
-    Rerun(Box<super::rerun::Args>),
 }
 
 pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -74,8 +68,6 @@ pub(super) fn run(command: Command, context: &Context<'_>) -> Result<Exit, Failu
         Command::Remove(args) => block_on(remove::run(args, context)),
         Command::Close(args) => block_on(close::run(args, context)),
         Command::Rollback(args) => block_on(rollback::run(args, context)),
-        Command::Run(args) => super::run::run(*args, context),
-        Command::Rerun(args) => block_on(super::rerun::run(*args, context)),
         Command::Cancel(args) => block_on(cancel::run(args, context)),
     }
 }

@@ -7,8 +7,6 @@ mod schedule;
 mod show;
 mod signer;
 
-pub(super) use show::ADVICE;
-
 use crate::context::Context;
 use client::{exit::Exit, failure::Failure};
 

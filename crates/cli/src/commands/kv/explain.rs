@@ -1,11 +1,8 @@
 //! `polity kv explain`: says why locks and prepared commits stay. It needs no quorum and no block.
 
-use crate::{context::Context, local_node::connect};
-use api::{
-    kv::{HoldInfo, HoldKind},
-    request::{call, list::ListHolds},
-};
-use client::{exit::Exit, failure::Failure, text};
+use crate::{context::Context, diagnosis::holds::describe_hold, local_node::connect};
+use api::request::{call, list::ListHolds};
+use client::{exit::Exit, failure::Failure};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -35,19 +32,6 @@ fn concerns(asked: &str, held: &str) -> bool {
 
 fn covers(outer: &str, key: &str) -> bool {
     outer == key || (outer.ends_with('/') && key.starts_with(outer))
-}
-
-/// Who holds which keys, since when, and why.
-pub(crate) fn describe_hold(hold: &HoldInfo) -> String {
-    let (keys, since) = (hold.keys.join(", "), text::format_time(hold.since));
-    let subject = match hold.kind {
-        HoldKind::Lock => {
-            let fence = hold.fence.map(|fence| format!(" with fence {fence}")).unwrap_or_default();
-            format!("The lock {keys} is held by {}{fence}", hold.holder)
-        }
-        HoldKind::Commit => format!("A commit of node {} holds {keys}", hold.holder),
-    };
-    text::escape(&format!("{subject} since {since}: {}.", hold.reason)).into_owned()
 }
 
 #[cfg(test)]

@@ -9,8 +9,6 @@ mod member;
 mod report;
 mod watch;
 
-pub(super) use explain::describe_hold;
-
 use crate::context::Context;
 use api::{ApiError, Code};
 use client::{exit::Exit, failure::Failure};

@@ -1,7 +1,7 @@
 //! `polity kv watch`: prints keys, and then each change.
 
 use super::{read_failure, report};
-use crate::{commands::stream::output::stdout_closed, context::Context, local_node::connect};
+use crate::{context::Context, local_node::connect, terminal::pipes::stdout_closed};
 use api::{ApiError, kv::KeyInfo};
 use client::{exit::Exit, failure::Failure, kv::Watch, text};
 use std::pin::pin;

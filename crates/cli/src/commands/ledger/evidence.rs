@@ -6,16 +6,10 @@ use crate::{
     local_node::connect,
     lookup::id_lookup::{ItemNames, find_id},
     terminal::{advice, out},
+    verifying::evidence,
 };
 use api::{EvidenceInfo, NodeApi};
-use client::{
-    data::DataDir,
-    exit::Exit,
-    failure::Failure,
-    job::order,
-    text,
-    verify::{self, NetworkPins, ValidEvidence},
-};
+use client::{exit::Exit, failure::Failure, text};
 use identity::Digest;
 use protocol::Cause;
 use std::path::PathBuf;
@@ -51,7 +45,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let id = find_evidence(&node, &wanted).await?;
     let path =
         args.output.unwrap_or_else(|| format!("evidence-{}.polity", text::short_id(id)).into());
-    let valid = fetch(&node, &data, id, &path).await?;
+    let valid = evidence::fetch(&node, &data, id, &path).await?;
     let accused: Vec<_> = valid.report.accused.iter().map(|accused| accused.node).collect();
     let report = serde_json::json!({ "id": id, "file": path, "accused": accused });
     let shown = text::path(&path);
@@ -67,25 +61,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 pub(in crate::commands) fn table(evidence: &[EvidenceInfo]) -> String {
     let rows: Vec<_> = evidence.iter().map(row).collect();
     out::table(&["ID", "NODE", "NAME", "HEIGHT", "WHAT"], &rows)
-}
-
-/// Fetches an evidence file, verifies it for the network of `data`, and writes it to `path`.
-pub(in crate::commands) async fn fetch(
-    node: &impl NodeApi,
-    data: &DataDir,
-    id: Digest,
-    path: &std::path::Path,
-) -> Result<ValidEvidence, Failure> {
-    let genesis = order::network_genesis(data, &node.status().await?)?;
-    let bytes = node.evidence_file(id).await?;
-    let pins = NetworkPins::one(genesis.network(), "data directory");
-    let valid = verify::verify_evidence(&bytes, &pins).map_err(|error| {
-        Failure::new(Exit::Unverified, format!("the evidence that the node sent is wrong: {error}"))
-            .next("see whether this is your node, and its version, with: polity status")
-    })?;
-    client::whole_file::write_new(path, &bytes)
-        .map_err(|error| Failure::file(path, &error).next("name another file with -o FILE"))?;
-    Ok(valid)
 }
 
 async fn find_evidence(node: &impl NodeApi, text: &str) -> Result<Digest, Failure> {

@@ -4,7 +4,7 @@ pub(super) mod block;
 pub(super) mod disputes;
 pub(super) mod evidence;
 mod head;
-pub(super) mod sanctions;
+mod sanctions;
 mod tx;
 
 use crate::context::Context;

@@ -1,38 +1,12 @@
 //! `polity ledger sanctions`: lists the sanctions against owners.
 
-use crate::{context::Context, local_node::connect, terminal::out};
-use api::{NodeApi, SanctionInfo};
-use client::{exit::Exit, failure::Failure, text};
-use protocol::Right;
-
-/// The width of an owner's name.
-const NAME: usize = 11;
+use crate::{context::Context, diagnosis::sanctions, local_node::connect};
+use api::NodeApi;
+use client::{exit::Exit, failure::Failure};
 
 pub(super) async fn run(context: &Context<'_>) -> Result<Exit, Failure> {
     let node = connect::node(&context.data()?)?;
     let sanctions = node.sanctions().await?;
-    context.out.data(&sanctions, || table(&sanctions))?;
+    context.out.data(&sanctions, || sanctions::table(&sanctions))?;
     Ok(Exit::Success)
-}
-
-pub(in crate::commands) fn table(sanctions: &[SanctionInfo]) -> String {
-    let rows: Vec<_> = sanctions.iter().map(row).collect();
-    out::table(&["OWNER", "NAME", "LOST", "TIMES", "UNTIL", "BACK", "EVIDENCE"], &rows)
-}
-
-fn row(info: &SanctionInfo) -> Vec<String> {
-    let sanction = &info.sanction;
-    let right = match sanction.right {
-        Right::Execute => "execute",
-        Right::Dispute => "dispute",
-    };
-    vec![
-        text::short_id(sanction.owner),
-        text::truncate(&info.owner_name, NAME),
-        right.into(),
-        sanction.strike.to_string(),
-        text::format_time(sanction.until),
-        sanction.released.map_or_else(|| "no".into(), |height| height.to_string()),
-        info.evidence.map(text::short_id).unwrap_or_default(),
-    ]
 }

@@ -1,7 +1,11 @@
 //! `polity model add`: downloads a model, converts it, stores it and names it.
 
-use super::{manifest_name, name::set};
-use crate::{context::Context, local_node::connect, terminal::step_display::StepDisplay};
+use crate::{
+    content::names::{self, manifest_name},
+    context::Context,
+    local_node::connect,
+    terminal::step_display::StepDisplay,
+};
 use api::{
     Metadata,
     request::{
@@ -94,9 +98,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let manifest = prepare(&args, staging.directory.path(), context).await?;
     // The background node may have ended during a long download.
     let node = Arc::new(connect::node(&context.data()?)?);
-    let cid = set::store(staging.directory.path(), &node, context).await?.cid;
+    let cid = names::store(staging.directory.path(), &node, context).await?.cid;
     if !args.force {
-        set::refuse_other_content(&*node, &name, cid).await?;
+        names::refuse_other_content(&*node, &name, cid).await?;
     }
     let request = SetName {
         name,

@@ -1,7 +1,6 @@
 //! `polity model describe`
 
-use super::manifest_name;
-use crate::{context::Context, local_node::connect, terminal::out};
+use crate::{content::names::manifest_name, context::Context, local_node::connect, terminal::out};
 use client::{
     exit::Exit,
     failure::Failure,

@@ -8,10 +8,8 @@ mod list;
 mod run;
 mod serve;
 
-use super::name;
-use crate::{context::Context, local_node::connect};
+use crate::{content::names, context::Context, local_node::connect};
 use client::{exit::Exit, failure::Failure, model::registry};
-use serde::Serialize;
 
 const AFTER: &str = "\
 A model has a name and a version in the catalog, like other content. NAME means
@@ -73,10 +71,5 @@ async fn remove(models: Vec<String>, context: &Context<'_>) -> Result<Exit, Fail
             )));
         }
     }
-    name::remove(models, context).await
-}
-
-/// A purpose or a precision, as the manifest spells it.
-pub(super) fn manifest_name(value: impl Serialize) -> String {
-    serde_json::json!(value).as_str().unwrap_or_default().into()
+    names::remove(models, context).await
 }

@@ -1,9 +1,6 @@
 //! `polity model serve`: answers clients of OpenAI's API with verified jobs.
 
-use crate::{
-    commands::web::hold, context::Context, local_node::connect,
-    terminal::interruption::Interruption,
-};
+use crate::{context::Context, local_node::connect, terminal::interruption::Interruption};
 use client::{
     DataDir, Session, exit::Exit, failure::Failure, machine, text, text_file, whole_file,
 };
@@ -67,7 +64,7 @@ pub(super) async fn run(
     let server = Server::new(data.clone(), key.trim(), verify);
     tokio::select! {
         error = server.serve(listener) => Err(Failure::internal(format!("the server stopped: {error}"))),
-        never = hold(Some(data)) => match never {},
+        never = connect::hold(Some(data)) => match never {},
         () = interruption.wait() => Ok(Exit::Success),
     }
 }

@@ -1,11 +1,13 @@
 //! `polity name describe`
 
-use crate::{context::Context, local_node::connect, terminal::out};
+use crate::{
+    content::names::metadata_fields, context::Context, local_node::connect, terminal::out,
+};
 use api::{
     EntryInfo,
     request::{call, list::GetName},
 };
-use client::{exit::Exit, failure::Failure, local_time, text};
+use client::{exit::Exit, failure::Failure, local_time};
 
 /// Versions that the text shows. The JSON has more.
 const SHOWN_VERSIONS: usize = 12;
@@ -45,13 +47,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     fields.retain(|(_, value)| !value.is_empty());
     context.out.data(&found, || out::fields(&fields))?;
     Ok(Exit::Success)
-}
-
-/// One line for each field of the metadata.
-pub(in crate::commands) fn metadata_fields(entry: &EntryInfo) -> String {
-    let lines =
-        entry.metadata.iter().map(|(name, value)| format!("{} = {value}", text::escape(name)));
-    lines.collect::<Vec<_>>().join("\n")
 }
 
 fn written(entry: &EntryInfo) -> String {

@@ -2,13 +2,10 @@
 
 mod describe;
 mod list;
-pub(super) mod set;
+mod set;
 mod status;
 
-pub(super) use describe::metadata_fields;
-
-use crate::{context::Context, local_node::connect};
-use api::request::{call, list::RemoveName};
+use crate::{content::names, context::Context};
 use client::{exit::Exit, failure::Failure};
 
 const AFTER: &str = "\
@@ -53,19 +50,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::List(args) => list::list(args, context).await,
         Command::Search(args) => list::search(args, context).await,
         Command::Describe(args) => describe::run(args, context).await,
-        Command::Remove { names } => remove(names, context).await,
+        Command::Remove { names } => names::remove(names, context).await,
         Command::Status(args) => status::run(args, context).await,
     }
-}
-
-pub(super) async fn remove(names: Vec<String>, context: &Context<'_>) -> Result<Exit, Failure> {
-    let node = connect::node(&context.data()?)?;
-    let mut deletions = Vec::new();
-    for name in names {
-        let deletion = call(&node, RemoveName { name }).await?;
-        context.out.print_message(format!("Deleted {}", deletion.reference));
-        deletions.push(deletion);
-    }
-    context.out.data(&deletions, String::new)?;
-    Ok(Exit::Success)
 }

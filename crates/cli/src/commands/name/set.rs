@@ -1,29 +1,25 @@
 //! `polity name set`
 
-use crate::{content::bar::Bar, context::Context, local_node::connect};
+use crate::{
+    content::names::{self, Described},
+    context::Context,
+    local_node::connect,
+};
 use api::{
-    Code, Metadata, NodeApi,
+    Metadata, NodeApi,
     request::{
         call,
-        list::{CheckName, GetName, SetName},
+        list::{CheckName, SetName},
     },
 };
 use client::{
-    content::{
-        blocks::{self, Take},
-        list::content_bytes,
-        prefetch::Prefetcher,
-        send,
-        tree::Tree,
-    },
+    content::{list::content_bytes, prefetch::Prefetcher},
     exit::Exit,
     failure::Failure,
     job::interpreter::Interpreter,
     names::{ContentName, FILE_FIELD},
     text,
-    thread_pool::ThreadPool,
 };
-use objects::Cid;
 use protocol::catalog::EntryType;
 use serde_json::Value;
 use std::{
@@ -75,23 +71,16 @@ fn field(text: &str) -> Result<(String, Value), String> {
     Ok((name.into(), json.unwrap_or_else(|| value.into())))
 }
 
-/// Content with what is known about it.
-pub(in crate::commands) struct Described {
-    pub(in crate::commands) cid: Cid,
-    size: Option<u64>,
-    file: Option<String>,
-}
-
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let node = Arc::new(connect::node(&context.data()?)?);
     let name = call(&*node, CheckName { name: args.name }).await?;
     let is_local = args.content.symlink_metadata().is_ok();
     let Described { cid, size, file } = match is_local {
-        true => store(&args.content, &node, context).await?,
+        true => names::store(&args.content, &node, context).await?,
         false => look_up(&args.content, &node).await?,
     };
     if name.contains('@') && !args.force {
-        refuse_other_content(&*node, &name, cid).await?;
+        names::refuse_other_content(&*node, &name, cid).await?;
     }
     let is_program =
         |file: &String| file.ends_with(".wasm") || Interpreter::of(Path::new(file)).is_some();
@@ -115,44 +104,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let entry = call(&*node, request).await?;
     context.out.data(&entry, || format!("{} is {cid}", entry.reference))?;
     Ok(Exit::Success)
-}
-
-/// Others rely on a version to stay what it is.
-pub(in crate::commands) async fn refuse_other_content(
-    node: &impl NodeApi,
-    name: &str,
-    cid: Cid,
-) -> Result<(), Failure> {
-    match call(node, GetName { name: name.into(), with_path: false }).await {
-        Ok(found) if found.entry.cid != Some(cid) => Err(Failure::new(
-            Exit::Refused,
-            format!("{} stands for other content", found.entry.reference),
-        )
-        .next("choose a new version, or add --force")),
-        Err(error) if error.code != Code::NotFound => Err(error.into()),
-        _ => Ok(()),
-    }
-}
-
-pub(in crate::commands) async fn store(
-    path: &Path,
-    node: &Arc<impl NodeApi>,
-    context: &Context<'_>,
-) -> Result<Described, Failure> {
-    let tree = Tree::list(path)?;
-    let bar = Arc::new(Bar::new(context.out, Some(tree.bytes)));
-    let shown = bar.clone();
-    let produce = move |take: &Take<'_>| {
-        blocks::split_tree(&tree, &ThreadPool::of_this_machine(), &|block| {
-            shown.add(block.bytes.len() as u64);
-            take(block)
-        })
-    };
-    let (root, _) = send::send_missing(node.clone(), produce).await?;
-    bar.close();
-    let file =
-        path.file_name().filter(|_| path.is_file()).map(|name| name.to_string_lossy().into_owned());
-    Ok(Described { cid: root.cid, size: Some(root.bytes), file })
 }
 
 async fn look_up(path: &Path, node: &Arc<impl NodeApi>) -> Result<Described, Failure> {

@@ -37,7 +37,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let node = DeviceNames::fetch(&api).await?.find_node(&args.node, &nodes)?;
     let shown = text::short_id(node);
     context.out.print_message(format!("{shown} will never be able to rejoin this network."));
-    if !confirmed(args.yes, "Remove it?", context)? {
+    if !confirmed(args.yes, "Remove it?", context.out)? {
         return Ok(Exit::Success);
     }
     call(&api, RemoveNode { node }).await?;

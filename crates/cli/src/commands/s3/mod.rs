@@ -2,7 +2,6 @@
 
 mod key;
 
-use super::web::hold;
 use crate::{context::Context, local_node::connect, terminal::interruption::Interruption};
 use client::{exit::Exit, failure::Failure, whole_file};
 use s3_endpoint::{AccessKey, REGION};
@@ -115,7 +114,7 @@ async fn serve(
     ));
     tokio::select! {
         never = s3_endpoint::serve(listener, tls, domains, data.clone(), node) => match never {},
-        never = hold(Some(data)) => match never {},
+        never = connect::hold(Some(data)) => match never {},
         () = interruption.wait() => Ok(Exit::Success),
     }
 }

@@ -2,9 +2,7 @@
 
 use super::Node;
 use crate::{
-    commands::{grant, vouch::find_owner},
-    context::Context,
-    options::licence::LicenceOptions,
+    context::Context, lookup::owner_lookup, membership::grants, options::licence::LicenceOptions,
     terminal::out,
 };
 use api::{
@@ -49,7 +47,7 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Result<Exit, Failure> {
     protocol::service::check_name(&args.name).map_err(|error| Failure::usage(error.to_string()))?;
     let licence = Box::new(LicenceRequest {
-        seller: find_owner(&**node, &args.owner).await?,
+        seller: owner_lookup::find_on(&**node, &args.owner).await?,
         limits: args.licence.limits(),
         minutes: u32::try_from(text::as_ms(args.duration).div_ceil(60_000)).unwrap_or(u32::MAX),
         budget: args.budget.filter(|_| !args.dry_run),
@@ -85,7 +83,7 @@ pub(super) fn licensed_name(
         return Err(Failure::usage("--licence needs a node of your own")
             .next("leave it out, after: polity grant accept FILE --api HOST:PORT"));
     }
-    let chain = grant::find(licence, &grant::held(&data)?)?;
+    let chain = grants::find(licence, &grants::held(&data)?)?;
     if !chain.last().payload.allows(&Permission::Call(name.into())) {
         return Err(Failure::usage(format!("this licence is not for {}", text::escape(name)))
             .next("see your licences with: polity grant list"));

@@ -105,7 +105,7 @@ pub(super) async fn remove(
              --state -o DIR"
         )));
     }
-    if (runs || has_state) && !confirmed(yes, "Remove it?", context)? {
+    if (runs || has_state) && !confirmed(yes, "Remove it?", context.out)? {
         out.print_message("Nothing was changed.");
         return Ok(Exit::Success);
     }

@@ -2,7 +2,8 @@
 
 use super::{Node, get, publish::url};
 use crate::{
-    commands::trust,
+    diagnosis::trust,
+    lookup::service_lookup,
     terminal::out::{self, Out},
 };
 use api::{
@@ -12,7 +13,7 @@ use api::{
         list::{GetServiceTrust, ListServices},
     },
 };
-use client::{exit::Exit, failure::Failure, machine, service, text};
+use client::{exit::Exit, failure::Failure, machine, text};
 use objects::Cid;
 use protocol::{
     Time,
@@ -69,29 +70,8 @@ fn state_of(service: &ServiceInfo) -> String {
     }
 }
 
-/// A service that runs under this name, or else one that was packed and has this CID or name.
-pub(in crate::commands) async fn find(
-    node: &Node,
-    name: &str,
-) -> Result<(Cid, Service, Option<ServiceInfo>), Failure> {
-    let missing = match get(node, name).await {
-        Ok(info) => {
-            return Ok((info.program, service::read(&**node, info.program).await?, Some(info)));
-        }
-        Err(failure) => failure,
-    };
-    match service::find(&**node, &name.parse().map_err(|_| missing.clone())?).await {
-        Ok((cid, service)) => Ok((cid, service, None)),
-        Err(failure) => Err(if name.contains(['/', '@']) || name.parse::<Cid>().is_ok() {
-            failure
-        } else {
-            missing
-        }),
-    }
-}
-
 pub(super) async fn run(args: Args, node: &Node, out: Out) -> Result<Exit, Failure> {
-    let (cid, service, info) = find(node, &args.name).await?;
+    let (cid, service, info) = service_lookup::find(node, &args.name).await?;
     let owners = trust::get_if_supported(&**node).await?;
     let reputation = match owners {
         Some(_) => Some(call(&**node, GetServiceTrust { cid }).await?),

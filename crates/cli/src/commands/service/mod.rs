@@ -10,22 +10,17 @@ mod publish;
 mod run;
 mod transfer;
 
-pub(super) use publish::listen_address;
-
-use crate::{context::Context, local_node::connect};
-use api::{
-    Client, ServiceChange, ServiceInfo,
-    request::{
-        call,
-        list::{ChangeService, GetService},
-    },
+use crate::{
+    context::Context,
+    local_node::connect,
+    lookup::service_lookup::{Node, get},
 };
-use client::{connect::Tcp, exit::Exit, failure::Failure};
+use api::{
+    ServiceChange, ServiceInfo,
+    request::{call, list::ChangeService},
+};
+use client::{exit::Exit, failure::Failure};
 use std::sync::Arc;
-
-pub(super) use describe::find;
-
-pub(super) type Node = Arc<Client<Tcp>>;
 
 const AFTER: &str = "\
 Examples:
@@ -96,11 +91,6 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Import(args) => transfer::import(args, node, context.out).await,
         Command::Export(args) => transfer::export(args, node, context.out).await,
     }
-}
-
-async fn get(node: &Node, name: &str) -> Result<ServiceInfo, Failure> {
-    protocol::service::check_name(name).map_err(|error| Failure::usage(error.to_string()))?;
-    Ok(call(&**node, GetService { service: name.into() }).await?)
 }
 
 async fn change(node: &Node, name: &str, change: ServiceChange) -> Result<ServiceInfo, Failure> {

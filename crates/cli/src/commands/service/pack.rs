@@ -1,7 +1,10 @@
 //! `polity service pack`
 
-use super::{super::install, Node};
-use crate::{context::Context, ordering::job_plan::open_program, terminal::out::Out};
+use super::Node;
+use crate::{
+    context::Context, installing::interpreters, ordering::job_plan::open_program,
+    terminal::out::Out,
+};
 use api::{
     MaintenanceTask, PinMode,
     request::{call, list::SetName},
@@ -77,7 +80,7 @@ pub(super) async fn keep(node: &Node, cid: Cid, name: Option<String>) -> Result<
 
 async fn pack(path: &Path, node: &Node, context: &Context<'_>) -> Result<Packed, Failure> {
     let open = |path: &Path| {
-        install::offer(path, context).and_then(|_| open_program(path, context.launch))
+        interpreters::offer(path, context).and_then(|_| open_program(path, context.launch))
     };
     let packed = Packer { node: node.clone(), open: &open }.pack(path).await?;
     print_notes(&packed, context.out);

@@ -5,14 +5,13 @@ use crate::{
     context::Context,
     terminal::{interruption::Interruption, out::Out},
 };
-use api::{NodeApi, ServiceChange, ServiceInfo};
+use api::{ServiceChange, ServiceInfo};
 use client::{exit::Exit, failure::Failure, text, whole_file};
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::stream::FuturesUnordered;
 use protocol::service::Listener;
 use serde_json::json;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
-use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// Open connections of `open`. Further ones wait.
 const CONNECTIONS: usize = 128;
@@ -76,13 +75,6 @@ pub(in crate::commands) struct Args {
     /// Close all addresses of the service
     #[arg(long, conflicts_with_all = ["listen", "slot", "plain", "licensed"])]
     remove: bool,
-}
-
-pub(in crate::commands) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
-    let whole = text
-        .strip_prefix(':')
-        .map_or(text.replace("localhost:", "127.0.0.1:"), |port| format!("0.0.0.0:{port}"));
-    whole.parse().map_err(|_| "write it as :8443 or 127.0.0.1:8080")
 }
 
 /// An address as a browser takes it, if the slot speaks HTTP.

@@ -1,7 +1,7 @@
 //! `polity service import` and `polity service export`
 
-use super::{Node, describe, get, pack};
-use crate::terminal::out::Out;
+use super::{Node, get, pack};
+use crate::{lookup::service_lookup, terminal::out::Out};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -140,7 +140,7 @@ pub(super) async fn export(
 async fn export_file(name: &str, path: &Path, node: &Node) -> Result<(), Failure> {
     let format = format_of(path)?;
     let failed = |error| Failure::file(path, &error);
-    let (_, service, _) = describe::find(node, name).await?;
+    let (_, service, _) = service_lookup::find(node, name).await?;
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o666);
     let mut file = tempfile::Builder::new()
         .permissions(mode)

@@ -1,12 +1,11 @@
 //! `polity snapshot describe`
 
 use super::{
-    super::name::metadata_fields,
     node,
     options::{KeyOptions, NodeOption, open},
     record,
 };
-use crate::{context::Context, terminal::out};
+use crate::{content::names::metadata_fields, context::Context, terminal::out};
 use api::EntryInfo;
 use client::{exit::Exit, failure::Failure, text};
 use data_encoding::HEXLOWER;

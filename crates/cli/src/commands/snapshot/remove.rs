@@ -1,7 +1,7 @@
 //! `polity snapshot remove` and `polity snapshot prune`
 
-use super::{super::name, node, options::NodeOption};
-use crate::context::Context;
+use super::{node, options::NodeOption};
+use crate::{content::names, context::Context};
 use api::EntryInfo;
 use client::{exit::Exit, failure::Failure, text};
 use snapshot::{
@@ -84,7 +84,7 @@ pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Ex
         }
         (false, _) => history,
     };
-    let exit = name::remove(gone.iter().map(EntryInfo::full_name).collect(), context).await?;
+    let exit = names::remove(gone.iter().map(EntryInfo::full_name).collect(), context).await?;
     for entry in &gone {
         snapshot::record::remove(&node, entry).await?;
     }

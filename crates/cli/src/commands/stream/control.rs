@@ -77,7 +77,7 @@ pub(super) async fn remove_if_confirmed(
              sinks wrote stays."
         ));
     }
-    if !confirmed(yes, "Remove it?", context)? {
+    if !confirmed(yes, "Remove it?", context.out)? {
         context.out.print_message("Nothing was changed.");
         return Ok(false);
     }

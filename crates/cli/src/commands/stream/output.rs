@@ -1,7 +1,7 @@
 //! Prints the lines of streams. A reader that is slow delays only the stream, not the whole
 //! command.
 
-use crate::terminal::out::Out;
+use crate::terminal::{out::Out, pipes::write_in_thread};
 use api::{CsvError, CsvTable, NodeApi, StreamLines, StreamPage, request::list::ReadStream};
 use client::{
     exit::Exit,
@@ -10,16 +10,8 @@ use client::{
     text,
 };
 use protocol::flow::SinkSpec;
-use rustix::{
-    event::{PollFd, PollFlags, poll},
-    io::Errno,
-};
 use serde_json::json;
-use std::{
-    io::{self, Write},
-    thread,
-};
-use tokio::sync::oneshot;
+use std::io;
 
 /// Prints pages of one stream on stdout.
 pub(super) struct LinePrinter {
@@ -140,39 +132,4 @@ pub(super) async fn drain<N: NodeApi>(
 pub(super) async fn print_on_stderr(lines: &str) {
     // Stderr may be closed; then the text is lost on purpose.
     let _ = write_in_thread(io::stderr(), text::escape_controls(lines).into_owned()).await;
-}
-
-/// Returns when the reader of stdout has gone, as `head` does, even if nothing is written
-/// meanwhile.
-pub(in crate::commands) async fn stdout_closed() {
-    let wait = || {
-        let stdout = io::stdout();
-        // Without any flag, `poll` reports only errors and hang-ups.
-        let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
-        loop {
-            match poll(&mut polled, None) {
-                Err(Errno::INTR) => {}
-                ended => return Ok(ended.map(drop)?),
-            }
-        }
-    };
-    if in_thread(wait).await.is_err() {
-        // The next write finds out.
-        std::future::pending().await
-    }
-}
-
-async fn write_in_thread(mut to: impl Write + Send + 'static, text: String) -> io::Result<()> {
-    if text.is_empty() {
-        return Ok(());
-    }
-    in_thread(move || to.write_all(text.as_bytes()).and_then(|()| to.flush())).await
-}
-
-/// Runs a call that may block forever. The runtime would wait for a thread of its own when the
-/// command ends, but this one ends with the process.
-async fn in_thread(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
-    let (sender, result) = oneshot::channel();
-    thread::Builder::new().name("output".into()).spawn(move || sender.send(call()))?;
-    result.await.map_err(io::Error::other)?
 }

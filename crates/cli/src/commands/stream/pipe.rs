@@ -11,7 +11,7 @@ use crate::{
     diagnosis::flow_summary,
     local_node::connect,
     ordering::job::limit_options,
-    terminal::{interruption::Interruption, out::Out},
+    terminal::{interruption::Interruption, out::Out, pipes::stdout_closed},
 };
 use api::{
     Client, Code, StreamPage,
@@ -245,7 +245,7 @@ async fn serve(
     }
     }
             closed = print => closed?,
-            () = output::stdout_closed() => {}
+            () = stdout_closed() => {}
         }
     if dead_lines.get() == 0 {
         return Ok(Exit::Success);

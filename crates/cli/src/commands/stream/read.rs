@@ -1,11 +1,11 @@
 //! `polity stream read`: prints the lines of a stream.
 
 use super::{
-    output::{self, LinePrinter},
+    output::LinePrinter,
     select::{self, StreamArgs},
     watch,
 };
-use crate::{context::Context, diagnosis::flow_summary};
+use crate::{context::Context, diagnosis::flow_summary, terminal::pipes::stdout_closed};
 use api::{ApiError, request::list::ReadStream};
 use client::{
     exit::Exit,
@@ -96,6 +96,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     tokio::select! {
         ended = print => ended,
-        () = output::stdout_closed() => Ok(Exit::Success),
+        () = stdout_closed() => Ok(Exit::Success),
     }
 }

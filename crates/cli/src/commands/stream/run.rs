@@ -7,8 +7,10 @@ use super::{
     watch::{FlowDisplay, Progress},
 };
 use crate::{
-    context::Context, diagnosis::flow_summary, local_node::connect,
-    terminal::interruption::Interruption,
+    context::Context,
+    diagnosis::flow_summary,
+    local_node::connect,
+    terminal::{interruption::Interruption, pipes::stdout_closed},
 };
 use api::{Client, FlowInfo, FlowState};
 use client::{
@@ -23,7 +25,7 @@ use protocol::flow::{FlowSpec, SinkAddress};
 use serde_json::json;
 use std::{
     future::pending,
-    io::{self, BufRead, IsTerminal},
+    io::{self, IsTerminal},
     path::{Path, PathBuf},
 };
 
@@ -274,7 +276,7 @@ async fn watch(
         let print = async |page| printer.print(page).await;
         let is_read = tokio::select! {
             ended = output::drain(&flow, sink, &info.spec.sinks[sink], after, print) => ended?,
-            () = output::stdout_closed() => false,
+            () = stdout_closed() => false,
         };
         if is_read { pending().await } else { Ok::<_, Failure>(()) }
     };

@@ -1,8 +1,8 @@
 //! What `run` and `pipe` do before a flow works: they read its code, and send it to the node.
 
-use super::super::install;
 use crate::{
     context::Context,
+    installing::interpreters,
     ordering::{job_plan::open_program, scheduling_options},
 };
 use api::{
@@ -23,7 +23,7 @@ pub(super) fn open(
     path: &Path,
     context: &Context<'_>,
 ) -> Result<(Program, Option<Script>), Failure> {
-    install::offer(path, context)?;
+    interpreters::offer(path, context)?;
     open_program(path, context.launch)
 }
 

@@ -2,10 +2,10 @@
 
 use super::super::{
     job::list as jobs,
-    ledger::{block, disputes, evidence, sanctions},
+    ledger::{block, disputes, evidence},
     node::list as nodes,
 };
-use crate::commands::tests::values;
+use crate::{commands::tests::values, diagnosis::sanctions};
 use api::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, FinalBlock, JobState, JobSummary,
     LostRight, NodeInfo, SanctionInfo,

@@ -4,6 +4,7 @@ use super::{
     super::found,
     world::{FakeLaunch, World, run_polity},
 };
+use crate::membership::founding_advice::ADVICE;
 use api::FoundingLine;
 use client::{
     data::{self, DataDir},
@@ -166,7 +167,7 @@ fn the_whole_output_of_key_show_is_accepted() {
     let line = founding_line(dir.path(), "lab");
     let data = DataDir::at(dir.path());
     let (owner, node) = (data.owner_key().unwrap().unwrap(), data.node_key().unwrap().unwrap());
-    let advice = [super::super::key::ADVICE[0], "$ polity key show --listen 4870"].join("\n");
+    let advice = [ADVICE[0], "$ polity key show --listen 4870"].join("\n");
     let shown = format!(
         "owner       {}\nnode        {}\nname        lab\nreached at  /ip4/192.0.2.1/udp/4870/quic-v1\n\
          \x20           /ip4/192.0.2.1/tcp/4870\n",

@@ -7,7 +7,9 @@ mod plain;
 mod tests;
 mod view;
 
-use crate::{context::Context, local_node::connect, options::simulate::SimulateOptions};
+use crate::{
+    context::Context, diagnosis::trust, local_node::connect, options::simulate::SimulateOptions,
+};
 use api::{Code, NodeApi};
 use client::{exit::Exit, failure::Failure, flow::list_if_supported};
 use facts::Facts;
@@ -91,7 +93,7 @@ async fn query(node: &dyn NodeApi) -> Result<facts::Answer, Failure> {
     let all = try_join5(node.status(), node.nodes(), jobs, node.cluster(), flows).await?;
     let (status, nodes, (mut jobs, unknown), cluster, flows) = all;
     jobs.extend(client::fleet::open_jobs(node).await?);
-    let trust = super::trust::get_if_supported(node).await?.unwrap_or_default();
+    let trust = trust::get_if_supported(node).await?.unwrap_or_default();
     Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows, trust })
 }
 

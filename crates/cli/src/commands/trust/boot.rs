@@ -114,7 +114,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Pin { node, pcrs, yes } => {
             let node = names.find_node(&node, &nodes)?;
             let values = choose_values(&api, node, pcrs, context).await?;
-            if confirmed(yes, "Pin these values?", context)? {
+            if confirmed(yes, "Pin these values?", context.out)? {
                 let info = call(&api, PinBoot { node, values }).await?;
                 report(&info, std::slice::from_ref(&info), &names, context)?;
             }

@@ -1,7 +1,7 @@
 //! `polity trust set`, `block` and `unblock`
 
 use super::{load, print_warnings, subject};
-use crate::context::Context;
+use crate::{context::Context, diagnosis::trust};
 use api::{
     NodeApi, TrustChange, TrustInfo,
     request::{call, list::ChangeTrust},
@@ -65,7 +65,7 @@ pub(super) async fn block(args: BlockArgs, context: &Context<'_>) -> Result<Exit
     let owner = subject::find_owner(&info, &args.owner)?;
     let change = TrustChange::Block { owner, for_ms: args.duration.map(text::as_ms) };
     let info = call(&*node, ChangeTrust { change }).await?;
-    let name = subject::owner_name(&info, &owner);
+    let name = trust::owner_name(&info, &owner);
     let how_long = args
         .duration
         .map_or("until you unblock it".into(), |it| format!("for {}", text::duration_arg(it)));
@@ -82,8 +82,8 @@ pub(super) async fn unblock(args: UnblockArgs, context: &Context<'_>) -> Result<
     let owner = subject::find_owner(&info, &args.owner)?;
     let info = call(&*node, ChangeTrust { change: TrustChange::Unblock { owner } }).await?;
     let status = info.owner(&owner).map(|it| it.status.clone()).unwrap_or_default();
-    let name = subject::owner_name(&info, &owner);
-    let mut message = format!("{name} is {} now: {}.", status.level, super::reason(&status));
+    let name = trust::owner_name(&info, &owner);
+    let mut message = format!("{name} is {} now: {}.", status.level, trust::reason(&status));
     let nodes = node.nodes().await?;
     if let Some(until) = nodes.iter().filter(|it| it.owner == owner).find_map(|it| it.barred_until)
     {

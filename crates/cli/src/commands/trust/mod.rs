@@ -5,14 +5,14 @@ mod change;
 mod report;
 mod subject;
 
-pub(super) use report::{reason, service_reputation};
-
-use super::service::Node;
-use crate::{context::Context, local_node::connect};
+use crate::{
+    context::Context, diagnosis::trust::service_reputation, local_node::connect,
+    lookup::service_lookup::Node,
+};
 use api::{
-    ApiError, Code, NodeApi, TrustInfo,
+    NodeApi, TrustInfo,
     request::{
-        RequestHandler, call,
+        call,
         list::{GetOwnerTrust, GetServiceTrust, GetTrust},
     },
 };
@@ -68,20 +68,6 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Block(args) => change::block(args, context).await,
         Command::Unblock(args) => change::unblock(args, context).await,
         Command::Boot(command) => boot::run(command, context).await,
-    }
-}
-
-/// `None` from a node that judges nobody: it has an earlier version, or is not admitted.
-pub(super) async fn get_if_supported(
-    node: &(impl RequestHandler + ?Sized),
-) -> Result<Option<TrustInfo>, ApiError> {
-    match call(node, GetTrust {}).await {
-        Err(error)
-            if matches!(error.code, Code::NotFound | Code::Unsupported | Code::NotAdmitted) =>
-        {
-            Ok(None)
-        }
-        info => info.map(Some),
     }
 }
 

@@ -1,14 +1,17 @@
 //! The texts of `polity trust list` and `polity trust describe`.
 
-use super::subject::{self, owner_name};
-use crate::terminal::out;
+use super::subject;
+use crate::{
+    diagnosis::trust::{owner_name, reason, source},
+    terminal::out,
+};
 use api::{OwnerTrust, TrustInfo, evidence_id};
 use client::text;
 use protocol::{
     Finding,
     trust::{
-        Behaviour, Incident, LevelChange, LevelReason, LevelStatus, NodeAssessment,
-        OwnerAssessment, Reputation, Subject, Suspicion, WorkCount,
+        Behaviour, Incident, LevelChange, LevelReason, NodeAssessment, OwnerAssessment, Subject,
+        Suspicion, WorkCount,
     },
 };
 
@@ -59,26 +62,8 @@ pub(super) fn describe(info: &TrustInfo, owner: &OwnerAssessment) -> String {
         + &section(&["SINCE", "LEVEL", "WHY"], owner.history.iter().map(step))
 }
 
-pub(in crate::commands) fn service_reputation(info: &TrustInfo, reputation: &Reputation) -> String {
-    format!("{} of 3: {}", reputation.trust, source(info, reputation, "according to", ", "))
-}
-
-pub(in crate::commands) fn reason(status: &LevelStatus) -> String {
-    let until = status.until.map(|until| format!(", until {}", text::format_time(until)));
-    format!("{}{}", status.reason, until.unwrap_or_default())
-}
-
 fn source_for(info: &TrustInfo, owner: &OwnerTrust) -> String {
     if owner.is_own { "you".into() } else { source(info, &owner.reputation, "through", ", then ") }
-}
-
-fn source(info: &TrustInfo, reputation: &Reputation, lead: &str, separator: &str) -> String {
-    let names: Vec<_> = reputation.through.iter().map(|it| owner_name(info, it)).collect();
-    match reputation.own {
-        Some(_) => "your own opinion".into(),
-        None if !names.is_empty() => format!("{lead} {}", names.join(separator)),
-        None => "no opinion that counts".into(),
-    }
 }
 
 fn part_rows(part: &Suspicion) -> Vec<Vec<String>> {

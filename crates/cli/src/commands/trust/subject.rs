@@ -1,11 +1,12 @@
 //! Finds the owner, node or service that a user means, and names owners in output.
 
-use super::super::service::{self, Node};
 use crate::{
+    diagnosis::trust::owner_name,
     lookup::{
         device_names::DeviceNames,
         id_lookup::{NODES, find_id},
         owner_lookup,
+        service_lookup::{self, Node},
     },
     terminal::pasted,
 };
@@ -26,7 +27,7 @@ pub(super) async fn find(node: &Node, info: &TrustInfo, text: &str) -> Result<Su
     found.extend(find_id(text, &NODES, keys.clone()).ok().map(Subject::Node));
     if text.parse::<PublicKey>().is_err() {
         found.extend(keys.filter(|key| names.get(key) == Some(text)).map(Subject::Node));
-        match service::find(node, text).await {
+        match service_lookup::find(node, text).await {
             Ok((cid, ..)) if cid.to_string() == text => return Ok(Subject::Service(cid)),
             Ok((cid, ..)) => found.extend([Subject::Service(cid)]),
             Err(failure) if text.parse::<objects::Cid>().is_ok() => return Err(failure),
@@ -66,15 +67,6 @@ fn only<T: Ord>(
         Failure::usage(format!("no {kind} is called '{text}'"))
             .next("see the names and keys with: polity trust list")
     })
-}
-
-/// The name of an owner, with the end of its key if another owner has that name too.
-pub(super) fn owner_name(info: &TrustInfo, owner: &PublicKey) -> String {
-    let name = info.owner(owner).map_or("", |it| &it.name);
-    match info.owners.iter().filter(|it| it.name == name).count() {
-        1 => text::escape(name).into_owned(),
-        _ => format!("{} …{}", text::escape(name), owner.short()).trim_start().into(),
-    }
 }
 
 pub(super) fn name(info: &TrustInfo, subject: &Subject) -> String {

@@ -1,7 +1,6 @@
 //! `polity validator expel`: votes to expel an owner from the network.
 
-use super::super::vouch::find_owner;
-use crate::{context::Context, terminal::confirm::confirmed};
+use crate::{context::Context, lookup::owner_lookup, terminal::confirm::confirmed};
 use api::{
     ExpulsionInfo, NamedOwner, NodeApi,
     request::{call, list::ExpelOwner},
@@ -35,13 +34,13 @@ pub(super) async fn run(
     quorum: u32,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let owner = find_owner(node, &args.owner).await?;
+    let owner = owner_lookup::find_on(node, &args.owner).await?;
     let mut info = call(node, ExpelOwner { owner, dry_run: true }).await?;
     if !info.expelled {
         let owners = [&info.owner].into_iter().chain(&info.dependants);
         let names = owners.map(name).collect::<Vec<_>>().join("\n  ");
         context.out.print_message(format!("You vote to expel, permanently:\n  {names}"));
-        if !confirmed(args.yes, "Cast this vote?", context)? {
+        if !confirmed(args.yes, "Cast this vote?", context.out)? {
             return Ok(Exit::Success);
         }
         info = call(node, ExpelOwner { owner, dry_run: false }).await?;

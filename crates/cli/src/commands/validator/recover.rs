@@ -71,7 +71,7 @@ pub(super) async fn run(
         confirmed(
             args.yes,
             "This cannot be undone. Are the lost validators gone for good?",
-            context,
+            context.out,
         )
     };
     let agreed = if let Some(text) = &args.id {

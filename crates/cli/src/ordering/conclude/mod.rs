@@ -14,11 +14,12 @@ pub(crate) use run_context::RunContext;
 
 use super::job::{cost, progress_display::ProgressDisplay};
 use crate::{
+    membership::guest_usage,
     terminal::{
         advice::{ON_ANOTHER_MACHINE, command_line, path_arg},
         out::{self, Out, Tone},
     },
-    verifying::rerun_files,
+    verifying::{rerun_files, witnesses},
 };
 use api::NodeApi;
 use client::{
@@ -149,7 +150,7 @@ pub(crate) async fn conclude<N: NodeApi>(
         out.print_message(shows);
     }
     if run.data.guest_grant()?.is_some() {
-        crate::commands::network::print_usage(node, out).await;
+        guest_usage::print_usage(node, out).await;
     }
     let (collected, all_there) = joined_outputs::join(&conclusion.followed_result, &run, out)?;
     if !all_there && conclusion.exit == Exit::Success {
@@ -182,7 +183,7 @@ async fn ask_witnesses(
         return None;
     }
     options.budget = options.budget.map(|budget| cost::remainder(budget, &conclusion.usage));
-    let asked = crate::commands::witness::ask(run.results.dir(), options, run.data, out).await;
+    let asked = witnesses::ask(run.results.dir(), options, run.data, out).await;
     conclusion.exit = asked.as_ref().map_or_else(|failure| failure.exit, |summary| summary.exit);
     asked.inspect_err(|failure| out.fail(failure)).ok()
 }

@@ -4,7 +4,7 @@ mod executors;
 mod tasks;
 
 use crate::{
-    commands::model::manifest_name, context::Context, fleet, local_node::connect,
+    content::names::manifest_name, context::Context, fleet, local_node::connect,
     ordering::job::select, terminal::out,
 };
 use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, Status, TaskDetail};

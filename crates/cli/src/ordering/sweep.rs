@@ -1,0 +1,62 @@
+//! Plans and orders the job that the options of `polity run` describe.
+
+use super::{
+    job::{origin::Origin, program_names},
+    job_plan::{open_program, plan_of, stem},
+    order_job::{OrderRequest, order},
+    run_options::{RunFlags, RunOptions},
+};
+use crate::{local_node::launch::Launch, terminal::out::Out};
+use client::{
+    data::DataDir,
+    exit::Exit,
+    failure::Failure,
+    job::{
+        interpreter::{Interpreter, is_published},
+        order::Plan,
+    },
+    run::Reuse,
+};
+use std::path::Path;
+
+/// Checks everything that needs no node, and builds the plan.
+pub(crate) fn check(options: &RunOptions, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
+    let (program, script) = open_program(&options.program, launch)?;
+    let plan = plan_of(options, program, script, out)?;
+    let has_public_program = is_published(plan.program);
+    if options.private { plan.into_private(has_public_program) } else { Ok(plan) }
+}
+
+/// Orders the tasks without known results, and waits for all results.
+pub(crate) async fn order_and_wait(
+    options: RunOptions,
+    flags: &RunFlags,
+    plan: Plan,
+    data: &DataDir,
+    out: Out,
+) -> Result<Exit, Failure> {
+    let RunOptions { program, tasks, execution, result_options, .. } = options;
+
+    let origin = Origin {
+        script_dir: program.parent().unwrap_or(Path::new("")).into(),
+        has_requirements: tasks.requirements.is_some(),
+        drops_file_name: Interpreter::of(&program).is_some()
+            && !tasks.each.is_empty()
+            && Origin::omit_file_name(&tasks.args.0),
+    };
+    let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
+    let name_base = stem(&program);
+    let program_name = program_names::request_for(&program, &plan);
+    let request = OrderRequest {
+        plan,
+        execution,
+        old_verification: false,
+        result_options,
+        origin,
+        name_base,
+        program_name,
+        reuse,
+        dry_run: flags.dry_run,
+    };
+    order(request, data, out).await
+}
