@@ -1,4 +1,4 @@
-//! The file `service.toml`, which `docs/guides/services.md` describes.
+//! The file `service.toml`, which `docs/reference/service-file.md` describes.
 
 use crate::{failure::Failure, text, text_file};
 use protocol::{

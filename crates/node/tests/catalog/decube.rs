@@ -1,5 +1,5 @@
-//! The routes of the DeCube paper: their proofs hold, and bad input gets its status. `docs/reference/decube.md`,
-//! which a test follows, has the good requests.
+//! The routes of the DeCube paper: their proofs hold, and bad input gets its status.
+//! `docs/dev/conformance/decube.md`, which a test follows, has the good requests.
 
 use crate::{
     storage::TestNetwork,

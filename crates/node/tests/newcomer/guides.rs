@@ -71,7 +71,7 @@ fn the_page_on_services_works() {
 
 #[test]
 fn the_api_of_the_decube_paper_works_from_top_to_bottom() {
-    Newcomer::new().follow("docs/reference/decube.md");
+    Newcomer::new().follow("docs/dev/conformance/decube.md");
 }
 
 #[test]

@@ -32,8 +32,9 @@ fn the_pages_on_programs_and_kernels_work() {
 #[test]
 fn the_pages_on_flows_work() {
     let user = Newcomer::new();
-    for page in ["streams", "stages", "flow-file", "connectors"] {
-        user.follow(&format!("docs/{page}.md"));
+    user.follow("docs/guides/streams.md");
+    for page in ["stages", "flow-file", "connectors"] {
+        user.follow(&format!("docs/reference/{page}.md"));
     }
 }
 

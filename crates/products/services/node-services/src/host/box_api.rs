@@ -1,5 +1,5 @@
 //! Serves what a box opens: requests to the node's API, and connections to relatives, peers and hosts.
-//! `docs/guides/services.md` describes them.
+//! `docs/reference/services.md` describes them.
 
 use super::{
     box_config::Setup,
