@@ -54,7 +54,7 @@ pub(super) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct ExportReport {
     root: LinkCid,
     blocks: u64,
     bytes: u64,
@@ -65,7 +65,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let located = args.place.locate(&*node).await?;
     let mut prefetcher = Prefetcher::new(node);
     let FoundContent { link: root, content } = located.place.resolve(&mut prefetcher).await?;
-    let mut sink = Sink::open(&args.output)?;
+    let mut sink = CarSink::open(&args.output)?;
     let bar = Bar::new(context.out, None);
     let limits = DagLimits { blocks: BLOCKS, bytes: u64::MAX, depth: DEPTH };
     let mut walker = DagWalker::new(content.cid, limits).with_root_link(&root);
@@ -84,7 +84,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let is_file = sink.finish(&args.output)?;
     let time = bar.close();
-    let report = Report { root, blocks: walker.blocks(), bytes: walker.bytes() };
+    let report = ExportReport { root, blocks: walker.blocks(), bytes: walker.bytes() };
     let blocks = text::plural(report.blocks as usize, "block");
     context.out.print_message(format!("{blocks}, {}", rate(report.bytes, time)));
     if is_file {
@@ -94,12 +94,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// The output: a file that gets its final name when it is complete, or stdout.
-enum Sink {
+enum CarSink {
     File { file: BufWriter<File>, part: PathBuf },
     Stdout(std::io::Stdout),
 }
 
-impl Sink {
+impl CarSink {
     fn open(path: &Path) -> Result<Self, Failure> {
         if path == Path::new("-") {
             return Ok(Self::Stdout(std::io::stdout()));

@@ -3,7 +3,7 @@
 use crate::{
     content::{
         bar::{Bar, rate},
-        sources::Sources,
+        sources::IpfsSources,
     },
     context::Context,
     local_node::connect,
@@ -55,11 +55,11 @@ pub(super) struct Args {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    from: Sources,
+    from: IpfsSources,
 }
 
 #[derive(Serialize)]
-struct Report {
+struct GetReport {
     cid: LinkCid,
     path: String,
     files: u64,
@@ -103,7 +103,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let restore = Restore::new(&mut prefetcher, &bar, &target, args.force);
     let written = restore.run(found.cid, found.bytes).await?;
     let time = bar.close();
-    let report = Report {
+    let report = GetReport {
         cid: link,
         path: path.to_string_lossy().into_owned(),
         files: written.files,

@@ -48,7 +48,7 @@ pub(super) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct ImportReport {
     roots: Vec<Cid>,
     blocks: u64,
     bytes: u64,
@@ -58,7 +58,7 @@ struct Report {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let source = Source::open(&args.file)?;
+    let source = CarSource::open(&args.file)?;
     let node = Arc::new(connect::node(&context.data()?)?);
     let bar = Arc::new(Bar::new(context.out, source.bytes));
     let read_bar = bar.clone();
@@ -77,7 +77,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             .out
             .print_message("the file names no root, so the node may delete its content later");
     }
-    let report = Report {
+    let report = ImportReport {
         pinned: !args.no_pin && !roots.is_empty(),
         roots,
         blocks: sent.blocks,
@@ -98,13 +98,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// The CAR file, or stdin.
-struct Source {
+struct CarSource {
     stream: Box<dyn Read + Send>,
     path: PathBuf,
     bytes: Option<u64>,
 }
 
-impl Source {
+impl CarSource {
     fn open(path: &Path) -> Result<Self, Failure> {
         if path == Path::new("-") {
             let stream = Box::new(std::io::stdin());

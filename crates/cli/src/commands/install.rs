@@ -45,7 +45,7 @@ pub(super) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct InstallReport {
     path: PathBuf,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     if args.from.is_some() {
         return Err(Failure::usage("--from is only for models").next("leave it out"));
     }
-    let report = Report { path: interpreters::install(&args.language, context)? };
+    let report = InstallReport { path: interpreters::install(&args.language, context)? };
     context.out.data(&report, || text::path(&report.path))?;
     Ok(Exit::Success)
 }

@@ -28,7 +28,7 @@ pub(super) struct Args {
     dir: Option<PathBuf>,
 }
 
-struct Page {
+struct ManPage {
     /// The file name, for instance `polity-job-list.1`.
     name: String,
     /// The content in roff.
@@ -80,7 +80,7 @@ fn visible(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|sub| !sub.is_hide_set())
 }
 
-fn pages() -> Result<Vec<Page>, Failure> {
+fn pages() -> Result<Vec<ManPage>, Failure> {
     let mut commands = vec![built()];
     let mut pages = Vec::new();
     while let Some(command) = commands.pop() {
@@ -91,7 +91,7 @@ fn pages() -> Result<Vec<Page>, Failure> {
     Ok(pages)
 }
 
-fn page(command: Command) -> Result<Page, Failure> {
+fn page(command: Command) -> Result<ManPage, Failure> {
     let sections = sections(&command);
     let subcommands = visible(&command).next().is_some();
     let man = Man::new(command)
@@ -111,7 +111,7 @@ fn page(command: Command) -> Result<Page, Failure> {
     })();
     written.map_err(Failure::internal)?;
     let text = String::from_utf8(bytes).map_err(Failure::internal)?;
-    Ok(Page { name: man.get_filename(), text })
+    Ok(ManPage { name: man.get_filename(), text })
 }
 
 /// Turns the help text below the options into sections. A line that ends in a colon is a heading
@@ -180,7 +180,7 @@ mod tests {
         for name in ["polity.1", "polity-run.1", "polity-job-explain.1", "polity-man.1"] {
             assert!(pages.iter().any(|page| page.name == name), "{name}");
         }
-        for Page { name, text } in &pages {
+        for ManPage { name, text } in &pages {
             let title = name.strip_suffix(".1").unwrap();
             assert!(text.contains(&format!(".TH {title} 1 ")), "{name}");
             assert!(text.contains(&format!("{} \\- ", title.replace('-', "\\-"))), "{name}");

@@ -1,7 +1,7 @@
 //! `polity pin` and `polity unpin`: keeps content in a node's store, or stops keeping it.
 
 use crate::{
-    content::{maintenance, sources::Sources},
+    content::{maintenance, sources::IpfsSources},
     context::Context,
     local_node::connect,
 };
@@ -39,7 +39,7 @@ pub(super) struct PinArgs {
     #[arg(long)]
     direct: bool,
     #[command(flatten)]
-    from: Sources,
+    from: IpfsSources,
 }
 
 const AFTER_UNPIN: &str = "\

@@ -76,7 +76,7 @@ pub(super) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct PutReport {
     root: Cid,
     bytes: u64,
     dag_bytes: u64,
@@ -87,7 +87,7 @@ struct Report {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let source = Source::open(&args)?;
+    let source = PutSource::open(&args)?;
     let bar = Arc::new(Bar::new(context.out, source.bytes()));
     if args.only_hash {
         let read_bar = bar.clone();
@@ -101,7 +101,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         let ContentRoot { cid, bytes, dag_bytes } = named;
         let (blocks, new_blocks, new_bytes) = (None, None, None);
         let pinned = false;
-        let report = Report { root: cid, bytes, dag_bytes, blocks, new_blocks, new_bytes, pinned };
+        let report =
+            PutReport { root: cid, bytes, dag_bytes, blocks, new_blocks, new_bytes, pinned };
         context.out.data(&report, || cid.to_string())?;
         return Ok(Exit::Success);
     }
@@ -131,7 +132,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         };
         maintenance::run_quietly(&*node, pin).await?;
     }
-    let report = Report {
+    let report = PutReport {
         root: cid,
         bytes,
         dag_bytes,
@@ -161,12 +162,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// The content to put: a tree of files, or stdin.
-enum Source {
+enum PutSource {
     Tree { tree: Tree, wrap: Option<String> },
     Stdin,
 }
 
-impl Source {
+impl PutSource {
     fn open(args: &Args) -> Result<Self, Failure> {
         if args.path == Path::new("-") {
             if args.wrap || args.preserve {

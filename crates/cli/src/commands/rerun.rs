@@ -6,7 +6,7 @@ use crate::{
     fleet::{self, WaveOptions, rerun::FollowUpOptions},
     local_node::connect,
     ordering::{
-        job::{limit_options, origin::Origin, select},
+        job::{limit_options, origin::RunOrigin, select},
         order_job::{OrderRequest, order},
         run_options::{ExecutionOptions, ResultOptions},
     },
@@ -154,7 +154,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         execution,
         old_verification,
         result_options,
-        origin: Origin::default(),
+        origin: RunOrigin::default(),
         name_base: "rerun".into(),
         program_name: None,
         reuse,

@@ -15,8 +15,10 @@ use crate::{
         run_options::{RunFlags, RunOptions},
         sweep,
     },
+    terminal::out::Out,
 };
 use client::{exit::Exit, failure::Failure, job::param_warnings, text};
+use protocol::TaskTable;
 
 /// `polity run`
 #[derive(Debug, clap::Args)]
@@ -99,59 +101,59 @@ Examples:
     )
 }
 
-pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let named = args.options.program.clone();
-    args.options = args.options.resolved()?;
-    if args.options.private {
-        let spreads = args.options.result_options.durability.is_some();
+pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let out = context.out;
+    let job_path = Some(args.options.program.clone()).filter(|path| job_file::is_job_file(path));
+    let mut options = args.options.resolved()?;
+    if options.private {
         private_job::refuse_with([
             ("--all-nodes", args.fleet.all_nodes),
-            ("--durability", spreads),
+            ("--durability", options.result_options.durability.is_some()),
         ])?;
     }
-    let mut typed = args.options.clone();
-    let dir = job_file::is_job_file(&named).then(|| job_file::dir_of(&named));
-    typed.tasks.names = named_files::replace_by_copies(&mut args.options, dir, context)?;
-    for name in typed.tasks.names.iter().filter(|_| args.options.private) {
-        context.out.print_message(format!(
+
+    // `--save` writes the names that the user typed, not the paths of their local copies.
+    let mut typed = options.clone();
+    let job_dir = job_path.as_deref().map(job_file::dir_of);
+    typed.tasks.names = named_files::replace_by_copies(&mut options, job_dir, context)?;
+    for name in typed.tasks.names.iter().filter(|_| options.private) {
+        out.print_message(format!(
             "{} is stored on the node and stays public, even with --private. Only local \
              files are private.",
             text::path(name)
         ));
     }
     if args.fleet.all_nodes {
-        return fleet::run::run(args.options, &args.fleet, &args.flags, context);
+        return fleet::run::run(options, &args.fleet, &args.flags, context);
     }
+
     args.fleet.waves.refuse_for_sweep()?;
-    if job_file::is_job_file(&named) {
-        collect::check_inputs_are_kept(&args.options.result_options.collect, [named.as_path()])?;
-    }
-    interpreters::offer(&args.options.program, context)?;
-    let plan = sweep::check(&args.options, context.launch, context.out)?;
+    collect::check_inputs_are_kept(&options.result_options.collect, job_path.as_deref())?;
+    interpreters::offer(&options.program, context)?;
+    let plan = sweep::check(&options, context.launch, out)?;
     if let Some(path) = &args.flags.save {
         typed.save(path)?;
-        context.out.print_message(format!("Saved the job file {}", text::path(path)));
+        out.print_message(format!("Saved the job file {}", text::path(path)));
     }
-    if context.out.json
-        && args.options.result_options.collect.iter().any(|one| one.file().is_none())
-    {
+    if out.json && options.result_options.collects_to_stdout() {
         return Err(Failure::usage("--collect - and --json both write to stdout"));
     }
-    args.options
-        .result_options
-        .collect
-        .iter()
-        .filter_map(Collect::ambiguity_warning)
-        .for_each(|ambiguity_warning| context.out.print_message(ambiguity_warning));
-    let tasks = &args.options.tasks;
-    let in_table = tasks.param_file.iter().flat_map(|_| param_warnings::of_table(&plan.table));
-    for warning in param_warnings::of_options(&tasks.param).into_iter().chain(in_table) {
-        context.out.print_message(warning);
+    print_warnings(&options, &plan.table, out);
+
+    block_on(sweep::order_and_wait(options, &args.flags, plan, &context.data()?, out))
+}
+
+/// Warns of options that are valid, but probably not what the user meant.
+fn print_warnings(options: &RunOptions, table: &TaskTable, out: Out) {
+    let of_collect = options.result_options.collect.iter().filter_map(Collect::ambiguity_warning);
+    let of_params = param_warnings::of_options(&options.tasks.param);
+    let of_table = options.tasks.param_file.iter().flat_map(|_| param_warnings::of_table(table));
+    for warning in of_collect.chain(of_params).chain(of_table) {
+        out.print_message(warning);
     }
-    for name in plan.table.unknown_placeholders() {
-        context.out.print_message(format!(
+    for name in table.unknown_placeholders() {
+        out.print_message(format!(
             "{{{name}}} in an argument stays as it is, because no parameter is named {name}"
         ));
     }
-    block_on(sweep::order_and_wait(args.options, &args.flags, plan, &context.data()?, context.out))
 }

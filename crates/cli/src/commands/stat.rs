@@ -34,7 +34,7 @@ pub(super) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct StatReport {
     cid: LinkCid,
     kind: ContentKind,
     codec: &'static str,
@@ -56,7 +56,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let mut prefetcher = Prefetcher::new(node);
     let FoundContent { link, content: found } = located.place.resolve(&mut prefetcher).await?;
     let links = objects::all_links(found.cid, &found.bytes).map_err(unreadable)?;
-    let mut report = Report {
+    let mut report = StatReport {
         hash: if link.inline().is_some() { "identity" } else { hash(found.cid.hash()) },
         cid: link,
         kind: ContentKind::of(found.node.as_ref()),
@@ -97,7 +97,7 @@ fn hash(hash: Hash) -> &'static str {
     }
 }
 
-fn report_text(report: &Report) -> String {
+fn report_text(report: &StatReport) -> String {
     let bytes =
         |bytes: u64| format!("{} ({} bytes)", text::format_size(bytes), text::format_number(bytes));
     let mut fields = vec![

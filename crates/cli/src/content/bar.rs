@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 /// What the bar counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unit {
+enum BarUnit {
     Bytes,
     Tasks,
 }
 
 /// A progress bar, invisible if stderr is not a terminal.
 pub(crate) struct Bar {
-    unit: Unit,
+    unit: BarUnit,
     bar: Option<ProgressBar>,
     started: Instant,
     out: Out,
@@ -23,15 +23,15 @@ pub(crate) struct Bar {
 impl Bar {
     /// A bar for `of_bytes` bytes, or for an unknown number of them.
     pub(crate) fn new(out: Out, of_bytes: Option<u64>) -> Self {
-        Self::of(Unit::Bytes, out, of_bytes)
+        Self::of(BarUnit::Bytes, out, of_bytes)
     }
 
     /// A bar for tasks whose number is not known yet.
     pub(crate) fn of_tasks(out: Out) -> Self {
-        Self::of(Unit::Tasks, out, None)
+        Self::of(BarUnit::Tasks, out, None)
     }
 
-    fn of(unit: Unit, out: Out, all: Option<u64>) -> Self {
+    fn of(unit: BarUnit, out: Out, all: Option<u64>) -> Self {
         let bar = out.terminal.then(|| {
             let target = ProgressDrawTarget::stderr_with_hz(10);
             let bar = ProgressBar::with_draw_target(all, target);
@@ -91,14 +91,14 @@ impl Observer for Bar {
     }
 }
 
-fn style(unit: Unit, is_bounded: bool) -> ProgressStyle {
+fn style(unit: BarUnit, is_bounded: bool) -> ProgressStyle {
     let template = match (unit, is_bounded) {
-        (Unit::Bytes, true) => {
+        (BarUnit::Bytes, true) => {
             "{elapsed:>4} {bar:20} {binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}"
         }
-        (Unit::Bytes, false) => "{elapsed:>4} {spinner} {binary_bytes}, {binary_bytes_per_sec}",
-        (Unit::Tasks, true) => "{elapsed:>4} {bar:20} {human_pos} of {human_len} tasks",
-        (Unit::Tasks, false) => "{elapsed:>4} {spinner}",
+        (BarUnit::Bytes, false) => "{elapsed:>4} {spinner} {binary_bytes}, {binary_bytes_per_sec}",
+        (BarUnit::Tasks, true) => "{elapsed:>4} {bar:20} {human_pos} of {human_len} tasks",
+        (BarUnit::Tasks, false) => "{elapsed:>4} {spinner}",
     };
     ProgressStyle::with_template(template).expect("the template is right")
 }
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn every_bar_has_a_style() {
-        for unit in [Unit::Bytes, Unit::Tasks] {
+        for unit in [BarUnit::Bytes, BarUnit::Tasks] {
             for is_bounded in [true, false] {
                 style(unit, is_bounded);
             }

@@ -8,13 +8,13 @@ use objects::{Cid, LinkCid, Resolved};
 
 /// The peers that the node asks first.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Sources {
+pub(crate) struct IpfsSources {
     /// Address of an IPFS peer to ask first; repeat the option for more
     #[arg(long = "from", value_name = "PEER")]
     pub(crate) peers: Vec<String>,
 }
 
-impl Sources {
+impl IpfsSources {
     /// Tells the node about the peers. Returns whether nothing needs to be fetched: the user named
     /// no peer, and the node has the root.
     pub(crate) async fn begin(&self, node: &impl NodeApi, root: &LinkCid) -> Result<bool, Failure> {

@@ -30,7 +30,7 @@ pub(crate) async fn run(
         wanted.extend(all);
     }
     let limit_bytes = info.status.order.payload.limits.output_bytes;
-    let printer = Printer { options, has_prefix: wanted.len() > 1, limit_bytes, context };
+    let printer = DeviceLogPrinter { options, has_prefix: wanted.len() > 1, limit_bytes, context };
     let (mut entries, mut exit) = (Vec::new(), Exit::Success);
     loop {
         let records =
@@ -65,14 +65,14 @@ pub(crate) async fn run(
     }
 }
 
-struct Printer<'a> {
+struct DeviceLogPrinter<'a> {
     options: LogOptions<'a>,
     has_prefix: bool,
     limit_bytes: u64,
     context: &'a Context<'a>,
 }
 
-impl Printer<'_> {
+impl DeviceLogPrinter<'_> {
     async fn can_read(&self, node: &impl NodeApi, record: &DeviceRecord) -> bool {
         for cid in record.stdout.into_iter().chain(record.stderr) {
             if fetch::to_memory(node, cid, self.limit_bytes).await.is_err() {

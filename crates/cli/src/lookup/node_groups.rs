@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes at a similar distance from this one, with the same kind of processor.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Group {
+pub(crate) struct NodeGroup {
     group: String,
     nodes: BTreeSet<PublicKey>,
     parties: BTreeSet<PublicKey>,
@@ -19,8 +19,8 @@ pub(crate) struct Group {
 }
 
 /// The groups, the nearest first. A node that is offline or has not described itself is in none.
-pub(crate) fn groups(nodes: &[NodeInfo]) -> Vec<Group> {
-    let mut groups: BTreeMap<_, Group> = BTreeMap::new();
+pub(crate) fn groups(nodes: &[NodeInfo]) -> Vec<NodeGroup> {
+    let mut groups: BTreeMap<_, NodeGroup> = BTreeMap::new();
     for node in nodes.iter().filter(|node| node.connected) {
         let (Some(profile), Some(rtt_ms)) = (&node.profile, node.rtt_ms) else { continue };
         let (order, distance) = match rtt_ms {
@@ -38,7 +38,7 @@ pub(crate) fn groups(nodes: &[NodeInfo]) -> Vec<Group> {
         group.cores += u64::from(profile.cores);
         group.max_rtt_ms = group.max_rtt_ms.max(rtt_ms);
     }
-    groups.into_iter().map(|((_, group), rest)| Group { group, ..rest }).collect()
+    groups.into_iter().map(|((_, group), rest)| NodeGroup { group, ..rest }).collect()
 }
 
 /// Says how many connected nodes are in no group yet.
@@ -53,7 +53,7 @@ pub(crate) fn unmeasured_note(nodes: &[NodeInfo]) -> Option<String> {
 /// The nodes of all groups whose names have the given parts, such as `local` or `local-gpu`.
 pub(crate) fn members(name: &str, nodes: &[NodeInfo]) -> Result<BTreeSet<PublicKey>, Failure> {
     let matches =
-        |group: &Group| name.split('-').all(|part| group.group.split('-').any(|it| it == part));
+        |group: &NodeGroup| name.split('-').all(|part| group.group.split('-').any(|it| it == part));
     let found: BTreeSet<_> =
         groups(nodes).into_iter().filter(matches).flat_map(|group| group.nodes).collect();
     if found.is_empty() {
@@ -70,8 +70,8 @@ pub(crate) fn members(name: &str, nodes: &[NodeInfo]) -> Result<BTreeSet<PublicK
     Ok(found)
 }
 
-pub(crate) fn table(groups: &[Group]) -> String {
-    let row = |group: &Group| {
+pub(crate) fn table(groups: &[NodeGroup]) -> String {
+    let row = |group: &NodeGroup| {
         vec![
             group.group.clone(),
             group.nodes.len().to_string(),

@@ -14,7 +14,7 @@ const ADDRESSES: usize = 8;
 
 /// From where an address can be reached, the narrowest range first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reachability {
+pub(crate) enum AddressScope {
     /// Only from its own machine.
     Machine,
     /// From its local network. From elsewhere only if a gateway forwards the port.
@@ -24,19 +24,19 @@ pub(crate) enum Reachability {
 }
 
 /// From where a multiaddr can be reached.
-pub(crate) fn reachability(address: &str) -> Reachability {
+pub(crate) fn reachability(address: &str) -> AddressScope {
     let mut parts = address.split('/').skip(1);
     let (kind, at) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     match at.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(ip) if ip.is_loopback() || ip.is_unspecified() => Reachability::Machine,
+        Ok(ip) if ip.is_loopback() || ip.is_unspecified() => AddressScope::Machine,
         Ok(IpAddr::V4(ip)) if ip.is_private() || ip.is_link_local() || is_shared(ip) => {
-            Reachability::Local
+            AddressScope::Local
         }
         Ok(IpAddr::V6(ip)) if ip.is_unique_local() || ip.is_unicast_link_local() => {
-            Reachability::Local
+            AddressScope::Local
         }
-        Err(_) if kind.starts_with("dns") && at == "localhost" => Reachability::Machine,
-        _ => Reachability::Anywhere,
+        Err(_) if kind.starts_with("dns") && at == "localhost" => AddressScope::Machine,
+        _ => AddressScope::Anywhere,
     }
 }
 
@@ -196,17 +196,17 @@ mod tests {
     #[test]
     fn the_reachability_of_addresses_is_known() {
         for (address, expected) in [
-            ("/ip4/127.0.0.1/udp/1/quic-v1", Reachability::Machine),
-            ("/ip6/::1/tcp/1", Reachability::Machine),
-            ("/ip6/::ffff:127.0.0.2/tcp/1", Reachability::Machine),
-            ("/ip4/0.0.0.0/tcp/1", Reachability::Machine),
-            ("/dns4/localhost/tcp/1", Reachability::Machine),
-            ("/ip4/192.168.1.5/tcp/1", Reachability::Local),
-            ("/ip4/100.64.0.1/tcp/1", Reachability::Local),
-            ("/ip6/fd00::1/tcp/1", Reachability::Local),
-            ("/ip4/100.128.0.1/tcp/1", Reachability::Anywhere),
-            ("/ip4/192.0.2.7/tcp/1", Reachability::Anywhere),
-            ("/dns4/node.example/tcp/1", Reachability::Anywhere),
+            ("/ip4/127.0.0.1/udp/1/quic-v1", AddressScope::Machine),
+            ("/ip6/::1/tcp/1", AddressScope::Machine),
+            ("/ip6/::ffff:127.0.0.2/tcp/1", AddressScope::Machine),
+            ("/ip4/0.0.0.0/tcp/1", AddressScope::Machine),
+            ("/dns4/localhost/tcp/1", AddressScope::Machine),
+            ("/ip4/192.168.1.5/tcp/1", AddressScope::Local),
+            ("/ip4/100.64.0.1/tcp/1", AddressScope::Local),
+            ("/ip6/fd00::1/tcp/1", AddressScope::Local),
+            ("/ip4/100.128.0.1/tcp/1", AddressScope::Anywhere),
+            ("/ip4/192.0.2.7/tcp/1", AddressScope::Anywhere),
+            ("/dns4/node.example/tcp/1", AddressScope::Anywhere),
         ] {
             assert_eq!(reachability(address), expected, "{address}");
         }

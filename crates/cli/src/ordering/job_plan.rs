@@ -90,7 +90,9 @@ pub(crate) fn open_program(
         None => program_file(path)?,
     };
     let program = Program::open(&program, launch.program_records().as_ref(), |program| {
-        if protocol::service::Service::decode(program).is_ok_and(|it| it.as_box().is_some()) {
+        if protocol::service::Service::decode(program)
+            .is_ok_and(|service| service.as_box().is_some())
+        {
             return Ok(());
         }
         launch.inspect(program).map_err(|reason| {
@@ -104,7 +106,8 @@ pub(crate) fn open_program(
 fn renamed_text(renamed: &[(&Path, &str)]) -> Option<String> {
     let (path, name) = renamed.first()?;
     let files = text::plural(renamed.len(), "file");
-    let (path, name) = (text::path(path), text::escape(name));
+    let path = text::path(path);
+    let name = text::escape(name);
     Some(format!(
         "{files} of --each have the same name as another one, so the job names them with their \
          directories: {path} is {name}"

@@ -32,7 +32,7 @@ pub(crate) fn replace_by_copies(
     let mut names = options.tasks.names.clone();
     let typed =
         dir.and_then(|dir| options.program.strip_prefix(dir).ok()).unwrap_or(&options.program);
-    if let Some(name) = typed.to_str().and_then(|it| it.strip_prefix("box:")) {
+    if let Some(name) = typed.to_str().and_then(|text| text.strip_prefix("box:")) {
         let not_packed = |_| {
             Failure::usage("box: takes the CID or the name of a packed service")
                 .next("get one with: polity service pack PATH")
@@ -41,8 +41,8 @@ pub(crate) fn replace_by_copies(
             block_on_several(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
         names.push(std::mem::replace(&mut options.program, copy));
     }
-    let program =
-        Some(&mut options.program).filter(|it| it.to_str().and_then(Interpreter::named).is_none());
+    let program = Some(&mut options.program)
+        .filter(|path| path.to_str().and_then(Interpreter::named).is_none());
     for path in program.into_iter().chain(&mut options.tasks.input) {
         let typed = dir.and_then(|dir| path.strip_prefix(dir).ok()).unwrap_or(path);
         let is_missing = path.symlink_metadata().is_err() && typed != Path::new("-");

@@ -3,7 +3,7 @@
 
 use super::{
     conclude::{RunContext, announce, conclude},
-    job::{collect, cost::Estimate, origin::Origin, program_names, select},
+    job::{collect, cost::CostEstimate, origin::RunOrigin, program_names, select},
     private_job,
     run_options::{ExecutionOptions, ResultOptions},
 };
@@ -47,7 +47,7 @@ pub(crate) struct OrderRequest {
     /// Whether the verification is that of an earlier job, not one that the user asked for.
     pub(crate) old_verification: bool,
     pub(crate) result_options: ResultOptions,
-    pub(crate) origin: Origin,
+    pub(crate) origin: RunOrigin,
     /// The base for the name of the output directory, if the user named none.
     pub(crate) name_base: String,
     pub(crate) program_name: Option<NameProgram>,
@@ -84,11 +84,10 @@ pub(crate) async fn order_with_dir(
     if let Some(dir) = &result_options.output {
         collect::check_task_names(&result_options.collect, dir, &plan.table)?;
     }
-    if (plan.table.private().is_some()
+    let needs_own_node = plan.table.private().is_some()
         || plan.box_arch.is_some()
-        || result_options.durability.is_some())
-        && data.guest_grant()?.is_some()
-    {
+        || result_options.durability.is_some();
+    if needs_own_node && data.guest_grant()?.is_some() {
         return Err(Failure::usage(
             "a guest cannot use --private, --durability or boxes; nothing was sent",
         )
@@ -150,10 +149,10 @@ pub(crate) async fn order_with_dir(
         collect: &result_options.collect,
         header: result_options.collect_header,
         witness,
-        quiet: result_options.detach
-            || result_options.collect.iter().any(|one| one.file().is_none()),
+        quiet: result_options.detach || result_options.collects_to_stdout(),
     };
-    let (node, genesis) = (&session.node, &session.home.genesis);
+    let node = &session.node;
+    let genesis = &session.home.genesis;
     let (exit, has_results) =
         conclude(node, genesis, run_context, followed, wait_options, out).await?;
     if result_options.detach && !out.json {
@@ -181,7 +180,9 @@ fn open_results(
     name_base: &str,
     out: Out,
 ) -> Result<Option<ResultsDir>, Failure> {
-    if options.detach && run.waits && options.output.is_none() && run.known.parts.is_empty() {
+    let detaches = options.detach && run.waits;
+    let needs_dir_now = options.output.is_some() || !run.known.parts.is_empty();
+    if detaches && !needs_dir_now {
         return Ok(None);
     }
     let dir = options.output.clone().unwrap_or_else(|| run.default_dir(name_base));
@@ -195,8 +196,8 @@ fn open_results(
 fn wait_options<C>(options: &order::JobOptions, wait: &Option<Wait>, collect: &[C]) -> WaitOptions {
     let wait = wait.unwrap_or(Wait::Final);
     // With a single replica the first outcome is also the agreed one, and `--collect` needs files.
-    let least = options.verification.k == 1 || !collect.is_empty();
-    let wait = if least { wait.max(Wait::Agreed) } else { wait };
+    let needs_agreement = options.verification.k == 1 || !collect.is_empty();
+    let wait = if needs_agreement { wait.max(Wait::Agreed) } else { wait };
     WaitOptions { wait, timeout: options.timeout }
 }
 
@@ -210,7 +211,8 @@ async fn run_request(
     old_verification: bool,
     out: Out,
 ) -> Result<RunRequest, Failure> {
-    let (node, home) = (&session.node, &session.home);
+    let node = &session.node;
+    let home = &session.home;
     if plan.box_arch.is_some() {
         check_box(execution, &session.node).await?;
     }
@@ -252,13 +254,11 @@ async fn run_request(
         0 => String::new(),
         bytes => format!(", {} of program and inputs", text::format_size(bytes)),
     };
-    let first = match execution.needs.queue_text() {
-        Some(first) => format!(", {first}"),
-        None => String::new(),
-    };
-    out.print_message(format!("{count}{size}, verification {how}, placement {placement}{first}"));
+    let queue = execution.needs.queue_text().map(|text| format!(", {text}")).unwrap_or_default();
+    out.print_message(format!("{count}{size}, verification {how}, placement {placement}{queue}"));
     let max_fuel = home.genesis.params.verdict_fuel;
-    if plan.limits.fuel > max_fuel && !is_private && plan.box_arch.is_none() {
+    let allows_disputes = !is_private && plan.box_arch.is_none();
+    if allows_disputes && plan.limits.fuel > max_fuel {
         out.print_message(format!(
             "This job is too large to be disputed while it runs: a task may use {} fuel, and \
              validators rerun at most {}. If nodes disagree, the task may end without a result.",
@@ -274,7 +274,8 @@ async fn run_request(
         }
     }
     if after.len() > limits::AFTER {
-        let (got, most) = (after.len(), limits::AFTER);
+        let got = after.len();
+        let most = limits::AFTER;
         return Err(Failure::usage(format!("--after names {got} jobs; the maximum is {most}")));
     }
     let nodes = if execution.needs.has_requirements() { node.nodes().await? } else { Vec::new() };
@@ -283,10 +284,12 @@ async fn run_request(
         false => DeviceNames::fetch(node).await?,
     };
     let scheduling = execution.needs.scheduling(&nodes, &names)?;
-    let (timeout, deadline) = (execution.timeout, execution.needs.deadline);
+    let timeout = execution.timeout;
+    let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     if !nodes.is_empty() {
-        let (job, selection) = (plan.job(home, &options)?, execution.needs.node_selection());
+        let job = plan.job(home, &options)?;
+        let selection = execution.needs.node_selection();
         eligibility::check_selected(&job, &home.owner(), &nodes, selection)?;
     }
     Ok(RunRequest { plan, options, after, missing, refusal })
@@ -302,7 +305,7 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         serde_json::json!({ "name": task.name, "args": args, "params": task.params })
     };
     let missing = missing.len();
-    let estimate = Estimate::of(request, known);
+    let estimate = CostEstimate::of(request, known);
     let whole = serde_json::json!({
         "program": plan.program,
         "table": plan.table_block.cid,
@@ -360,16 +363,17 @@ fn detach_from(
 }
 
 async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<(), Failure> {
-    if execution.verify.is_some_and(|it| it != Verification::SINGLE) {
+    if execution.verify.is_some_and(|verify| verify != Verification::SINGLE) {
         return Err(Failure::usage(
             "a box runs on your own nodes, and its results are not compared",
         )
         .next("leave out --verify"));
     }
     // Another node of the owner may run boxes although this one does not.
-    let (me, nodes) = (node.status().await?, client::nodes::admitted(node).await?);
+    let me = node.status().await?;
+    let nodes = client::nodes::admitted(node).await?;
     let has_others = me.distinct != protocol::Distinct::Nodes
-        && nodes.iter().any(|it| it.owner == me.owner && it.node != me.node);
+        && nodes.iter().any(|info| info.owner == me.owner && info.node != me.node);
     match api::request::call(node, api::request::list::GetBoxes {}).await {
         Err(error) if !has_others => {
             Err(Failure::new(Exit::Refused, format!("your node runs no boxes: {}", error.message)))

@@ -31,7 +31,8 @@ pub(crate) async fn verification(
         return Err(Failure::usage("--class restricted keeps a job on your own nodes")
             .next("leave out --class or --owner"));
     }
-    let (me, mut nodes) = (session.home.owner(), client::nodes::admitted(&session.node).await?);
+    let me = session.home.owner();
+    let mut nodes = client::nodes::admitted(&session.node).await?;
     let names = match options.node.is_empty() {
         true => DeviceNames::default(),
         false => DeviceNames::fetch(&session.node).await?,
@@ -42,7 +43,7 @@ pub(crate) async fn verification(
     let chosen = private::verification(execution.verify, parties.len())?;
     let others = nodes.iter().filter(|node| node.owner != me);
     let others: BTreeSet<_> = others
-        .map(|it| format!("{} (…{})", text::escape(&it.owner_name), it.owner.short()))
+        .map(|node| format!("{} (…{})", text::escape(&node.owner_name), node.owner.short()))
         .collect();
     let readers = match others.is_empty() {
         true => "only your own nodes get the data".into(),

@@ -188,8 +188,8 @@ impl TaskOptions {
             inputs::single(&self.input)?
         } else {
             let stdin = Path::new("-");
-            if self.input.iter().any(|path| path == stdin) && self.each.iter().any(|one| one == "-")
-            {
+            let input_reads_stdin = self.input.iter().any(|path| path == stdin);
+            if input_reads_stdin && self.each.iter().any(|pattern| pattern == "-") {
                 return Err(Failure::usage("--each - and --input - both read stdin")
                     .next("write the list of files to a file, and name that: --each @LIST"));
             }
@@ -220,7 +220,8 @@ impl TaskOptions {
 
     /// Where relative paths in the lists start, as seen from `dir`. `None` without lists.
     pub(crate) fn directory(&self, dir: &Path) -> Result<Option<String>, Failure> {
-        let lists: Vec<_> = self.each.iter().filter(|one| one.starts_with('@')).cloned().collect();
+        let lists: Vec<_> =
+            self.each.iter().filter(|pattern| pattern.starts_with('@')).cloned().collect();
         let begin = match &self.lists {
             _ if lists.is_empty() => return Ok(None),
             ListBase::Here => Path::new("."),
@@ -299,6 +300,10 @@ impl ExecutionOptions {
 }
 
 impl ResultOptions {
+    pub(crate) fn collects_to_stdout(&self) -> bool {
+        self.collect.iter().any(|collect| collect.file().is_none())
+    }
+
     /// Checks that every file of `--collect` can be written.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         collect::check_distinct_files(&self.collect)?;

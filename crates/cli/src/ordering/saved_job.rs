@@ -41,7 +41,8 @@ impl GivenOptions {
             Some((name, values))
         };
         // Options that no clap command has parsed have no ids, about which clap could be asked.
-        let options = if matches.args_present() { Line::command() } else { Command::default() };
+        let options =
+            if matches.args_present() { JobFileArgs::command() } else { Command::default() };
         let others = options.get_opts().filter_map(given);
         let others = others.filter(|(name, _)| !ARGS.contains(&name.as_str()));
         Self(others.chain(args).collect())
@@ -76,7 +77,7 @@ impl GivenOptions {
             (line.has("detach") || line.has("wait"), &["witness"]),
             (line.has("witness"), &["detach", "wait"]),
             (line.has("detach"), &["collect", "collect-header", "durability", "with-page"]),
-            (["collect", "durability", "with-page"].iter().any(|it| line.has(it)), &["detach"]),
+            (["collect", "durability", "with-page"].iter().any(|name| line.has(name)), &["detach"]),
         ] {
             if is_replaced {
                 self.remove(names);
@@ -113,13 +114,13 @@ impl GivenOptions {
 /// The command line that a job file stands for.
 #[derive(Debug, clap::Parser)]
 #[command(no_binary_name = true)]
-struct Line {
+struct JobFileArgs {
     #[command(flatten)]
     options: RunOptions,
 }
 
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<RunOptions, String> {
-    let parsed = <Line as clap::Parser>::try_parse_from(words);
+    let parsed = <JobFileArgs as clap::Parser>::try_parse_from(words);
     parsed.map(|line| line.options).map_err(|error| {
         let text = error.to_string();
         text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_string()
@@ -128,7 +129,7 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<RunOptions, String
 
 /// The options that a job file may contain: those of [`RunOptions`].
 fn keys() -> Vec<String> {
-    let command = Line::command();
+    let command = JobFileArgs::command();
     command.get_opts().filter_map(|option| option.get_long()).map(str::to_string).collect()
 }
 
@@ -172,8 +173,10 @@ impl RunOptions {
                 }
             }
         }
-        if !line.has("each") && (!line.has("input") || !tasks.each.is_empty()) {
-            (tasks.dir, tasks.lists) = (Some(dir.into()), lists);
+        let line_names_tasks = line.has("each") || (line.has("input") && tasks.each.is_empty());
+        if !line_names_tasks {
+            tasks.dir = Some(dir.into());
+            tasks.lists = lists;
         }
         if !line.has("param-file") {
             tasks.param_file = tasks.param_file.take().map(below);
@@ -187,7 +190,7 @@ impl RunOptions {
         }
         if !line.has("collect") {
             let collect = std::mem::take(&mut results.collect).into_iter();
-            results.collect = collect.map(|one| one.at(|file| dir.join(file))).collect();
+            results.collect = collect.map(|target| target.at(|file| dir.join(file))).collect();
         }
         Ok(options)
     }
@@ -208,7 +211,7 @@ impl RunOptions {
             };
         let mut lines = vec![("program".into(), Value::from(program))];
         let given = GivenOptions::of(self);
-        for option in Line::command().get_opts() {
+        for option in JobFileArgs::command().get_opts() {
             let name = option.get_long().unwrap_or_default();
             // Both kinds of arguments are in one list.
             let is_saved = name == LITERAL && given.has(TEMPLATE);
@@ -242,7 +245,12 @@ impl RunOptions {
     fn paths_from(&self, option: &str, dir: &Path) -> Result<Option<Vec<String>>, Failure> {
         let results = &self.result_options;
         let paths: Result<Vec<_>, _> = match option {
-            "each" => self.tasks.each.iter().map(|one| self.tasks.pattern_from(one, dir)).collect(),
+            "each" => self
+                .tasks
+                .each
+                .iter()
+                .map(|pattern| self.tasks.pattern_from(pattern, dir))
+                .collect(),
             "input" => {
                 let text = |one: &PathBuf| match self.tasks.names.contains(one) {
                     true => Ok(one.to_string_lossy().into_owned()),
@@ -250,11 +258,11 @@ impl RunOptions {
                 };
                 self.tasks.input.iter().map(text).collect()
             }
-            "param-file" => self.tasks.param_file.iter().map(|one| path_text(one, dir)).collect(),
+            "param-file" => self.tasks.param_file.iter().map(|path| path_text(path, dir)).collect(),
             "requirements" => {
-                self.tasks.requirements.iter().map(|one| path_text(one, dir)).collect()
+                self.tasks.requirements.iter().map(|path| path_text(path, dir)).collect()
             }
-            "output" => results.output.iter().map(|one| path_text(one, dir)).collect(),
+            "output" => results.output.iter().map(|path| path_text(path, dir)).collect(),
             "collect" => {
                 let seen = |one: &super::job::collect::Collect| {
                     let seen =
@@ -366,7 +374,7 @@ mod tests {
         use crate::ordering::job::collect::Collect;
         use std::any::TypeId;
         let options = RunOptions::default();
-        for option in Line::command().get_opts() {
+        for option in JobFileArgs::command().get_opts() {
             let name = option.get_long().unwrap();
             let kind = option.get_value_parser().type_id();
             let is_path = kind == TypeId::of::<PathBuf>() || kind == TypeId::of::<Collect>();

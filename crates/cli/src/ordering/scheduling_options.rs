@@ -111,7 +111,8 @@ impl SchedulingOptions {
 
     /// Whether there are requirements for nodes, so that the list of nodes is needed.
     pub(crate) fn has_requirements(&self) -> bool {
-        let (priority, deadline) = (self.priority, self.deadline);
+        let priority = self.priority;
+        let deadline = self.deadline;
         let without_requirements =
             Self { priority, deadline, defaults: self.defaults.clone(), ..Self::default() };
         *self != without_requirements
@@ -152,8 +153,8 @@ impl SchedulingOptions {
             class: self.class.unwrap_or(defaults.class),
         };
         let priority = self.priority.unwrap_or(self.defaults.priority);
-        let (price, budget) =
-            (self.price.or(self.defaults.price), self.budget.or(self.defaults.budget));
+        let price = self.price.or(self.defaults.price);
+        let budget = self.budget.or(self.defaults.budget);
         if budget.is_some() && price.is_none() {
             return Err(Failure::usage(
                 "--budget needs --price, because a job without a price costs nothing",
@@ -194,8 +195,8 @@ mod tests {
     fn a_refusal_names_only_options_that_were_given() {
         let selection = |node: &[&str], group: &[&str]| {
             let options = SchedulingOptions {
-                node: node.iter().map(|it| it.to_string()).collect(),
-                group: group.iter().map(|it| it.to_string()).collect(),
+                node: node.iter().map(|name| name.to_string()).collect(),
+                group: group.iter().map(|name| name.to_string()).collect(),
                 ..SchedulingOptions::default()
             };
             options.node_selection()

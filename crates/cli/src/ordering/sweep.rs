@@ -1,7 +1,7 @@
 //! Plans and orders the job that the options of `polity run` describe.
 
 use super::{
-    job::{origin::Origin, program_names},
+    job::{origin::RunOrigin, program_names},
     job_plan::{open_program, plan_of, stem},
     order_job::{OrderRequest, order},
     run_options::{RunFlags, RunOptions},
@@ -36,13 +36,11 @@ pub(crate) async fn order_and_wait(
     out: Out,
 ) -> Result<Exit, Failure> {
     let RunOptions { program, tasks, execution, result_options, .. } = options;
-
-    let origin = Origin {
+    let has_script_per_file = Interpreter::of(&program).is_some() && !tasks.each.is_empty();
+    let origin = RunOrigin {
         script_dir: program.parent().unwrap_or(Path::new("")).into(),
         has_requirements: tasks.requirements.is_some(),
-        drops_file_name: Interpreter::of(&program).is_some()
-            && !tasks.each.is_empty()
-            && Origin::omit_file_name(&tasks.args.0),
+        drops_file_name: has_script_per_file && RunOrigin::omit_file_name(&tasks.args.0),
     };
     let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
     let name_base = stem(&program);

@@ -17,7 +17,7 @@ pub(crate) const GRANT: &str = "politygrant1";
 const PIECES: usize = 1024;
 
 /// One row of a text. Rows are counted from 1.
-pub(crate) struct Row<T> {
+pub(crate) struct PastedRow<T> {
     pub(crate) number: usize,
     /// Lines that begin in this row, complete or damaged.
     pub(crate) lines: Vec<Result<T, LineError>>,
@@ -65,13 +65,13 @@ pub(crate) fn visible(text: &str) -> Zeroizing<String> {
 }
 
 /// The rows of a text, with the lines in them that begin with `prefix`.
-pub(crate) fn rows<T: FromStr<Err = LineError>>(text: &str, prefix: &str) -> Vec<Row<T>> {
+pub(crate) fn rows<T: FromStr<Err = LineError>>(text: &str, prefix: &str) -> Vec<PastedRow<T>> {
     let text = visible(text);
     let (mut rows, mut words) = (Vec::new(), Vec::new());
     for (row, line) in text.split('\n').enumerate() {
         words.extend(line.split_whitespace().map(|word| (row, word)));
         let text = Zeroizing::new(line.trim().to_string());
-        rows.push(Row { number: row + 1, lines: Vec::new(), continues: false, text });
+        rows.push(PastedRow { number: row + 1, lines: Vec::new(), continues: false, text });
     }
     let mut at = 0;
     while let Some(&(row, word)) = words.get(at) {
@@ -164,7 +164,7 @@ mod tests {
     /// The complete lines with their rows, and the rows that contain no part of a line.
     fn read(text: &str) -> (Vec<(usize, String)>, Vec<usize>) {
         let rows = rows::<Line>(text, "line1");
-        let whole = |row: &Row<Line>| {
+        let whole = |row: &PastedRow<Line>| {
             let lines = row.lines.iter().map(|line| line.as_ref().map_or("?", |line| &line.0));
             lines.map(|line| (row.number, line.to_string())).collect::<Vec<_>>()
         };

@@ -47,7 +47,7 @@ pub(in crate::commands) struct AddArgs {
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConsentOptions,
 }
 
 #[derive(Debug, clap::Args)]
@@ -57,7 +57,7 @@ pub(in crate::commands) struct SetArgs {
     #[arg(value_name = "NAME", value_parser = dataset_name)]
     dataset: String,
     #[command(flatten)]
-    consent: Consent,
+    consent: ConsentOptions,
     /// Stop answering this owner
     #[arg(long, value_name = "OWNER")]
     deny: Vec<String>,
@@ -70,7 +70,7 @@ pub(in crate::commands) struct SetArgs {
 }
 
 #[derive(Debug, clap::Args)]
-struct Consent {
+struct ConsentOptions {
     /// The epsilon that all questions together may spend
     #[arg(long, value_name = "TOTAL")]
     epsilon_budget: Option<Decimal>,
@@ -93,9 +93,9 @@ struct Consent {
     min_cell: Option<u32>,
 }
 
-impl From<Consent> for DatasetSettings {
-    fn from(consent: Consent) -> Self {
-        let Consent {
+impl From<ConsentOptions> for DatasetSettings {
+    fn from(consent: ConsentOptions) -> Self {
+        let ConsentOptions {
             epsilon_budget,
             allow,
             partner: partners,

@@ -99,7 +99,7 @@ pub(super) struct Args {
 }
 
 /// What the nodes compute.
-enum Subject {
+enum DemoSubject {
     Sweep(Box<RunOptions>),
     /// The source of a language model.
     Model(String),
@@ -116,8 +116,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         .map_err(|error| Failure::file(&std::env::temp_dir(), &error))?;
     let dir = DemoDir { path: dir.keep(), keep: args.keep };
     let subject = match args.model {
-        Some(source) => Subject::Model(source),
-        None if args.private => Subject::Hospitals,
+        Some(source) => DemoSubject::Model(source),
+        None if args.private => DemoSubject::Hospitals,
         None => {
             let (program, each) = match args.program {
                 Some(program) => (program, args.each),
@@ -132,7 +132,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 result_options: ResultOptions { output, ..ResultOptions::default() },
                 ..RunOptions::default()
             };
-            Subject::Sweep(Box::new(order))
+            DemoSubject::Sweep(Box::new(order))
         }
     };
     let demo = Demo { out: context.out, dir: &dir.path, started: Instant::now() };
@@ -200,7 +200,7 @@ impl DemoDir {
     }
 }
 
-struct Started {
+struct StartedDemo {
     network: RunningNetwork,
     network_id: NetworkId,
     liars: Vec<Liar>,
@@ -218,12 +218,12 @@ impl Demo<'_> {
         &self,
         nodes: u8,
         liars: u8,
-        subject: Subject,
+        subject: DemoSubject,
         context: &Context<'_>,
     ) -> Result<Exit, Failure> {
         match subject {
-            Subject::Hospitals => self.run_private().await,
-            Subject::Sweep(order) => {
+            DemoSubject::Hospitals => self.run_private().await,
+            DemoSubject::Sweep(order) => {
                 let plan = sweep::check(&order, context.launch, context.out)?;
                 let inputs = rerun_inputs(&plan, &order);
                 let started =
@@ -238,7 +238,7 @@ impl Demo<'_> {
                 }
                 self.check_results(started, &inputs, context.launch).await
             }
-            Subject::Model(source) => {
+            DemoSubject::Model(source) => {
                 program_file(LLAMA, context).await?;
                 let action = "run a cheaper model, with half of the layers";
                 let started = self.start(nodes, liars, "cheaper-model", action).await?;
@@ -256,7 +256,7 @@ impl Demo<'_> {
         liars: u8,
         lie: &str,
         action: &str,
-    ) -> Result<Started, Failure> {
+    ) -> Result<StartedDemo, Failure> {
         self.step(&format!("{nodes} owners found a network, and start their nodes"));
         let network = DemoNetwork::found(self.dir, nodes, liars, lie)?;
         let (network_id, liars) = (network.genesis.network(), network.liars.clone());
@@ -270,16 +270,16 @@ impl Demo<'_> {
         for Liar { node, name, .. } in &liars {
             self.print_indented(&format!("{name} tells its node …{} to {action}", node.short()));
         }
-        Ok(Started { network, network_id, liars })
+        Ok(StartedDemo { network, network_id, liars })
     }
 
     async fn check_results(
         &self,
-        started: Started,
+        started: StartedDemo,
         rerun_inputs: &RerunInputs,
         launch: &dyn Launch,
     ) -> Result<Exit, Failure> {
-        let Started { network, network_id, liars } = started;
+        let StartedDemo { network, network_id, liars } = started;
         let evidence = self.check_liars_are_accused(network.first(), &liars).await?;
         self.step("An author can choose who runs a job, so most owners repeat it as witnesses");
         let results = self.dir.join("out");

@@ -10,7 +10,7 @@ use serde::Serialize;
 /// How serious a result is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Grade {
+pub(super) enum Severity {
     Good,
     /// The user should look at it.
     Warn,
@@ -22,7 +22,7 @@ pub(super) enum Grade {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Check {
     pub(super) check: &'static str,
-    pub(super) grade: Grade,
+    pub(super) grade: Severity,
     pub(super) text: String,
     /// What the user can do about it.
     pub(super) next: Option<String>,
@@ -34,20 +34,20 @@ const NAME: usize = 10;
 const COLUMNS: usize = 80;
 
 impl Check {
-    fn new(check: &'static str, grade: Grade, text: impl Into<String>) -> Self {
+    fn new(check: &'static str, grade: Severity, text: impl Into<String>) -> Self {
         Self { check, grade, text: text.into(), next: None }
     }
 
     pub(super) fn good(check: &'static str, text: impl Into<String>) -> Self {
-        Self::new(check, Grade::Good, text)
+        Self::new(check, Severity::Good, text)
     }
 
     pub(super) fn warn(check: &'static str, text: impl Into<String>) -> Self {
-        Self::new(check, Grade::Warn, text)
+        Self::new(check, Severity::Warn, text)
     }
 
     pub(super) fn bad(check: &'static str, text: impl Into<String>) -> Self {
-        Self::new(check, Grade::Bad, text)
+        Self::new(check, Severity::Bad, text)
     }
 
     pub(super) fn failed(check: &'static str, failure: &Failure) -> Self {
@@ -62,9 +62,9 @@ impl Check {
     /// Formats the result as a line with a sign, and the advice below it.
     pub(super) fn show(&self, out: Out) -> String {
         let (sign, tone) = match self.grade {
-            Grade::Good => ("✓", Tone::Good),
-            Grade::Warn => ("!", Tone::Warn),
-            Grade::Bad => ("✗", Tone::Bad),
+            Severity::Good => ("✓", Tone::Good),
+            Severity::Warn => ("!", Tone::Warn),
+            Severity::Bad => ("✗", Tone::Bad),
         };
         let indent = NAME + 4;
         let mut lines = text::wrap_words(&self.text, COLUMNS - indent);

@@ -93,7 +93,7 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::check::Grade, *};
+    use super::{super::check::Severity, *};
     use crate::commands::tests::world::World;
     use api::NodeApi;
     use futures::FutureExt;
@@ -114,12 +114,12 @@ mod tests {
     fn a_future_block_is_only_a_problem_with_several_owners() {
         let mut node = node_with_future_block();
         let several = compare(&node, node.status.clock);
-        assert_eq!(several.grade, Grade::Bad);
+        assert_eq!(several.grade, Severity::Bad);
         assert!(!several.text.contains("others"), "nobody was asked: {}", several.text);
         assert!(several.next.unwrap().contains("found a new network"));
         let owner = node.status.owner;
         node.nodes.iter_mut().for_each(|info| info.owner = owner);
-        assert_eq!(compare(&node, node.status.clock).grade, Grade::Good);
+        assert_eq!(compare(&node, node.status.clock).grade, Severity::Good);
     }
 
     #[test]
@@ -128,9 +128,9 @@ mod tests {
         let genesis = Genesis { founded: Time(4 * DAY_MS), ..world.polity.genesis.clone() };
         let now = Time(DAY_MS);
         let several = compare_with_founding(Some(&genesis), now);
-        assert_eq!((several.grade, several.next.as_deref()), (Grade::Bad, Some(UNCLEAR_CLOCK)));
+        assert_eq!((several.grade, several.next.as_deref()), (Severity::Bad, Some(UNCLEAR_CLOCK)));
         let one = Genesis { founders: genesis.founders[..1].to_vec(), ..genesis };
-        assert_eq!(compare_with_founding(Some(&one), now).grade, Grade::Warn);
-        assert_eq!(compare_with_founding(Some(&one), one.founded).grade, Grade::Good);
+        assert_eq!(compare_with_founding(Some(&one), now).grade, Severity::Warn);
+        assert_eq!(compare_with_founding(Some(&one), one.founded).grade, Severity::Good);
     }
 }

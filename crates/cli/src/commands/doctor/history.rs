@@ -19,7 +19,7 @@ const MIN_UNUSUAL_CPU_PERMILLE: u64 = 750;
 const SEE_HOURS: &str = "see each hour with: polity node history";
 
 /// A part of the machine whose speed the node measures.
-struct Part {
+struct MachinePart {
     name: &'static str,
     speed: fn(&Speed) -> u64,
     /// The loss that is more than the measurement's own scatter.
@@ -27,20 +27,20 @@ struct Part {
     advice: &'static str,
 }
 
-const PARTS: [Part; 3] = [
-    Part {
+const PARTS: [MachinePart; 3] = [
+    MachinePart {
         name: "processor",
         speed: |it| it.fuel_ms,
         decline_percent: 15,
         advice: "check its cooling and power settings",
     },
-    Part {
+    MachinePart {
         name: "memory",
         speed: |it| it.memory_mib_s,
         decline_percent: 25,
         advice: "check for swapping and memory errors",
     },
-    Part {
+    MachinePart {
         name: "disk",
         speed: |it| it.disk_mib_s,
         decline_percent: 35,
@@ -93,17 +93,17 @@ fn percentile(values: impl Iterator<Item = u64>, percent: usize) -> Option<u64> 
     (values.len() >= 3).then(|| values[values.len() * percent / 100])
 }
 
-fn median_speed(part: &Part, hours: &[HourlyLoad]) -> Option<u64> {
+fn median_speed(part: &MachinePart, hours: &[HourlyLoad]) -> Option<u64> {
     let speeds = hours.iter().filter_map(|hour| hour.speed.as_ref().map(part.speed));
     percentile(speeds.filter(|speed| *speed > 0), 50)
 }
 
-fn loss_percent(part: &Part, before: &[HourlyLoad], after: &[HourlyLoad]) -> Option<u64> {
+fn loss_percent(part: &MachinePart, before: &[HourlyLoad], after: &[HourlyLoad]) -> Option<u64> {
     let (before, after) = (median_speed(part, before)?, median_speed(part, after)?);
     Some(before.saturating_sub(after).saturating_mul(100) / before)
 }
 
-fn sudden_drop(part: &Part, past: &[HourlyLoad], recent: &[HourlyLoad]) -> Option<Check> {
+fn sudden_drop(part: &MachinePart, past: &[HourlyLoad], recent: &[HourlyLoad]) -> Option<Check> {
     let loss = loss_percent(part, past, recent).filter(|loss| *loss >= 2 * part.decline_percent)?;
     let message =
         format!("The {} has been {loss}% slower than usual for several hours.", part.name);
@@ -111,7 +111,7 @@ fn sudden_drop(part: &Part, past: &[HourlyLoad], recent: &[HourlyLoad]) -> Optio
 }
 
 /// Compares the last quarter of the history with the first, once it spans a week.
-fn decline(part: &Part, hours: &[HourlyLoad]) -> Option<Check> {
+fn decline(part: &MachinePart, hours: &[HourlyLoad]) -> Option<Check> {
     let days = hours.last()?.start.since_ms(hours.first()?.start).div_ceil(DAY_MS);
     let quarter = hours.len() / 4;
     let loss = loss_percent(part, &hours[..quarter], &hours[hours.len() - quarter..])?;

@@ -126,11 +126,11 @@ fn limit_of(pid: i32) -> Option<Option<u64>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::Grade, *};
+    use super::{super::Severity, *};
 
     #[test]
     fn small_udp_buffers_are_a_warning_only_on_a_fast_link() {
-        assert_eq!(udp_buffers("212992\n", FAST_BYTES_PER_S).unwrap().grade, Grade::Warn);
+        assert_eq!(udp_buffers("212992\n", FAST_BYTES_PER_S).unwrap().grade, Severity::Warn);
         assert_eq!(udp_buffers("212992\n", FAST_BYTES_PER_S / 2), None);
         assert_eq!(udp_buffers("2500000\n", FAST_BYTES_PER_S), None);
         assert_eq!(udp_buffers("", FAST_BYTES_PER_S), None);

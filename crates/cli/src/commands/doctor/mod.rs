@@ -22,7 +22,7 @@ mod trust;
 
 use crate::{context::Context, ordering::job::explain::capitalized};
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
-use check::{Check, Grade};
+use check::{Check, Severity};
 use client::{
     data::DataDir, exit::Exit, failure::Failure, flow::list_if_supported, node::NodePlan,
 };
@@ -99,8 +99,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     for check in &mut checks {
         check.next = check.next.take().map(|next| context.advice(&next));
     }
-    let worst = checks.iter().map(|check| check.grade).max().unwrap_or(Grade::Good);
-    let ok = worst < Grade::Bad;
+    let worst = checks.iter().map(|check| check.grade).max().unwrap_or(Severity::Good);
+    let ok = worst < Severity::Bad;
     let report = json!({ "ok": ok, "checks": checks, "links": measured });
     context.out.data(&report, || checks.iter().map(|check| check.show(context.out)).collect())?;
     Ok(if ok { Exit::Success } else { Exit::Internal })

@@ -12,12 +12,12 @@ const ADDRESSES: usize = 8;
 
 /// The transport protocol of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Transport {
+enum PortProtocol {
     Udp,
     Tcp,
 }
 
-impl Transport {
+impl PortProtocol {
     fn name(self) -> &'static str {
         match self {
             Self::Udp => "udp",
@@ -49,7 +49,7 @@ pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
     endpoints.into_iter().map(|(transport, addr)| check(facts, transport, addr)).collect()
 }
 
-fn check(facts: &NodeFacts<'_>, transport: Transport, addr: SocketAddr) -> Check {
+fn check(facts: &NodeFacts<'_>, transport: PortProtocol, addr: SocketAddr) -> Check {
     let (protocol, port) = (transport.name(), addr.port());
     let runs = facts.pid.is_some() || facts.node.is_some();
     if port == 0 {
@@ -98,17 +98,17 @@ fn check(facts: &NodeFacts<'_>, transport: Transport, addr: SocketAddr) -> Check
     }
 }
 
-fn bind(transport: Transport, addr: SocketAddr) -> io::Result<()> {
+fn bind(transport: PortProtocol, addr: SocketAddr) -> io::Result<()> {
     match transport {
-        Transport::Udp => UdpSocket::bind(addr).map(drop),
+        PortProtocol::Udp => UdpSocket::bind(addr).map(drop),
         // A recently closed listener does not block the port (`SO_REUSEADDR`, as std sets it).
-        Transport::Tcp => TcpListener::bind(addr).map(drop),
+        PortProtocol::Tcp => TcpListener::bind(addr).map(drop),
     }
 }
 
 /// Parses a multiaddr such as `/ip4/0.0.0.0/udp/4870/quic-v1`. The port in an address over a relay
 /// is one of the relay.
-fn parse_address(text: &str) -> Option<(Transport, SocketAddr)> {
+fn parse_address(text: &str) -> Option<(PortProtocol, SocketAddr)> {
     if text.contains("/p2p-circuit") {
         return None;
     }
@@ -118,8 +118,8 @@ fn parse_address(text: &str) -> Option<(Transport, SocketAddr)> {
         _ => return None,
     };
     let transport = match parts.next()? {
-        "udp" => Transport::Udp,
-        "tcp" => Transport::Tcp,
+        "udp" => PortProtocol::Udp,
+        "tcp" => PortProtocol::Tcp,
         _ => return None,
     };
     Some((transport, SocketAddr::new(ip, parts.next()?.parse().ok()?)))
@@ -127,7 +127,11 @@ fn parse_address(text: &str) -> Option<(Transport, SocketAddr)> {
 
 /// The process that listens on a port, with its name, if this user may see it (`proc(5)`). Several
 /// can listen on it, each on another address; then it is `own` if that is one of them.
-fn listening_process(transport: Transport, port: u16, own: Option<i32>) -> Option<(i32, String)> {
+fn listening_process(
+    transport: PortProtocol,
+    port: u16,
+    own: Option<i32>,
+) -> Option<(i32, String)> {
     let tables =
         [format!("/proc/net/{}", transport.name()), format!("/proc/net/{}6", transport.name())];
     let mut inodes = Vec::new();
@@ -149,11 +153,11 @@ fn listening_process(transport: Transport, port: u16, own: Option<i32>) -> Optio
 
 /// The inode of the socket in a line of `/proc/net/udp` or `/proc/net/tcp`, if it listens on
 /// `port`.
-fn inode_at(line: &str, transport: Transport, port: u16) -> Option<u64> {
+fn inode_at(line: &str, transport: PortProtocol, port: u16) -> Option<u64> {
     const LISTEN: &str = "0A";
     let fields: Vec<_> = line.split_whitespace().collect();
     let (_, local) = fields.get(1)?.rsplit_once(':')?;
-    let listens = transport == Transport::Udp || *fields.get(3)? == LISTEN;
+    let listens = transport == PortProtocol::Udp || *fields.get(3)? == LISTEN;
     let matches = u16::from_str_radix(local, 16).ok()? == port && listens;
     matches.then(|| fields.get(9)?.parse().ok()).flatten()
 }
@@ -165,9 +169,9 @@ mod tests {
     #[test]
     fn addresses_are_parsed() {
         let quic = parse_address("/ip4/0.0.0.0/udp/4870/quic-v1").unwrap();
-        assert_eq!(quic, (Transport::Udp, "0.0.0.0:4870".parse().unwrap()));
+        assert_eq!(quic, (PortProtocol::Udp, "0.0.0.0:4870".parse().unwrap()));
         let tcp = parse_address("/ip6/::1/tcp/0").unwrap();
-        assert_eq!(tcp, (Transport::Tcp, "[::1]:0".parse().unwrap()));
+        assert_eq!(tcp, (PortProtocol::Tcp, "[::1]:0".parse().unwrap()));
         let relayed = "/ip4/192.0.2.1/tcp/4870/p2p/12D3KooW/p2p-circuit";
         for text in
             [relayed, "", "/dns4/x/udp/1", "/ip4/1.2.3.4", "/ip4/x/udp/1", "/ip4/1.2.3.4/udp/x"]
@@ -186,7 +190,7 @@ mod tests {
         let mut child = child.arg("600").stdin(std::os::fd::OwnedFd::from(theirs)).spawn().unwrap();
         let pids = [std::process::id(), child.id()].map(|pid| i32::try_from(pid).unwrap());
         for pid in pids {
-            let found = listening_process(Transport::Tcp, port, Some(pid));
+            let found = listening_process(PortProtocol::Tcp, port, Some(pid));
             assert_eq!(found.map(|(pid, _)| pid), Some(pid));
         }
         child.kill().unwrap();
@@ -199,8 +203,8 @@ mod tests {
         let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
         let me = i32::try_from(std::process::id()).unwrap();
         for (transport, addr) in [
-            (Transport::Udp, udp.local_addr().unwrap()),
-            (Transport::Tcp, tcp.local_addr().unwrap()),
+            (PortProtocol::Udp, udp.local_addr().unwrap()),
+            (PortProtocol::Tcp, tcp.local_addr().unwrap()),
         ] {
             assert_eq!(
                 listening_process(transport, addr.port(), None).map(|(pid, _)| pid),

@@ -323,7 +323,7 @@ fn listed(names: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::check::Grade, *};
+    use super::{super::check::Severity, *};
     use api::MemberInfo;
     use identity::SecretKey;
 
@@ -368,16 +368,16 @@ mod tests {
     #[test]
     fn a_cluster_without_a_leader_is_a_problem() {
         let grade = |connected| cluster(&three_machines(connected)).map(|check| check.grade);
-        assert_eq!(grade(3), Some(Grade::Good));
-        assert_eq!(grade(2), Some(Grade::Warn));
-        assert_eq!(grade(1), Some(Grade::Bad));
+        assert_eq!(grade(3), Some(Severity::Good));
+        assert_eq!(grade(2), Some(Severity::Warn));
+        assert_eq!(grade(1), Some(Severity::Bad));
         let alone =
             ClusterInfo { members: three_machines(3).members[..1].to_vec(), ..three_machines(3) };
         assert!(cluster(&alone).is_none());
         let refused = ClusterInfo { problems: vec!["one is refused".into()], ..three_machines(3) };
-        assert_eq!(cluster(&refused).map(|check| check.grade), Some(Grade::Bad));
+        assert_eq!(cluster(&refused).map(|check| check.grade), Some(Severity::Bad));
         let behind =
             ClusterInfo { left_behind: Some("it was recovered".into()), ..three_machines(3) };
-        assert_eq!(cluster(&behind).map(|check| check.grade), Some(Grade::Bad));
+        assert_eq!(cluster(&behind).map(|check| check.grade), Some(Severity::Bad));
     }
 }

@@ -1,6 +1,6 @@
 //! Checks that founders can reach each other, because the genesis contains their addresses.
 
-use crate::options::addresses::{Reachability, reachability};
+use crate::options::addresses::{AddressScope, reachability};
 use client::failure::Failure;
 use identity::Signed;
 use protocol::Founder;
@@ -21,7 +21,7 @@ pub(crate) fn check(founders: &[Signed<Founder>]) -> Result<Vec<String>, Failure
             .payload
             .addresses
             .iter()
-            .all(|address| reachability(address) == Reachability::Machine)
+            .all(|address| reachability(address) == AddressScope::Machine)
     };
     let mut notes = Vec::new();
     for (at, founder) in founders.iter().enumerate() {

@@ -7,7 +7,7 @@ use crate::{
     local_node::connect,
     ordering::{
         conclude::{RunContext, announce, conclude},
-        job::{origin::Origin, select, wait},
+        job::{origin::RunOrigin, select, wait},
     },
 };
 use api::NodeApi;
@@ -70,7 +70,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let followed = FollowedJob { job, table, sealed, events };
     let run = RunContext {
         data: &data,
-        origin: &Origin::default(),
+        origin: &RunOrigin::default(),
         table: &all,
         limits: detail.order.payload.limits,
         known,

@@ -83,7 +83,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let order = &detail.order.payload;
     let table = standing::table(&node, &detail).await?;
     let wanted = selected_tasks(&table, &args.tasks, &args.job)?;
-    let printer = Printer {
+    let printer = TaskLogPrinter {
         out: context.out,
         table: &table,
         prefix: wanted.len() > 1,
@@ -111,7 +111,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 async fn follow(
     node: &impl fetch::BlockSource,
     mut events: JobEvents,
-    printer: &Printer<'_>,
+    printer: &TaskLogPrinter<'_>,
     mut wanted: BTreeSet<TaskIndex>,
 ) -> Result<BTreeSet<TaskIndex>, Failure> {
     let mut job_progress = JobProgress::new(printer.table.len());
@@ -136,7 +136,7 @@ async fn print_agreed(
     node: &impl fetch::BlockSource,
     detail: &JobDetail,
     events: JobEvents,
-    printer: &Printer<'_>,
+    printer: &TaskLogPrinter<'_>,
     wanted: BTreeSet<TaskIndex>,
 ) -> Result<BTreeSet<TaskIndex>, Failure> {
     let is_there = |task: &TaskDetail| {
@@ -183,7 +183,7 @@ async fn outcomes_of(
 }
 
 /// Prints the output of tasks.
-struct Printer<'a> {
+struct TaskLogPrinter<'a> {
     out: Out,
     table: &'a TaskTable,
     /// Whether each line starts with the task's name.
@@ -199,7 +199,7 @@ fn without_report(stderr: Bytes) -> Bytes {
     stderr.slice(..TaskReport::split(&stderr).0.len())
 }
 
-impl Printer<'_> {
+impl TaskLogPrinter<'_> {
     async fn print(
         &self,
         node: &impl fetch::BlockSource,
@@ -337,7 +337,7 @@ mod tests {
     #[test]
     fn lines_of_several_tasks_start_with_the_task_name() {
         let table = table(&["a.csv", "b.csv"]);
-        let mut printer = Printer {
+        let mut printer = TaskLogPrinter {
             out: Out::new(false),
             table: &table,
             prefix: true,

@@ -3,7 +3,7 @@
 use crate::{
     context::Context,
     membership::founding_advice::{FOUNDING_LINE, LOCAL_ONLY, NO_LEDGER, NOT_REACHABLE},
-    options::addresses::{self, Reachability},
+    options::addresses::{self, AddressScope},
     terminal::out,
 };
 use api::{
@@ -120,13 +120,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     match widest {
         // With fixed listen addresses the user knows where the node can be reached.
         _ if !is_found_out || addresses == settings.listen => {}
-        Some(Reachability::Machine) | None => {
+        Some(AddressScope::Machine) | None => {
             context.out.print_message(text::wrap_sentences(NOT_REACHABLE).trim_end())
         }
-        Some(Reachability::Local) => {
+        Some(AddressScope::Local) => {
             context.out.print_message(text::wrap_sentences(LOCAL_ONLY).trim_end())
         }
-        Some(Reachability::Anywhere) => {}
+        Some(AddressScope::Anywhere) => {}
     }
     Ok(Exit::Success)
 }

@@ -32,14 +32,14 @@ pub(crate) struct Args {
 /// The body of the API's request, which a file may have instead of the bare list.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Body {
-    changes: Vec<Change>,
+struct CommitFile {
+    changes: Vec<CommitFileEntry>,
 }
 
 /// A [`KeyWrite`] whose value may be any JSON.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a change with a \"key\"")]
-struct Change {
+struct CommitFileEntry {
     key: String,
     #[serde(default, deserialize_with = "value_text")]
     value: Option<String>,
@@ -82,8 +82,8 @@ fn parse(bytes: Vec<u8>) -> Result<Vec<KeyWrite>, Failure> {
     let json = json.replace("\r\n", "\n");
     let parsed = match json.trim_start().chars().next() {
         None => Ok(Vec::new()),
-        Some('{') => serde_json::from_str::<Body>(&json).map(|body| body.changes),
-        Some(_) => serde_json::from_str::<Vec<Change>>(&json),
+        Some('{') => serde_json::from_str::<CommitFile>(&json).map(|body| body.changes),
+        Some(_) => serde_json::from_str::<Vec<CommitFileEntry>>(&json),
     };
     let changes = parsed.map_err(|error| invalid_json(&json, &error))?;
     if changes.is_empty() {
@@ -112,8 +112,8 @@ fn invalid_json(json: &str, error: &serde_json::Error) -> Failure {
     Failure::usage(message).next(cause.unwrap_or_else(|| FORMAT.to_string()))
 }
 
-fn checked(change: Change, number: usize) -> Result<KeyWrite, Failure> {
-    let Change { key, value, base64, add, remove, if_version, fence } = change;
+fn checked(change: CommitFileEntry, number: usize) -> Result<KeyWrite, Failure> {
+    let CommitFileEntry { key, value, base64, add, remove, if_version, fence } = change;
     let actions = [value.is_some(), base64.is_some(), add.is_some(), remove];
     let problem = match actions.into_iter().filter(|is_given| *is_given).count() {
         0 if if_version.or(fence).is_none() => "does nothing",

@@ -11,14 +11,14 @@ use std::path::Path;
 const SUMMARY_WIDTH: usize = 60;
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct AnswerReport<'a> {
     model: String,
     dir: &'a Path,
-    answers: Vec<Row<'a>>,
+    answers: Vec<AnswerRow<'a>>,
 }
 
 #[derive(Serialize)]
-struct Row<'a> {
+struct AnswerRow<'a> {
     input: &'a str,
     file: Option<&'a Path>,
     #[serde(flatten)]
@@ -31,22 +31,22 @@ pub(super) fn print(
     files: &[AnswerFile],
     out: Out,
 ) -> Result<(), Failure> {
-    let answers = files.iter().map(Row::read).collect::<Result<Vec<_>, _>>()?;
+    let answers = files.iter().map(AnswerRow::read).collect::<Result<Vec<_>, _>>()?;
     print_warnings(&answers, out);
-    let report = Report { model: model.reference(), dir, answers };
+    let report = AnswerReport { model: model.reference(), dir, answers };
     match &report.answers[..] {
-        [Row { answer: Answer::Text { text, .. }, .. }] if !out.json => {
+        [AnswerRow { answer: Answer::Text { text, .. }, .. }] if !out.json => {
             out.program_output(format!("{text}\n").as_bytes())
         }
         // The job has printed the cause.
-        [Row { answer: Answer::Failed { .. }, .. }] if !out.json => Ok(()),
+        [AnswerRow { answer: Answer::Failed { .. }, .. }] if !out.json => Ok(()),
         rows => out.data(&report, || {
-            out::table(&["FILE", "ANSWER"], &rows.iter().map(Row::cells).collect::<Vec<_>>())
+            out::table(&["FILE", "ANSWER"], &rows.iter().map(AnswerRow::cells).collect::<Vec<_>>())
         }),
     }
 }
 
-fn print_warnings(rows: &[Row<'_>], out: Out) {
+fn print_warnings(rows: &[AnswerRow<'_>], out: Out) {
     let (mut long_inputs, mut long_answers) = (0, 0);
     for row in rows {
         match row.answer {
@@ -67,7 +67,7 @@ fn print_warnings(rows: &[Row<'_>], out: Out) {
     }
 }
 
-impl<'a> Row<'a> {
+impl<'a> AnswerRow<'a> {
     fn read(file: &'a AnswerFile) -> Result<Self, Failure> {
         let (path, answer) = match file.read()? {
             Some(answer) => (Some(file.path.as_path()), answer),

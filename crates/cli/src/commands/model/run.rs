@@ -7,7 +7,7 @@ use crate::{
     installing::models::program_file,
     local_node::connect,
     ordering::{
-        job::{limit_options, origin::Origin},
+        job::{limit_options, origin::RunOrigin},
         job_plan::stem,
         order_job::{OrderRequest, order_with_dir},
         private_job,
@@ -158,7 +158,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             witness: args.witness,
             ..ResultOptions::default()
         },
-        origin: Origin::default(),
+        origin: RunOrigin::default(),
         name_base,
         program_name: None,
         reuse: if args.fresh { Reuse::Nothing } else { Reuse::Known },

@@ -55,22 +55,22 @@ pub(in crate::commands) struct ExportArgs {
 }
 
 #[derive(Clone, Copy)]
-enum Format {
+enum ServiceFormat {
     Package,
     Json,
     Cbor,
 }
 
-fn format_of(path: &Path) -> Result<Format, Failure> {
+fn format_of(path: &Path) -> Result<ServiceFormat, Failure> {
     match path
         .extension()
         .and_then(|ending| ending.to_str())
         .map(str::to_ascii_lowercase)
         .as_deref()
     {
-        Some("bee") => Ok(Format::Package),
-        Some("json") => Ok(Format::Json),
-        Some("cbor") => Ok(Format::Cbor),
+        Some("bee") => Ok(ServiceFormat::Package),
+        Some("json") => Ok(ServiceFormat::Json),
+        Some("cbor") => Ok(ServiceFormat::Cbor),
         _ => Err(Failure::usage(format!(
             "{} does not end in .celaut.bee, .json or .cbor",
             text::path(path)
@@ -87,12 +87,12 @@ pub(super) async fn import(
         Failure::usage(format!("{} is not a service: {}", text::path(&file), text::escape(&reason)))
     };
     let bytes = match format_of(&file)? {
-        Format::Package => None,
-        Format::Cbor => Some(
+        ServiceFormat::Package => None,
+        ServiceFormat::Cbor => Some(
             whole_file::read_bounded(&file, DESCRIPTION_BYTES)
                 .map_err(|error| Failure::file(&file, &error))?,
         ),
-        Format::Json => {
+        ServiceFormat::Json => {
             let service: Service =
                 serde_json::from_str(&text_file::read(&file, DESCRIPTION_BYTES)?)
                     .map_err(|error| wrong(error.to_string()))?;
@@ -148,9 +148,9 @@ async fn export_file(name: &str, path: &Path, node: &Node) -> Result<(), Failure
         .map_err(failed)?;
     let mut write = |bytes: &[u8]| file.write_all(bytes).map_err(failed);
     match format {
-        Format::Package => celaut::export(&**node, &service, write).await?,
-        Format::Json => write(format!("{:#}\n", json!(service)).as_bytes())?,
-        Format::Cbor => write(&canonical::encode(&service))?,
+        ServiceFormat::Package => celaut::export(&**node, &service, write).await?,
+        ServiceFormat::Json => write(format!("{:#}\n", json!(service)).as_bytes())?,
+        ServiceFormat::Cbor => write(&canonical::encode(&service))?,
     }
     file.as_file().sync_all().map_err(failed)?;
     file.persist_noclobber(path).map(drop).map_err(|error| failed(error.error))

@@ -4,7 +4,7 @@ use super::{
     code_options::CodeOptions,
     output::{self, LinePrinter},
     select, start,
-    watch::{FlowDisplay, Progress},
+    watch::{FlowDisplay, FlowProgress},
 };
 use crate::{
     context::Context,
@@ -216,7 +216,7 @@ async fn serve(
     spec: &FlowSpec,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
-    let display = FlowDisplay::new(context, Progress::None);
+    let display = FlowDisplay::new(context, FlowProgress::None);
     let flow = &FlowHandle { node, name, on_repeat: &|error| display.on_repeat(error) };
     let dead_lines = &Cell::new(0);
     let source = (SOURCE, spec.sources[SOURCE].format);

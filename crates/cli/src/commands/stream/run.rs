@@ -4,7 +4,7 @@ use super::{
     control, describe,
     output::{self, LinePrinter},
     select, start,
-    watch::{FlowDisplay, Progress},
+    watch::{FlowDisplay, FlowProgress},
 };
 use crate::{
     context::Context,
@@ -258,8 +258,10 @@ async fn watch(
     let shares_terminal =
         (served.stdin.is_some() && io::stdin().is_terminal()) || served.stdout.is_some();
     let has_table = context.out.terminal && !context.out.json && !shares_terminal;
-    let display =
-        FlowDisplay::new(context, if has_table { Progress::Table } else { Progress::Lines });
+    let display = FlowDisplay::new(
+        context,
+        if has_table { FlowProgress::Table } else { FlowProgress::Lines },
+    );
     let flow = FlowHandle { node, name: &info.name, on_repeat: &|error| display.on_repeat(error) };
     let feed = async {
         let is_open = |source: &&str| flow_summary::stream(info, source).is_none_or(|it| !it.ended);

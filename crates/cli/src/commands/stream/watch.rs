@@ -18,7 +18,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How much a command shows of the progress. Problems are always shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum FlowProgress {
     None,
     Lines,
     Table,
@@ -29,7 +29,7 @@ type ProblemKey = (NoticeLevel, Option<String>, Option<String>);
 
 pub(super) struct FlowDisplay<'a> {
     context: &'a Context<'a>,
-    progress: Progress,
+    progress: FlowProgress,
     table: Option<ProgressBar>,
     /// When the last line about the progress was printed, and the input lines at that time.
     last_line: Cell<(Instant, u64)>,
@@ -41,8 +41,8 @@ pub(super) struct FlowDisplay<'a> {
 }
 
 impl<'a> FlowDisplay<'a> {
-    pub(super) fn new(context: &'a Context<'a>, progress: Progress) -> Self {
-        let table = (progress == Progress::Table).then(|| {
+    pub(super) fn new(context: &'a Context<'a>, progress: FlowProgress) -> Self {
+        let table = (progress == FlowProgress::Table).then(|| {
             let style = ProgressStyle::with_template("{msg}").expect("the template is right");
             ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
         });
@@ -113,7 +113,9 @@ impl<'a> FlowDisplay<'a> {
             table.set_message(format!("{}\n{}", progress_text(info), describe::live_table(info)));
         }
         let ((printed, before), (lines, _)) = (self.last_line.get(), flow_summary::input(info));
-        if self.progress == Progress::Lines && lines != before && printed.elapsed() >= LINE_INTERVAL
+        if self.progress == FlowProgress::Lines
+            && lines != before
+            && printed.elapsed() >= LINE_INTERVAL
         {
             self.last_line.set((Instant::now(), lines));
             self.message(&progress_text(info));

@@ -17,7 +17,7 @@ const SAMPLES: usize = 240;
 
 /// All answers of one query.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct TopAnswer {
     pub(super) status: Status,
     pub(super) nodes: Vec<NodeInfo>,
     pub(super) jobs: Vec<JobSummary>,
@@ -30,7 +30,7 @@ pub(super) struct Answer {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Facts {
-    last: Option<Answer>,
+    last: Option<TopAnswer>,
     /// For each job, the number of tasks that had ended at the last query.
     ended: HashMap<JobId, u32>,
     at: Time,
@@ -42,7 +42,7 @@ pub(super) struct Facts {
 
 impl Facts {
     /// Adds the answers of a query. If the jobs are unknown, those of the previous query stay.
-    pub(super) fn add(&mut self, mut answer: Answer) {
+    pub(super) fn add(&mut self, mut answer: TopAnswer) {
         if answer.unknown.is_some() {
             if let Some(last) = self.last.take() {
                 (answer.jobs, answer.flows) = (last.jobs, last.flows);
@@ -71,7 +71,7 @@ impl Facts {
         self.failure = Some(reason);
     }
 
-    pub(super) fn answer(&self) -> Option<&Answer> {
+    pub(super) fn answer(&self) -> Option<&TopAnswer> {
         self.last.as_ref()
     }
 
@@ -82,7 +82,7 @@ impl Facts {
 
     /// The title: network, node, peers and last block.
     pub(super) fn title(&self) -> String {
-        let Some(Answer { status, .. }) = &self.last else { return "polity top".into() };
+        let Some(TopAnswer { status, .. }) = &self.last else { return "polity top".into() };
         let since =
             text::format_duration(Duration::from_millis(status.clock.since_ms(status.head_time)));
         let peers = text::plural(status.peers as usize, "peer");
@@ -97,7 +97,7 @@ impl Facts {
 
     /// The leader and the voters of the cluster.
     pub(super) fn cluster(&self) -> String {
-        let Some(Answer { cluster, .. }) = &self.last else { return String::new() };
+        let Some(TopAnswer { cluster, .. }) = &self.last else { return String::new() };
         let there = |member: &&api::MemberInfo| member.connected;
         let (votes, follow): (Vec<_>, Vec<_>) =
             cluster.members.iter().partition(|member| member.votes);
@@ -161,7 +161,7 @@ impl Facts {
 
     /// The data as JSON.
     pub(super) fn json(&self) -> Value {
-        let Some(Answer { status, nodes, jobs, unknown, cluster, flows, trust }) = &self.last
+        let Some(TopAnswer { status, nodes, jobs, unknown, cluster, flows, trust }) = &self.last
         else {
             return Value::Null;
         };
@@ -176,7 +176,7 @@ impl Facts {
 }
 
 /// The state of a node in one word.
-pub(super) fn state(node: &NodeInfo, answer: &Answer) -> &'static str {
+pub(super) fn state(node: &NodeInfo, answer: &TopAnswer) -> &'static str {
     let (now, level) = (answer.status.clock, answer.trust.level_of_node(&node.node));
     let load = node.load.as_ref();
     let in_window = |(from, until): &(Time, Time)| *from <= now && now < *until;

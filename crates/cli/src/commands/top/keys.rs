@@ -1,6 +1,6 @@
 //! Reads key presses on a separate thread, because reading from a terminal blocks.
 
-use super::view::Key;
+use super::view::KeyPress;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use std::{
     io,
@@ -25,7 +25,7 @@ pub(super) struct KeyReader {
 }
 
 impl KeyReader {
-    pub(super) fn read() -> io::Result<(Self, mpsc::Receiver<Key>)> {
+    pub(super) fn read() -> io::Result<(Self, mpsc::Receiver<KeyPress>)> {
         let (sender, receiver) = mpsc::channel(MAX_UNREAD);
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
@@ -47,7 +47,7 @@ impl Drop for KeyReader {
 }
 
 /// Reads keys until `stop` is set or the terminal can no longer be read.
-fn read(stop: &AtomicBool, keys: &mpsc::Sender<Key>) {
+fn read(stop: &AtomicBool, keys: &mpsc::Sender<KeyPress>) {
     while !stop.load(Ordering::Relaxed) {
         let event = match event::poll(POLL_INTERVAL) {
             Ok(false) => continue,
@@ -64,23 +64,23 @@ fn read(stop: &AtomicBool, keys: &mpsc::Sender<Key>) {
 }
 
 /// The key that a terminal event stands for.
-fn key_of(event: &Event) -> Option<Key> {
+fn key_of(event: &Event) -> Option<KeyPress> {
     let key = match event {
-        Event::Resize(..) => return Some(Key::Redraw),
+        Event::Resize(..) => return Some(KeyPress::Redraw),
         Event::Key(key) if key.kind != KeyEventKind::Release => key,
         _ => return None,
     };
     let control = key.modifiers.contains(KeyModifiers::CONTROL);
     Some(match key.code {
-        KeyCode::Char('c') if control => Key::Quit,
-        KeyCode::Char('q') | KeyCode::Esc => Key::Quit,
-        KeyCode::Char('j') | KeyCode::Down => Key::Down,
-        KeyCode::Char('k') | KeyCode::Up => Key::Up,
-        KeyCode::PageDown => Key::PageDown,
-        KeyCode::PageUp => Key::PageUp,
-        KeyCode::Home => Key::Home,
-        KeyCode::Tab => Key::SwitchList,
-        KeyCode::Char('s') => Key::Sort,
+        KeyCode::Char('c') if control => KeyPress::Quit,
+        KeyCode::Char('q') | KeyCode::Esc => KeyPress::Quit,
+        KeyCode::Char('j') | KeyCode::Down => KeyPress::Down,
+        KeyCode::Char('k') | KeyCode::Up => KeyPress::Up,
+        KeyCode::PageDown => KeyPress::PageDown,
+        KeyCode::PageUp => KeyPress::PageUp,
+        KeyCode::Home => KeyPress::Home,
+        KeyCode::Tab => KeyPress::SwitchList,
+        KeyCode::Char('s') => KeyPress::Sort,
         _ => return None,
     })
 }
@@ -94,13 +94,13 @@ mod tests {
     fn keys_work_as_the_help_describes() {
         let pressed = |code, modifiers| key_of(&Event::Key(KeyEvent::new(code, modifiers)));
         let none = KeyModifiers::NONE;
-        assert_eq!(pressed(KeyCode::Char('q'), none), Some(Key::Quit));
-        assert_eq!(pressed(KeyCode::Esc, none), Some(Key::Quit));
-        assert_eq!(pressed(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(Key::Quit));
+        assert_eq!(pressed(KeyCode::Char('q'), none), Some(KeyPress::Quit));
+        assert_eq!(pressed(KeyCode::Esc, none), Some(KeyPress::Quit));
+        assert_eq!(pressed(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(KeyPress::Quit));
         assert_eq!(pressed(KeyCode::Char('c'), none), None);
-        assert_eq!(pressed(KeyCode::Down, none), Some(Key::Down));
-        assert_eq!(pressed(KeyCode::Tab, none), Some(Key::SwitchList));
-        assert_eq!(pressed(KeyCode::Char('s'), none), Some(Key::Sort));
-        assert_eq!(key_of(&Event::Resize(80, 24)), Some(Key::Redraw));
+        assert_eq!(pressed(KeyCode::Down, none), Some(KeyPress::Down));
+        assert_eq!(pressed(KeyCode::Tab, none), Some(KeyPress::SwitchList));
+        assert_eq!(pressed(KeyCode::Char('s'), none), Some(KeyPress::Sort));
+        assert_eq!(key_of(&Event::Resize(80, 24)), Some(KeyPress::Redraw));
     }
 }

@@ -20,7 +20,7 @@ use futures::{
 use keys::KeyReader;
 use std::{io::IsTerminal, sync::Arc, time::Duration};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
-use view::{Key, View};
+use view::{KeyPress, TopView};
 
 /// The interval between queries.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 /// Sends all queries of one update at the same time.
-async fn query(node: &dyn NodeApi) -> Result<facts::Answer, Failure> {
+async fn query(node: &dyn NodeApi) -> Result<facts::TopAnswer, Failure> {
     let jobs = async {
         match node.jobs().await {
             Ok(jobs) => Ok((jobs, None)),
@@ -94,7 +94,7 @@ async fn query(node: &dyn NodeApi) -> Result<facts::Answer, Failure> {
     let (status, nodes, (mut jobs, unknown), cluster, flows) = all;
     jobs.extend(client::fleet::open_jobs(node).await?);
     let trust = trust::get_if_supported(node).await?.unwrap_or_default();
-    Ok(facts::Answer { status, nodes, jobs, unknown, cluster, flows, trust })
+    Ok(facts::TopAnswer { status, nodes, jobs, unknown, cluster, flows, trust })
 }
 
 /// Updates the screen until the user quits.
@@ -112,15 +112,15 @@ async fn watch(
     terminal: &mut ratatui::DefaultTerminal,
 ) -> Result<(), Failure> {
     let (_reader, mut keys) = KeyReader::read().map_err(Failure::internal)?;
-    let mut view = View::default();
+    let mut view = TopView::default();
     let mut tick = interval_at(Instant::now() + INTERVAL, INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut running_query: Option<Query<'_>> = None;
+    let mut running_query: Option<TopQuery<'_>> = None;
     loop {
         terminal.draw(|frame| view.draw(frame, facts)).map_err(Failure::internal)?;
         tokio::select! {
             key = keys.recv() => match key {
-                None | Some(Key::Quit) => return Ok(()),
+                None | Some(KeyPress::Quit) => return Ok(()),
                 Some(key) => view.press(key, facts),
             },
             _ = tick.tick(), if running_query.is_none() => running_query = Some(query(node).boxed_local()),
@@ -138,10 +138,10 @@ async fn watch(
 }
 
 /// A running query. Keys are handled in the meantime.
-type Query<'a> = LocalBoxFuture<'a, Result<facts::Answer, Failure>>;
+type TopQuery<'a> = LocalBoxFuture<'a, Result<facts::TopAnswer, Failure>>;
 
 /// The answers of the running query. Never returns if there is none.
-async fn answer(running_query: &mut Option<Query<'_>>) -> Result<facts::Answer, Failure> {
+async fn answer(running_query: &mut Option<TopQuery<'_>>) -> Result<facts::TopAnswer, Failure> {
     match running_query {
         Some(running_query) => running_query.await,
         None => std::future::pending().await,

@@ -1,9 +1,9 @@
 //! Tests of `polity top` on an in-memory terminal.
 
 use super::{
-    facts::{Answer, Facts},
+    facts::{Facts, TopAnswer},
     plain,
-    view::{Key, View},
+    view::{KeyPress, TopView},
 };
 use crate::commands::tests::values;
 use api::{ClusterInfo, JobSummary, MemberInfo, NodeInfo, NodeLoad, Status, Totals};
@@ -60,7 +60,7 @@ fn job(n: u8, priority: Priority, settled: u32) -> JobSummary {
     }
 }
 
-fn answer(at: u64, settled: u32) -> Answer {
+fn answer(at: u64, settled: u32) -> TopAnswer {
     let mut nodes = vec![node(1, 2, 400_000), node(2, 9, 250_000), node(3, 0, 900_000)];
     let cordoned = nodes[1].load.as_mut().unwrap();
     cordoned.cordon = Some("new disk".into());
@@ -110,7 +110,7 @@ fn answer(at: u64, settled: u32) -> Answer {
         quotas: Vec::new(),
         reservations: BTreeMap::new(),
     };
-    Answer {
+    TopAnswer {
         status,
         nodes,
         jobs,
@@ -130,7 +130,7 @@ fn facts() -> Facts {
     facts
 }
 
-fn screen_lines(view: &mut View, facts: &Facts, (width, height): (u16, u16)) -> Vec<String> {
+fn screen_lines(view: &mut TopView, facts: &Facts, (width, height): (u16, u16)) -> Vec<String> {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     terminal.draw(|frame| view.draw(frame, facts)).unwrap();
     let buffer = terminal.backend().buffer();
@@ -140,7 +140,7 @@ fn screen_lines(view: &mut View, facts: &Facts, (width, height): (u16, u16)) -> 
 
 #[test]
 fn the_view_fits_eighty_columns_and_twenty_four_rows() {
-    let lines = screen_lines(&mut View::default(), &facts(), (80, 24));
+    let lines = screen_lines(&mut TopView::default(), &facts(), (80, 24));
     let expected = include_str!("golden.txt");
     let got = lines.join("\n") + "\n";
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -153,7 +153,7 @@ fn the_view_fits_eighty_columns_and_twenty_four_rows() {
 
 #[test]
 fn every_terminal_size_can_be_drawn() {
-    let (facts, mut view) = (facts(), View::default());
+    let (facts, mut view) = (facts(), TopView::default());
     for size in [(1, 1), (20, 5), (40, 12), (200, 60)] {
         assert_eq!(screen_lines(&mut view, &facts, size).len(), usize::from(size.1));
         screen_lines(&mut view, &Facts::default(), size);
@@ -175,20 +175,20 @@ fn the_rate_is_computed_between_two_answers() {
 
 #[test]
 fn keys_move_and_sort() {
-    let (facts, mut view) = (facts(), View::default());
-    let first = |view: &mut View| screen_lines(view, &facts, (80, 24))[9].clone();
+    let (facts, mut view) = (facts(), TopView::default());
+    let first = |view: &mut TopView| screen_lines(view, &facts, (80, 24))[9].clone();
     assert!(first(&mut view).contains("cordoned"), "the one with most to do");
-    view.press(Key::Sort, &facts);
+    view.press(KeyPress::Sort, &facts);
     assert!(first(&mut view).contains("400 M/s"), "the fastest that is there");
-    view.press(Key::Sort, &facts);
+    view.press(KeyPress::Sort, &facts);
     assert!(first(&mut view).contains("Owner 1"));
-    view.press(Key::Down, &facts);
+    view.press(KeyPress::Down, &facts);
     assert!(first(&mut view).contains("Owner 2"));
-    view.press(Key::PageDown, &facts);
+    view.press(KeyPress::PageDown, &facts);
     assert!(first(&mut view).contains("Owner 3"), "the last one stays");
-    view.press(Key::Home, &facts);
-    view.press(Key::SwitchList, &facts);
-    view.press(Key::Down, &facts);
+    view.press(KeyPress::Home, &facts);
+    view.press(KeyPress::SwitchList, &facts);
+    view.press(KeyPress::Down, &facts);
     let lines = screen_lines(&mut view, &facts, (80, 24));
     assert!(lines[9].contains("Owner 1") && !lines[14..].iter().any(|line| line.contains("high")));
 }
@@ -197,22 +197,22 @@ fn keys_move_and_sort() {
 fn a_node_that_does_not_answer_is_reported() {
     let mut facts = facts();
     facts.set_unreachable("connection refused".into());
-    let lines = screen_lines(&mut View::default(), &facts, (120, 24));
+    let lines = screen_lines(&mut TopView::default(), &facts, (120, 24));
     assert!(lines[23].contains("the node does not answer"), "{lines:?}");
     facts.add(answer(NOW + 9_000, 1_350));
-    assert!(screen_lines(&mut View::default(), &facts, (120, 24))[23].starts_with("q quit"));
+    assert!(screen_lines(&mut TopView::default(), &facts, (120, 24))[23].starts_with("q quit"));
 }
 
 #[test]
 fn without_a_leader_all_other_data_is_shown() {
-    let unknown = |at| Answer {
+    let unknown = |at| TopAnswer {
         jobs: Vec::new(),
         unknown: Some("nobody leads the cluster".into()),
         ..answer(at, 0)
     };
     let mut facts = facts();
     facts.add(unknown(NOW + 5_000));
-    let lines = screen_lines(&mut View::default(), &facts, (120, 24));
+    let lines = screen_lines(&mut TopView::default(), &facts, (120, 24));
     assert!(lines[23].starts_with("the jobs are those at ") && lines[23].ends_with("the cluster"));
     assert!(lines[14..].iter().any(|line| line.contains("high")), "those that were seen last");
     assert_eq!(facts.rates().len(), 3, "nothing is known of what was done meanwhile");

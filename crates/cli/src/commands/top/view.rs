@@ -1,6 +1,6 @@
 //! Draws the data of `polity top` on a terminal.
 
-use super::facts::{self, Answer, Facts};
+use super::facts::{self, Facts, TopAnswer};
 use crate::diagnosis::flow_summary;
 use api::{FlowInfo, JobSummary, NodeInfo};
 use client::text;
@@ -20,7 +20,7 @@ const FLOWS_DIVISOR: u16 = 4;
 
 /// An action of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Key {
+pub(super) enum KeyPress {
     Quit,
     Up,
     Down,
@@ -76,7 +76,7 @@ impl Sort {
 
 /// The user's current view.
 #[derive(Clone, Debug, Default)]
-pub(super) struct View {
+pub(super) struct TopView {
     sort: Sort,
     /// Whether the list of jobs is selected, not that of nodes.
     jobs: bool,
@@ -86,9 +86,9 @@ pub(super) struct View {
     rows: usize,
 }
 
-impl View {
+impl TopView {
     /// Applies a key, except for quitting.
-    pub(super) fn press(&mut self, key: Key, facts: &Facts) {
+    pub(super) fn press(&mut self, key: KeyPress, facts: &Facts) {
         let counts = facts
             .answer()
             .map_or([0, 0], |answer| [answer.nodes.len(), facts::running_jobs(&answer.jobs).len()]);
@@ -96,14 +96,14 @@ impl View {
         let page = self.rows.max(1);
         let from = &mut self.from[selected];
         match key {
-            Key::Up => *from = from.saturating_sub(1),
-            Key::Down => *from += 1,
-            Key::PageUp => *from = from.saturating_sub(page),
-            Key::PageDown => *from += page,
-            Key::Home => *from = 0,
-            Key::SwitchList => self.jobs = !self.jobs,
-            Key::Sort => self.sort = self.sort.next(),
-            Key::Quit | Key::Redraw => {}
+            KeyPress::Up => *from = from.saturating_sub(1),
+            KeyPress::Down => *from += 1,
+            KeyPress::PageUp => *from = from.saturating_sub(page),
+            KeyPress::PageDown => *from += page,
+            KeyPress::Home => *from = 0,
+            KeyPress::SwitchList => self.jobs = !self.jobs,
+            KeyPress::Sort => self.sort = self.sort.next(),
+            KeyPress::Quit | KeyPress::Redraw => {}
         }
         let from = &mut self.from[selected];
         *from = (*from).min(counts[selected].saturating_sub(1));
@@ -157,7 +157,7 @@ impl View {
         frame.render_widget(Paragraph::new(last), keys);
     }
 
-    fn draw_nodes(&self, frame: &mut Frame<'_>, area: Rect, answer: &Answer) {
+    fn draw_nodes(&self, frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer) {
         let mut nodes: Vec<_> = answer.nodes.iter().collect();
         self.sort.sort(&mut nodes);
         nodes.sort_by_key(|node| !answer.trust.level_of_node(&node.node).is_excluded());
@@ -187,7 +187,7 @@ impl View {
         frame.render_widget(framed(table, title, &head, !self.jobs), area);
     }
 
-    fn draw_jobs(&self, frame: &mut Frame<'_>, area: Rect, answer: &Answer) {
+    fn draw_jobs(&self, frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer) {
         let jobs = facts::running_jobs(&answer.jobs);
         let title = format!(" jobs: {} ", jobs.len());
         let row = |job: &&JobSummary| {

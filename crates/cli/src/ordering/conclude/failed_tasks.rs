@@ -139,7 +139,8 @@ async fn explain_first(
     });
     let (Some(job), Some(first)) = (followed.job, first) else { return Ok(None) };
     let detail = node.job(job, first).await?;
-    let (nodes, status) = (node.nodes().await?, node.status().await?);
+    let nodes = node.nodes().await?;
+    let status = node.status().await?;
     let task = detail.tasks.iter().find(|task| task.task == first);
     let facts = JobFacts::new(&detail, &nodes, &status);
     Ok(task.map(|task| (task.name.clone(), facts.task(task))))

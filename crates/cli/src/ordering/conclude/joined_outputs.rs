@@ -3,7 +3,7 @@
 use super::run_context::RunContext;
 use crate::{
     ordering::job::{
-        collect::{Collect, Collected},
+        collect::{Collect, CollectSummary},
         replaced_files::CollectedFiles,
     },
     terminal::out::Out,
@@ -54,7 +54,8 @@ pub(super) fn join(
     run: &RunContext<'_>,
     out: Out,
 ) -> Result<(Value, bool), Failure> {
-    let (mut all, mut all_there) = (Vec::new(), true);
+    let mut all = Vec::new();
+    let mut all_there = true;
     if run.collect.is_empty() {
         return Ok((all.into(), all_there));
     }
@@ -82,9 +83,10 @@ pub(super) fn join(
         .collect();
     for one in run.collect {
         let one = &one.clone().at(|file| run.results.current_path(file));
-        let Collected { joined, without, other_header, previous } =
+        let CollectSummary { joined, without, other_header, previous } =
             one.join(&tasks, run.results, run.header, &written)?;
-        let (count, of) = (text::format_number(joined as u64), text::plural(tasks.len(), "task"));
+        let count = text::format_number(joined as u64);
+        let of = text::plural(tasks.len(), "task");
         let others = [
             ("left out because they failed", failed.clone()),
             (

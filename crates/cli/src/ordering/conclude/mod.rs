@@ -66,10 +66,9 @@ impl Conclusion {
     /// Whether all results and receipts of the run are on disk.
     fn is_complete(&self) -> bool {
         let followed = &self.followed_result;
-        followed.why == EndReason::Done
-            && (self.receipt.is_some() || followed.job.is_none())
-            && followed.missing_results.is_empty()
-            && self.exit != Exit::Unverified
+        let has_results = followed.why == EndReason::Done && followed.missing_results.is_empty();
+        let has_receipts = self.receipt.is_some() || followed.job.is_none();
+        has_results && has_receipts && self.exit != Exit::Unverified
     }
 }
 
@@ -85,8 +84,8 @@ pub(crate) async fn conclude<N: NodeApi>(
 ) -> Result<(Exit, bool), Failure> {
     let RunContext { results, known, .. } = &run;
     let followed_result = {
-        let (tasks, sealed) =
-            followed.as_ref().map_or((0, false), |job| (job.table.len(), job.sealed));
+        let tasks = followed.as_ref().map_or(0, |job| job.table.len());
+        let sealed = followed.as_ref().is_some_and(|job| job.sealed);
         let mut display = ProgressDisplay::new(out, run.data, tasks, sealed);
         let job = followed.as_ref().map(|followed| followed.job);
         let result = {
@@ -134,8 +133,8 @@ pub(crate) async fn conclude<N: NodeApi>(
     for line in contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data) {
         out.print_message(line);
     }
-    let prints_output =
-        !out.json && run.table.len() == 1 && wait_options.wait != Wait::Outcome && !run.quiet;
+    let has_single_output = run.table.len() == 1 && wait_options.wait != Wait::Outcome;
+    let prints_output = has_single_output && !out.json && !run.quiet;
     let mut advice = notes::print(&conclusion.followed_result, &run, !prints_output, out);
     if conclusion.followed_result.why == EndReason::Done {
         let printed = failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
@@ -203,7 +202,9 @@ async fn store_receipt<N: NodeApi>(
     out: Out,
 ) -> Result<Conclusion, Failure> {
     let results = &*run.results;
-    let (exit, refuted) = (followed_result.exit(), followed_result.job_progress.refuted());
+    let exit = followed_result.exit();
+    let refuted = followed_result.job_progress.refuted();
+    let is_final = followed_result.job_progress.is_finished() && wait_options.wait == Wait::Final;
     let mut conclusion = Conclusion {
         followed_result,
         exit,
@@ -214,10 +215,7 @@ async fn store_receipt<N: NodeApi>(
         usage: Vec::new(),
     };
     match conclusion.followed_result.job {
-        Some(job)
-            if conclusion.followed_result.job_progress.is_finished()
-                && wait_options.wait == Wait::Final =>
-        {
+        Some(job) if is_final => {
             let bytes = node.receipt(job).await?;
             conclusion.receipt = Some(results.write_receipt(&bytes)?);
             match receipt::check(&bytes, genesis, job, &conclusion.followed_result.job_progress) {
@@ -334,7 +332,8 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
     }
     let known = run.known.len();
     let counts = followed_result.job_progress.counts();
-    let (all, settled) = (counts.tasks + known, counts.settled + known);
+    let all = counts.tasks + known;
+    let settled = counts.settled + known;
     let of = format!("{} of {}", text::format_number(settled as u64), text::plural(all, "task"));
     let failed = match failed_tasks::failed(followed_result).len() {
         0 => String::new(),
@@ -373,7 +372,8 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
 
 fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
     let followed_result = &conclusion.followed_result;
-    let (results, job_progress) = (&*run.results, &followed_result.job_progress);
+    let results = &*run.results;
+    let job_progress = &followed_result.job_progress;
     let mut tasks: Vec<_> = job_progress
         .stages()
         .map(|(task, stage)| {
@@ -437,7 +437,8 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
 
 /// Prints the output of a run's only task, as the program itself would.
 fn print_single_output(run: &RunContext<'_>, out: Out) -> Result<(), Failure> {
-    let (name, dir) = (run.table.name(0).unwrap_or_default(), run.results.dir());
+    let name = run.table.name(0).unwrap_or_default();
+    let dir = run.results.dir();
     let read = |path: PathBuf| match std::fs::read(&path) {
         Ok(bytes) => Ok(bytes),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),

@@ -29,10 +29,12 @@ pub(super) fn print(
     with_notes: bool,
     out: Out,
 ) -> Vec<String> {
-    let (progress, empty) = (&followed.job_progress, Cid::of(Codec::Raw, b""));
+    let progress = &followed.job_progress;
+    let empty = Cid::of(Codec::Raw, b"");
     let missing: HashSet<_> = followed.missing_results.iter().map(|(name, _)| &**name).collect();
     let new = progress.stages().filter_map(|(task, _)| {
-        let stderr = progress.outcome(task).map(|it| it.stderr).filter(|cid| *cid != empty)?;
+        let stderr =
+            progress.outcome(task).map(|outcome| outcome.stderr).filter(|cid| *cid != empty)?;
         Some((followed.table.name(task.0 as usize)?, stderr))
     });
     let known = run.known.iter().map(|done| (Cow::from(&done.name), done.outcome.stderr));

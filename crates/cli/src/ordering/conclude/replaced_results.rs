@@ -21,7 +21,8 @@ use std::path::Path;
 /// Says where new results are while the directory still has those of an earlier run.
 pub(crate) fn announce(results: &ResultsDir, out: Out) {
     if results.dir() != results.requested_dir() {
-        let (earlier, new) = (text::path(results.requested_dir()), text::path(results.dir()));
+        let earlier = text::path(results.requested_dir());
+        let new = text::path(results.dir());
         out.print_message(format!(
             "{earlier} keeps the results of an earlier run until the new ones, in {new}, are complete"
         ));

@@ -1,6 +1,6 @@
 //! What the steps at the end of a run know about it.
 
-use crate::ordering::job::{collect::Collect, origin::Origin};
+use crate::ordering::job::{collect::Collect, origin::RunOrigin};
 use bytes::Bytes;
 use client::{
     data::DataDir,
@@ -13,7 +13,7 @@ use protocol::{Limits, TaskTable};
 pub(crate) struct RunContext<'a> {
     /// The data directory of the node.
     pub(crate) data: &'a DataDir,
-    pub(crate) origin: &'a Origin,
+    pub(crate) origin: &'a RunOrigin,
     /// All tasks of the run, in their order.
     pub(crate) table: &'a TaskTable,
     /// The limits of each task.

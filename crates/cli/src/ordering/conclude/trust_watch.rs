@@ -31,7 +31,8 @@ pub(super) async fn report(node: &impl NodeApi, job: Option<JobId>, data: &DataD
 
 async fn find_cause(node: &impl NodeApi, job: JobId) -> Result<Option<Explanation>, Failure> {
     let detail = node.job(job, TaskIndex(0)).await?;
-    let (nodes, status) = (node.nodes().await?, node.status().await?);
+    let nodes = node.nodes().await?;
+    let status = node.status().await?;
     let facts = JobFacts::new(&detail, &nodes, &status);
     Ok(facts.waiting_for_trust())
 }

@@ -41,7 +41,7 @@ pub(crate) struct Collect {
 
 /// The result of joining.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Collected {
+pub(crate) struct CollectSummary {
     /// The number of tasks whose output is in the file.
     pub(crate) joined: usize,
     /// Successful tasks that did not write this output.
@@ -91,7 +91,8 @@ impl Collect {
     /// write it. With several `=`, the last one separates the path, unless a file has the whole
     /// text as its name.
     pub(crate) fn with_equals_sign(&self) -> Option<(PathBuf, String)> {
-        let (file, output) = (self.file.as_ref()?, self.output.as_ref()?);
+        let file = self.file.as_ref()?;
+        let output = self.output.as_ref()?;
         let all = format!("{}={output}", file.display());
         let (file, path) = match all.rsplit_once('=') {
             Some((file, path)) if output.contains('=') && !Path::new(&all).is_file() => {
@@ -105,7 +106,8 @@ impl Collect {
     /// A warning if the value looks like a file name with a `=` in it, because that file or its
     /// directory exists.
     pub(crate) fn ambiguity_warning(&self) -> Option<String> {
-        let (file, output) = (self.file.as_ref()?, self.output.as_ref()?);
+        let file = self.file.as_ref()?;
+        let output = self.output.as_ref()?;
         let (whole, written) = self.with_equals_sign()?;
         let dir = whole.parent().filter(|dir| Some(*dir) != file.parent());
         if !whole.is_file() && !dir.is_some_and(Path::is_dir) {
@@ -163,7 +165,7 @@ impl Collect {
         results: &ResultsDir,
         header: bool,
         written: &CollectedFiles,
-    ) -> Result<Collected, Failure> {
+    ) -> Result<CollectSummary, Failure> {
         let Some(file) = &self.file else {
             let mut out = PipeWriter(io::stdout().lock());
             let collected = self.write(&mut out, tasks, results, header)?;
@@ -201,8 +203,8 @@ impl Collect {
         tasks: &[(&TaskSpec, Option<&TaskResult>)],
         results: &ResultsDir,
         header: bool,
-    ) -> Result<Collected, Failure> {
-        let mut collected = Collected::default();
+    ) -> Result<CollectSummary, Failure> {
+        let mut collected = CollectSummary::default();
         let mut joined = Joiner { first: None, header };
         for (spec, done) in tasks {
             let Some(done) = done else { continue };
@@ -299,7 +301,8 @@ fn would_replace_results(file: &Path) -> Failure {
 
 /// Splits `FILE=PATH` at the first single `=`.
 fn split(text: &str) -> (String, Option<&str>) {
-    let (mut file, mut rest) = (String::new(), text);
+    let mut file = String::new();
+    let mut rest = text;
     while let Some((before, behind)) = rest.split_once('=') {
         file.push_str(before);
         match behind.strip_prefix('=') {
@@ -414,7 +417,8 @@ impl Joiner {
                 }
             }
         }
-        let (mut last, mut text) = (None, true);
+        let mut last = None;
+        let mut text = true;
         loop {
             let bytes = source.fill_buf()?;
             let Some(end) = bytes.last() else { break };
@@ -460,7 +464,7 @@ mod tests {
 
     /// Joins outputs of tasks with the given names. Each content that is not empty was both printed
     /// and written to `out.csv`.
-    fn join(text: &str, outputs: &[(&str, &str)], header: bool) -> (String, Collected) {
+    fn join(text: &str, outputs: &[(&str, &str)], header: bool) -> (String, CollectSummary) {
         join_over(None, text, outputs, header)
     }
 
@@ -470,7 +474,7 @@ mod tests {
         text: &str,
         outputs: &[(&str, &str)],
         header: bool,
-    ) -> (String, Collected) {
+    ) -> (String, CollectSummary) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("all");
         before.into_iter().for_each(|before| fs::write(&file, before).unwrap());
@@ -489,7 +493,7 @@ mod tests {
         out: PathBuf,
         outputs: &[(&str, &str)],
         header: bool,
-    ) -> Collected {
+    ) -> CollectSummary {
         let manifest = Manifest { run: Digest([1; 32]), tasks: 9, known: Vec::new() };
         let results = ResultsDir::open(out.clone(), manifest, 1 << 20).unwrap();
         let mut tasks = Vec::new();
@@ -516,7 +520,7 @@ mod tests {
     fn printed_output_is_joined_in_task_order() {
         let (text, collected) = join("all", &[("b", "1"), ("a", "2\n"), ("c", "")], false);
         assert_eq!(text, "1\n2\n");
-        assert_eq!(collected, Collected { joined: 3, ..Collected::default() });
+        assert_eq!(collected, CollectSummary { joined: 3, ..CollectSummary::default() });
     }
 
     #[test]

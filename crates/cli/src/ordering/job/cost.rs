@@ -32,7 +32,8 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
     for outcome in &receipt.body.outcomes {
         // A worker can claim more, but no bill does.
         let fuel = outcome.fuel.min(receipt.body.order.payload.limits.fuel);
-        for &(_, owner) in report.settled.get(&outcome.task).iter().flat_map(|it| &it.executors) {
+        for &(_, owner) in report.settled.get(&outcome.task).iter().flat_map(|task| &task.executors)
+        {
             let usage = by_owner.entry(owner).or_insert(OwnerUsage {
                 owner,
                 tasks: 0,
@@ -58,17 +59,17 @@ pub(crate) fn remainder(budget: Amount, usage: &[OwnerUsage]) -> Amount {
 }
 
 pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
-    let part = |it: &OwnerUsage| {
+    let part = |used: &OwnerUsage| {
         let name = names
-            .owner_name(&it.owner)
-            .map_or_else(|| text::short_id(it.owner), |name| text::escape(name).into());
-        format!("{} at {name}", text::format_number(it.fuel))
+            .owner_name(&used.owner)
+            .map_or_else(|| text::short_id(used.owner), |name| text::escape(name).into());
+        format!("{} at {name}", text::format_number(used.fuel))
     };
     let mut parts: Vec<_> = usage.iter().take(NAMED).map(part).collect();
     if usage.len() > NAMED {
         parts.push(format!("and more at {}", text::plural(usage.len() - NAMED, "other owner")));
     }
-    match usage.iter().map(|it| it.cost).sum() {
+    match usage.iter().map(|owner| owner.cost).sum() {
         Sum::ZERO => format!("Fuel used: {}", parts.join(", ")),
         cost => format!("Fuel used: {}; cost {cost}", parts.join(", ")),
     }
@@ -76,7 +77,7 @@ pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
 
 /// The cost of the tasks without known results, if other owners run all their replicas.
 #[derive(Serialize)]
-pub(crate) struct Estimate {
+pub(crate) struct CostEstimate {
     /// If they need as much fuel as the known ones.
     expected: Option<Sum>,
     /// If N replicas of each task reach the fuel limit. A contest can have more.
@@ -84,7 +85,7 @@ pub(crate) struct Estimate {
     budget: Option<Amount>,
 }
 
-impl Estimate {
+impl CostEstimate {
     /// `None` without a price.
     pub(crate) fn of(
         RunRequest { plan, options, .. }: &RunRequest,
@@ -108,7 +109,8 @@ impl Estimate {
 
     pub(crate) fn text(&self) -> String {
         let maximum = format!("at most {} by the fuel limit, unless nodes disagree", self.maximum);
-        let stop = self.budget.map(|it| format!(" The job stops at {it}.")).unwrap_or_default();
+        let stop =
+            self.budget.map(|budget| format!(" The job stops at {budget}.")).unwrap_or_default();
         match self.expected {
             Some(expected) => format!(
                 "Cost: about {expected}, judging by the known results, and {maximum}.{stop} Replicas on \

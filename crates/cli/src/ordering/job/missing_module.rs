@@ -65,7 +65,8 @@ fn find_nearby(module: &str, script_dir: &Path) -> Option<PathBuf> {
     let below = near.iter().flat_map(|dir| entries(dir)).filter(|path| path.is_dir());
     let is_source = |path: &PathBuf| path.extension().is_some_and(|ending| ending == "py");
     near.iter().cloned().chain(below).find_map(|dir| {
-        let (file, package) = (dir.join(format!("{module}.py")), dir.join(module));
+        let file = dir.join(format!("{module}.py"));
+        let package = dir.join(module);
         match entries(&package).iter().any(is_source) {
             true => Some(package),
             false => file.is_file().then_some(file),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// How the user started a job. A command that only fetches or repeats a job has the default.
 #[derive(Debug, Default)]
-pub(crate) struct Origin {
+pub(crate) struct RunOrigin {
     /// The directory of the program. Empty for the working directory.
     pub(crate) script_dir: PathBuf,
     pub(crate) has_requirements: bool,
@@ -14,7 +14,7 @@ pub(crate) struct Origin {
     pub(crate) drops_file_name: bool,
 }
 
-impl Origin {
+impl RunOrigin {
     /// Whether the user gave arguments, and none of them contains `{}` or `{each}`.
     pub(crate) fn omit_file_name(args: &[Argument]) -> bool {
         let names_file = |arg: &Argument| match arg {
@@ -42,9 +42,9 @@ mod tests {
 
     #[test]
     fn only_a_placeholder_passes_the_name_of_the_file() {
-        assert!(Origin::omit_file_name(&["--n=3".into(), Argument::Literal("{}".into())]));
-        assert!(!Origin::omit_file_name(&["--n=3".into(), "--in={}".into()]));
-        assert!(!Origin::omit_file_name(&["{each}".into()]));
-        assert!(!Origin::omit_file_name(&[]));
+        assert!(RunOrigin::omit_file_name(&["--n=3".into(), Argument::Literal("{}".into())]));
+        assert!(!RunOrigin::omit_file_name(&["--n=3".into(), "--in={}".into()]));
+        assert!(!RunOrigin::omit_file_name(&["{each}".into()]));
+        assert!(!RunOrigin::omit_file_name(&[]));
     }
 }

@@ -36,7 +36,8 @@ impl ProgramNames {
     /// Adds the program to the JSON of a job.
     pub(crate) fn add_to(&self, job: &JobId, mut entry: Value) -> Value {
         if let Some(JobProgram { program, name, .. }) = self.0.get(job) {
-            (entry["program"], entry["program_name"]) = (json!(program), json!(name));
+            entry["program"] = json!(program);
+            entry["program_name"] = json!(name);
         }
         entry
     }
@@ -44,7 +45,7 @@ impl ProgramNames {
 
 impl FromIterator<JobProgram> for ProgramNames {
     fn from_iter<I: IntoIterator<Item = JobProgram>>(all: I) -> Self {
-        Self(all.into_iter().map(|it| (it.job, it)).collect())
+        Self(all.into_iter().map(|program| (program.job, program)).collect())
     }
 }
 

@@ -63,22 +63,21 @@ impl<'a> ProgressDisplay<'a> {
             bar.enable_steady_tick(Duration::from_millis(500));
             bar
         });
-        let (reported, lost, refusing, without_result) = Default::default();
-        let counts = String::new();
+
         Self {
             out,
             data,
             bar,
-            counts,
+            counts: String::new(),
             compilation: None,
             downloads: Vec::new(),
             tenths: 0,
             remarks: 0,
             sealed,
-            reported,
-            lost,
-            refusing,
-            without_result,
+            reported: BTreeSet::new(),
+            lost: BTreeSet::new(),
+            refusing: BTreeSet::new(),
+            without_result: BTreeSet::new(),
         }
     }
 
@@ -170,7 +169,8 @@ impl Observer for ProgressDisplay<'_> {
             JobEvent::Skipped { task, node, reason: SkipReason::NoResult }
                 if self.without_result.insert((*task, *node)) =>
             {
-                let (task, node) = (name(task), node.short());
+                let task = name(task);
+                let node = node.short();
                 self.remark(format!(
                     "{task}: no result from node …{node}; another node takes over"
                 ));
@@ -178,7 +178,8 @@ impl Observer for ProgressDisplay<'_> {
             JobEvent::Skipped { task, node, reason: SkipReason::Lost }
                 if self.lost.insert(*node) =>
             {
-                let (task, node) = (name(task), node.short());
+                let task = name(task);
+                let node = node.short();
                 self.remark(format!(
                     "node …{node} is lost; others take over its tasks, such as {task}"
                 ));

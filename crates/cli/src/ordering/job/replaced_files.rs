@@ -75,18 +75,23 @@ fn digest(file: &Path) -> Digest {
 
 /// Identifies a file in its present state: every change by another program changes its time.
 fn line(file: &Path, found: &Metadata) -> String {
-    let (digest, inode, bytes) = (digest(file), found.ino(), found.len());
+    let digest = digest(file);
+    let inode = found.ino();
+    let bytes = found.len();
     format!("{digest} {inode} {bytes} {}.{:09}\n", found.mtime(), found.mtime_nsec())
 }
 
 fn has_same_content(one: &Path, other: &Path) -> io::Result<bool> {
-    let (one, other) = (File::open(one)?, File::open(other)?);
+    let one = File::open(one)?;
+    let other = File::open(other)?;
     if one.metadata()?.len() != other.metadata()?.len() {
         return Ok(false);
     }
-    let (mut one, mut other) = (BufReader::new(one), BufReader::new(other));
+    let mut one = BufReader::new(one);
+    let mut other = BufReader::new(other);
     loop {
-        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let left = one.fill_buf()?;
+        let right = other.fill_buf()?;
         let length = left.len().min(right.len());
         if left[..length] != right[..length] {
             return Ok(false);

@@ -31,7 +31,11 @@ pub(crate) async fn job(node: &impl NodeApi, data: &DataDir, text: &str) -> Resu
             Failure::usage("your node has no jobs").next("start one with: polity run PROGRAM")
         });
     }
-    find_id(text, &JOBS, jobs.iter().map(|job| job.job).chain(commands.iter().map(|it| it.job)))
+    find_id(
+        text,
+        &JOBS,
+        jobs.iter().map(|job| job.job).chain(commands.iter().map(|command| command.job)),
+    )
 }
 
 /// Fetches a job with all its tasks, page by page.

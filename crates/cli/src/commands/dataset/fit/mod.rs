@@ -102,7 +102,7 @@ pub(super) async fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Fail
 
 /// The output of `--json`.
 #[derive(Serialize)]
-struct Report<'a, T> {
+struct FitReport<'a, T> {
     #[serde(flatten)]
     result: T,
     /// The sites of the last round.

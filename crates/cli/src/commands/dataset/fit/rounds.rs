@@ -1,6 +1,6 @@
 //! Sends the rounds of one fit to the sites, and continues without those that drop out.
 
-use super::{Args, Report};
+use super::{Args, FitReport};
 use crate::{context::Context, local_node::connect};
 use api::{
     Code,
@@ -115,6 +115,6 @@ impl<'a> Rounds<'a> {
         if !sites.is_empty() {
             self.say(&format!("Sites: {}", sites.join(", ")));
         }
-        self.context.out.data(&Report { result, sites, warnings }, text)
+        self.context.out.data(&FitReport { result, sites, warnings }, text)
     }
 }

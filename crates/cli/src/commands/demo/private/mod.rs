@@ -18,7 +18,7 @@ const STATISTICS: &str = "dataset stats patients --count --mean age:0..110 --his
 const REGRESSION: &str =
     "dataset fit patients logistic --outcome relapsed --features age stage=I,II,III";
 
-struct Party {
+struct DemoParty {
     name: String,
     node: PublicKey,
     data: DataDir,
@@ -26,7 +26,7 @@ struct Party {
     patients: Patients,
 }
 
-impl Party {
+impl DemoParty {
     fn set_up(data: &DataDir, patients: usize) -> Result<Self, Failure> {
         let captured = data.root().join(CAPTURED_MESSAGES);
         fs::create_dir(&captured).map_err(|error| Failure::file(&captured, &error))?;
@@ -58,7 +58,7 @@ impl Demo<'_> {
         self.step("A researcher and five hospitals set up a network, and start their nodes");
         let network = DemoNetwork::found(self.dir, 1 + PATIENTS.len() as u8, 0, "")?;
         let parties = network.homes.iter().zip([0].into_iter().chain(PATIENTS));
-        let parties = parties.map(|(data, patients)| Party::set_up(data, patients));
+        let parties = parties.map(|(data, patients)| DemoParty::set_up(data, patients));
         let parties = parties.collect::<Result<Vec<_>, _>>()?;
         let mut network = network.start()?;
         network.wait().await?;
@@ -70,7 +70,7 @@ impl Demo<'_> {
         self.show_observations(&parties)
     }
 
-    async fn study(&self, researcher: &Party, hospitals: &[Party]) -> Result<(), Failure> {
+    async fn study(&self, researcher: &DemoParty, hospitals: &[DemoParty]) -> Result<(), Failure> {
         self.step("Each hospital offers a table of invented patients. The file stays there");
         let add = "dataset add patients patients.csv --epsilon-budget 1 --allow";
         self.run_at_all(hospitals, &format!("{add} {}", researcher.name)).await?;
@@ -102,13 +102,13 @@ impl Demo<'_> {
         Ok(())
     }
 
-    async fn show(&self, party: &Party, line: &str, expected: Exit) -> Result<(), Failure> {
+    async fn show(&self, party: &DemoParty, line: &str, expected: Exit) -> Result<(), Failure> {
         self.print_indented(&format!("{}$ polity {line}", party.name));
         self.print_indented(&party.run(line, expected).await?);
         Ok(())
     }
 
-    async fn run_at_all(&self, hospitals: &[Party], line: &str) -> Result<(), Failure> {
+    async fn run_at_all(&self, hospitals: &[DemoParty], line: &str) -> Result<(), Failure> {
         self.print_indented(&format!("each hospital$ polity {line}"));
         for hospital in hospitals {
             hospital.run(line, Exit::Success).await?;
@@ -116,7 +116,7 @@ impl Demo<'_> {
         Ok(())
     }
 
-    fn show_observations(&self, parties: &[Party]) -> Result<Exit, Failure> {
+    fn show_observations(&self, parties: &[DemoParty]) -> Result<Exit, Failure> {
         let seen = parties.iter().map(|party| Observations::of(party, parties));
         let seen = seen.collect::<Result<Vec<_>, _>>()?;
         self.print_indented(

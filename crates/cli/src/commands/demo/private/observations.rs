@@ -1,6 +1,6 @@
 //! What one party of the demo could see: its node's files, and the messages that the node saved.
 
-use super::Party;
+use super::DemoParty;
 use client::{Failure, text, training::CAPTURED_MESSAGES};
 use data_encoding::HEXLOWER;
 use identity::{Signed, canonical};
@@ -33,7 +33,7 @@ pub(super) struct Observations {
 }
 
 impl Observations {
-    pub(super) fn of(party: &Party, all: &[Party]) -> Result<Self, Failure> {
+    pub(super) fn of(party: &DemoParty, all: &[DemoParty]) -> Result<Self, Failure> {
         let mut seen = Self { party: party.name.clone(), ..Self::default() };
         let root = party.data.root();
         let searched = visit_files(root, &mut |path, content| {

@@ -53,8 +53,10 @@ impl JobFacts<'_> {
 
     /// The state of the ledger, for a step that waits for it.
     pub(super) fn ledger(&self, step: Step) -> Explanation {
-        let (height, age) = (self.status.height, self.ago(self.status.head_time));
-        let (seen, all) = (self.validators(true).count(), self.status.validators as usize);
+        let height = self.status.height;
+        let age = self.ago(self.status.head_time);
+        let seen = self.validators(true).count();
+        let all = self.status.validators as usize;
         let quorum = Certificate::quorum(all);
         let last = format!("the last block on this node, {height}, is {age} old");
         if seen < quorum {
@@ -80,7 +82,8 @@ impl JobFacts<'_> {
 
     /// Why the last attempt at a step failed, if it did.
     pub(super) fn last_failure(&self, step: Step) -> Option<Explanation> {
-        let JobError { at, reason, .. } = self.detail.troubles.iter().find(|t| t.step == step)?;
+        let JobError { at, reason, .. } =
+            self.detail.troubles.iter().find(|error| error.step == step)?;
         let ago = self.ago(*at);
         let explanation =
             Explanation::new(format!("The last attempt, {ago} ago, failed: {reason}."));

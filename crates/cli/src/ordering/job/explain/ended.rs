@@ -157,7 +157,7 @@ impl JobFacts<'_> {
 
     /// The state of the task's replicas when it ended.
     fn replicas_at_end(&self, task: &TaskDetail) -> Option<Explanation> {
-        let silent = task.replicas.iter().filter(|r| r.state == ReplicaState::Assigned);
+        let silent = task.replicas.iter().filter(|replica| replica.state == ReplicaState::Assigned);
         let silent: Vec<_> = silent.map(|replica| replica.node).collect();
         let silent = (!silent.is_empty())
             .then(|| Explanation::new(format!("No answer had come from {}.", self.list(&silent))));

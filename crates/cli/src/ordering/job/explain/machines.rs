@@ -13,7 +13,8 @@ pub(crate) const DRIFT_MS: u64 = 5_000;
 impl JobFacts<'_> {
     /// If the order requires an engine that this node no longer has.
     pub(super) fn engine_problem(&self) -> Option<Explanation> {
-        let (wanted, own) = (self.detail.order.payload.engine, self.status.fingerprint);
+        let wanted = self.detail.order.payload.engine;
+        let own = self.status.fingerprint;
         if wanted == own || self.uses_kernels() || self.is_over() {
             return None;
         }
@@ -34,7 +35,10 @@ impl JobFacts<'_> {
     /// A node accepts such an order only once all nodes have its engine.
     fn uses_kernels(&self) -> bool {
         let engines = [self.status.kernel_engine, self.status.script_engine];
-        engines.iter().flatten().any(|it| it.fingerprint == self.detail.order.payload.engine)
+        engines
+            .iter()
+            .flatten()
+            .any(|engine| engine.fingerprint == self.detail.order.payload.engine)
     }
 
     /// If the clock of this machine is wrong.

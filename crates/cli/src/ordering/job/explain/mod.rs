@@ -222,8 +222,11 @@ pub(crate) fn capitalized(text: &str) -> String {
 
 /// A key that is equal for tasks with the same explanation. Times and heights do not count.
 fn explanation_key(task: &TaskDetail) -> String {
-    let mut replicas: Vec<_> =
-        task.replicas.iter().map(|r| (r.node, r.state as u8, r.no_result)).collect();
+    let mut replicas: Vec<_> = task
+        .replicas
+        .iter()
+        .map(|replica| (replica.node, replica.state as u8, replica.no_result))
+        .collect();
     replicas.sort();
     let state = match &task.state {
         TaskState::Final { end, decided, .. } => {

@@ -40,8 +40,8 @@ impl JobFacts<'_> {
             1 => format!("only {} is connected", available[0]),
             count => format!("{count} are connected ({})", listed(&available)),
         };
-        let (required_agreement, owners) =
-            (capitalized(&self.required_agreement()), text::plural(all.len(), word));
+        let required_agreement = capitalized(&self.required_agreement());
+        let owners = text::plural(all.len(), word);
         let mut text = format!("{required_agreement}, and of {owners} {has}.");
         let mut next = None;
         if !disconnected.is_empty() {
@@ -131,7 +131,8 @@ impl JobFacts<'_> {
     /// The reasons why nodes returned no result for this task. The most informative one comes
     /// first.
     fn no_results(&self, task: &TaskDetail) -> Vec<NoResult> {
-        let mut all: Vec<_> = task.replicas.iter().filter_map(|r| r.no_result).collect();
+        let mut all: Vec<_> =
+            task.replicas.iter().filter_map(|replica| replica.no_result).collect();
         all.sort();
         all.dedup();
         all
@@ -139,7 +140,8 @@ impl JobFacts<'_> {
 
     /// Why a node was passed over, in words.
     fn skip_reason(&self, task: &TaskDetail, node: &PublicKey, reason: SkipReason) -> String {
-        let ended = task.replicas.iter().filter(|r| r.node == *node && is_over(r.state));
+        let ended =
+            task.replicas.iter().filter(|replica| replica.node == *node && is_over(replica.state));
         let no_result = ended.filter_map(|replica| replica.no_result).next();
         let why = match (no_result, reason) {
             (Some(no_result), SkipReason::NoResult | SkipReason::Refused | SkipReason::Busy) => {

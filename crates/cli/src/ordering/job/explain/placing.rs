@@ -264,7 +264,8 @@ impl JobFacts<'_> {
 }
 
 fn explain_allocator(info: &AllocatorInfo) -> Explanation {
-    let (name, reason) = (&info.settings.name, protocol::printable(&info.reason, 600));
+    let name = &info.settings.name;
+    let reason = protocol::printable(&info.reason, 600);
     let explanation = Explanation::new(format!("Slurm allocator {name}: {reason}."));
     match &info.next {
         // Slurm cannot help the job, so the advice about the other nodes applies.

@@ -15,7 +15,8 @@ impl JobFacts<'_> {
     /// Explains a group of tasks with the same explanation.
     pub(super) fn tasks(&self, tasks: &[&TaskDetail]) -> Explanation {
         // Of the running tasks, the one whose replica is due first.
-        let due = |task: &&&TaskDetail| task.replicas.iter().filter_map(|r| r.due).min();
+        let due =
+            |task: &&&TaskDetail| task.replicas.iter().filter_map(|replica| replica.due).min();
         let task = *tasks.iter().min_by_key(|task| (due(task).is_none(), due(task))).expect("one");
         match &task.state {
             TaskState::Waiting { .. } if !self.detail.after.is_empty() => self.held(),
@@ -86,7 +87,7 @@ impl JobFacts<'_> {
     /// Nodes that were admitted after the draw cannot be asked.
     fn admitted_later(&self, task: &TaskDetail) -> Option<Explanation> {
         let known = |node: &PublicKey| {
-            task.replicas.iter().any(|r| r.node == *node)
+            task.replicas.iter().any(|replica| replica.node == *node)
                 || task.skipped.iter().any(|skip| skip.node == *node)
                 || task.awaited.contains(node)
         };
@@ -178,7 +179,8 @@ impl JobFacts<'_> {
                 _ => None,
             })
         };
-        let (first, last) = (heights().min(), heights().max());
+        let first = heights().min();
+        let last = heights().max();
         let at = match (first, last) {
             (Some(first), Some(last)) if first < last => format!("blocks {first} to {last}"),
             (Some(first), _) => format!("block {first}"),

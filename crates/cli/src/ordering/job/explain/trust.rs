@@ -34,9 +34,8 @@ impl JobFacts<'_> {
     pub(super) fn distrust(&self, node: &PublicKey) -> Option<&Ineligible> {
         use Ineligible::{Banned, Blocked, Boot, Observed, Quarantined, Trust};
         let place = self.detail.placing.nodes.iter().find(|place| place.node == *node)?;
-        place
-            .misfit
-            .as_ref()
-            .filter(|it| matches!(it, Blocked | Quarantined | Banned | Observed | Trust | Boot))
+        place.misfit.as_ref().filter(|reason| {
+            matches!(reason, Blocked | Quarantined | Banned | Observed | Trust | Boot)
+        })
     }
 }
