@@ -51,7 +51,9 @@ fn grpcurl_and_grpcio_run_the_jobs_of_the_grpc_page() {
 
 #[test]
 fn the_page_on_grants_works() {
-    Newcomer::new().follow("docs/operate/grants.md");
+    // The section on guests needs several machines, so `operator_guides` follows it.
+    let sections = ["Give, use and revoke a grant", "Pass a grant on"];
+    Newcomer::new().follow_sections("docs/operate/grants.md", &sections);
 }
 
 #[test]

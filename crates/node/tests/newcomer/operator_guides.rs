@@ -30,6 +30,8 @@ const SAMPLE_IDS: [&str; 4] = ["7hTqK2Lm", "4kWn8Pzc", "4fzxk2ua", "z6Mk…"];
 /// The addresses on the pages. Each becomes a free port on loopback.
 const ADDRESSES: [&str; 3] = ["lab.example:8443", "lab.example:9443", "127.0.0.1:4881"];
 const READING_VERBS: [&str; 3] = ["list", "status", "describe"];
+/// From here on, the guide on trust needs a TPM.
+const MEASURED_BOOT_HEADING: &str = "## Measured boot\n";
 const PRINTS_42: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
   (memory (export "memory") 1)
@@ -222,11 +224,14 @@ fn guide(name: &str) -> String {
 #[test]
 fn the_guides_on_founding_trust_members_and_recovery_work() {
     let mut machines = Machines::new();
-    for name in ["start/install", "start/found-or-join", "trust", "members"] {
-        machines.follow(&guide(name));
-    }
+    let trust = guide("operate/trust");
+    let (judging, _) = trust.split_once(MEASURED_BOOT_HEADING).unwrap();
+    machines.follow(&guide("start/install"));
+    machines.follow(&guide("start/found-or-join"));
+    machines.follow(judging);
+    machines.follow(&guide("operate/members"));
     machines.join("lab-a", "lab-f", "Lab F");
-    let recover = guide("recover");
+    let recover = guide("operate/recover");
     let (replacing, recovering) = recover.split_once("## Recover the ledger\n").unwrap();
     let (starting, replacing) = replacing.split_once("Wait until it has fetched").unwrap();
     machines.follow(starting);
@@ -261,15 +266,21 @@ fn the_guides_on_prices_accounts_licences_guests_and_measured_boot_work() {
         "$ polity status\n…\nreceipts  2of2…\n…",
         "lab-b$ polity service run predict.wasm\n…",
     ]);
-    for name in ["accounts", "prices", "licences", "guests", "measured-boot"] {
-        machines.follow(&guide(name));
+    machines.follow(&guide("operate/accounts"));
+    machines.follow(&guide("reference/accounts"));
+    for (name, heading) in
+        [("operate/grants", "## Guests\n"), ("operate/trust", MEASURED_BOOT_HEADING)]
+    {
+        let page = guide(name);
+        let (_, section) = page.split_once(heading).unwrap();
+        machines.follow(section);
     }
 }
 
 #[test]
 fn the_guides_on_clusters_metrics_operation_and_containers_work() {
     let mut machines = Machines::new();
-    let cluster = guide("cluster");
+    let cluster = guide("operate/cluster");
     let (creating, rest) = cluster.split_once("## Order of the queue\n").unwrap();
     let (removing, rest) = rest.split_once("## Back up and restore\n").unwrap();
     let (saving, restoring) = rest.split_once("After the loss").unwrap();
@@ -284,7 +295,7 @@ fn the_guides_on_clusters_metrics_operation_and_containers_work() {
     machines.session(&["new$ polity cluster status\n…\nmembers  1…\n…"]);
 
     machines.stop("server");
-    for name in ["metrics", "operate", "containers"] {
+    for name in ["operate/alerts", "operate/node", "operate/kubernetes"] {
         machines.follow(&guide(name).replace("\n$ ", "\nserver$ "));
     }
 }
