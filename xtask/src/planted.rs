@@ -4,17 +4,12 @@
 //! Tests that never failed prove little. Every bug removes one rule. If no test fails, the tests
 //! must be improved. The checkout stays unchanged.
 
-use crate::{features, project::Project, steps::Steps};
+use crate::{features, included::entries, project::Project, steps::Steps};
 use anyhow::{Context as _, bail, ensure};
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command};
 
-/// The crates to copy: those with planted bugs, `sim` with most of the tests, and what they depend
-/// on.
-const CRATES: [&str; 7] = ["disk", "identity", "objects", "protocol", "ledger", "work", "sim"];
+/// The parts of the checkout that a run changes.
+const COPIED: [&str; 3] = ["crates", features::DIRECTORY, "Cargo.lock"];
 /// The tests that run for each bug, in this order, until one fails.
 const TESTS: [&str; 2] = [
     "--package sim --lib --test simulations",
@@ -55,43 +50,43 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "one validator decides a dispute",
-        file: "ledger/src/disputes.rs",
+        file: "core/ledger/src/disputes.rs",
         original: "Some((outcome, signers)) if signers >= quorum => Ok(Some(outcome)),",
         replacement: "Some((outcome, _)) => Ok(Some(outcome)),",
     },
     PlantedBug {
         effect: "a home chooses its executors",
-        file: "ledger/src/handle/agree.rs",
+        file: "core/ledger/src/handle/agree.rs",
         original: "draw::is_fair(candidates, skipped, executors)",
         replacement: "{ let _ = skipped; executors.iter().all(is_candidate) }",
     },
     PlantedBug {
         effect: "a refuted replica still counts",
-        file: "work/src/dispute.rs",
+        file: "core/work/src/dispute.rs",
         original: "self.refute(job, task, &refuted, step);\n        self.advance(job, task, step);",
         replacement: "self.advance(job, task, step);",
     },
     PlantedBug {
         effect: "a home does not wait for the verdict",
-        file: "work/src/advance.rs",
+        file: "core/work/src/advance.rs",
         original: "let undecided = attempts.dissent && record.ruling(task).is_none();",
         replacement: "let undecided = false;",
     },
     PlantedBug {
         effect: "a task becomes final twice",
-        file: "ledger/src/handle/agree.rs",
+        file: "core/ledger/src/handle/agree.rs",
         original: "find(|task| ledger.is_final(id, task.task))",
         replacement: "find(|_| false)",
     },
     PlantedBug {
         effect: "a thief keeps its recovery key",
-        file: "ledger/src/handle/change_key.rs",
+        file: "core/ledger/src/handle/change_key.rs",
         original: "keys.recovery_keys.truncate(rank + 1);",
         replacement: "keys.recovery_keys.truncate(rank + RECOVERY_KEYS);",
     },
     PlantedBug {
         effect: "a sanction never ends",
-        file: "ledger/src/standing.rs",
+        file: "core/ledger/src/standing.rs",
         original: "let due = |s: &&mut Sanction| s.released.is_none() && s.until <= time;",
         replacement: "let due = |s: &&mut Sanction| s.until <= time && s.strike == 0;",
     },
@@ -103,7 +98,7 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "a dispute names an executor that no draw can choose",
-        file: "ledger/src/handle/dispute.rs",
+        file: "core/ledger/src/handle/dispute.rs",
         original: "claimed.executors.keys().find(|node| !is_candidate(node))",
         replacement: "claimed.executors.keys().find(|node| is_candidate(node) && !is_candidate(node))",
     },
@@ -121,19 +116,19 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "a validator rules twice about one task",
-        file: "ledger/src/handle/verdict.rs",
+        file: "core/ledger/src/handle/verdict.rs",
         original: "if record.is_open() && !has_ruled && is_current {",
         replacement: "if record.is_open() && (has_ruled || !has_ruled) && is_current {",
     },
     PlantedBug {
         effect: "a node that is not a validator rules about a dispute",
-        file: "ledger/src/handle/verdict.rs",
+        file: "core/ledger/src/handle/verdict.rs",
         original: "if ledger.validators.binary_search(&by).is_err() {",
         replacement: "if false {",
     },
     PlantedBug {
         effect: "a disputed task becomes final",
-        file: "ledger/src/handle/agree.rs",
+        file: "core/ledger/src/handle/agree.rs",
         original: "Some(DisputeStatus::Open) => Err(Refusal::Disputed { job, task }),",
         replacement: "Some(DisputeStatus::Open) => Ok(()),",
     },
@@ -151,13 +146,13 @@ const BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         effect: "a home takes commitments to other tasks than those that it added",
-        file: "work/src/handle/committed.rs",
+        file: "core/work/src/handle/committed.rs",
         original: "|| replicas.clone().any(|(task, _)| record.statement_id(task) != id)",
         replacement: "|| replicas.clone().any(|_| false)",
     },
     PlantedBug {
         effect: "a sealed job is drawn with any beacon",
-        file: "ledger/src/handle/order.rs",
+        file: "core/ledger/src/handle/order.rs",
         original: "Some(ordered) if ordered.next() == drawn => Ok(()),",
         replacement: "Some(ordered) if ordered.next() <= drawn.next().next() => Ok(()),",
     },
@@ -172,14 +167,14 @@ const BUGS: &[PlantedBug] = &[
 /// Runs the tests with each bug, and prints which test found it.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let dir = project.target.join("planted");
-    let copy = SourceCopy { crates: dir.join("crates"), dir };
-    copy.create(&project.root)?;
+    let copy = SourceCopy { workspace: dir.join("workspace"), dir };
+    copy.create(project, steps)?;
     if let Some(test) = copy.first_failing_test(steps, "no bug planted", &TESTS[..1])? {
         bail!("{test} fails without a planted bug");
     }
     let mut rows = Vec::new();
     for bug in BUGS {
-        let path = copy.crates.join(bug.file);
+        let path = copy.workspace.join("crates").join(bug.file);
         let source = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         fs::write(&path, bug.plant(&source)?)?;
         let title = format!("planted: {}", bug.effect);
@@ -197,36 +192,28 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A separate workspace with copies of [`CRATES`].
+/// A separate workspace with copies of [`COPIED`], and links to the rest of the checkout.
 struct SourceCopy {
     dir: PathBuf,
-    crates: PathBuf,
+    workspace: PathBuf,
 }
 
 impl SourceCopy {
-    fn create(&self, root: &Path) -> anyhow::Result<()> {
-        if self.crates.exists() {
-            fs::remove_dir_all(&self.crates).context("the previous copy cannot be removed")?;
+    fn create(&self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+        if self.workspace.exists() {
+            fs::remove_dir_all(&self.workspace).context("the previous copy cannot be removed")?;
         }
-        for name in CRATES {
-            copy_dir(&root.join("crates").join(name), &self.crates.join(name))?;
+        fs::create_dir_all(&self.workspace)?;
+        let mut copy = steps.command("cp");
+        steps.run("a copy of the crates", copy.arg("-r").args(COPIED).arg(&self.workspace))?;
+        for path in entries(&project.root)? {
+            let link = self.workspace.join(path.strip_prefix(&project.root)?);
+            if path != project.target && !link.exists() {
+                symlink(path, link)?;
+            }
         }
-        let stand_ins = self.dir.join("stand-ins");
-        if stand_ins.exists() {
-            fs::remove_dir_all(&stand_ins).context("the previous copy cannot be removed")?;
-        }
-        copy_dir(&root.join("stand-ins"), &stand_ins)?;
-        // The copy has its own build, which needs few of the libraries that this crate lists.
-        copy_dir(&root.join(features::DIRECTORY), &self.dir.join(features::DIRECTORY))?;
-        features::write_empty(&self.dir)?;
-        let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
-        let (all, copied) = (r#"members = ["crates/*", "xtask"]"#, r#"members = ["crates/*"]"#);
-        ensure!(manifest.contains(all), "Cargo.toml does not contain the line {all}");
-        fs::write(self.dir.join("Cargo.toml"), manifest.replace(all, copied))?;
-        for file in ["Cargo.lock", "rust-toolchain.toml"] {
-            fs::copy(root.join(file), self.dir.join(file)).with_context(|| file.to_string())?;
-        }
-        Ok(())
+        // The copy has its own build, which needs few of the libraries that `test-features` lists.
+        features::write_empty(&self.workspace)
     }
 
     /// Runs tests until one fails, and returns its name; `None` if all pass.
@@ -238,7 +225,7 @@ impl SourceCopy {
     ) -> anyhow::Result<Option<String>> {
         for tests in tests {
             let mut test = steps.cargo(&format!("test --offline --quiet {tests}"));
-            test.current_dir(&self.dir).env("CARGO_TARGET_DIR", self.dir.join("target"));
+            test.current_dir(&self.workspace).env("CARGO_TARGET_DIR", self.dir.join("target"));
             // These variables are meant for builds of the real workspace.
             test.env_remove("CARGO_UNSTABLE_FEATURE_UNIFICATION");
             test.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION").env("RUST_BACKTRACE", "0");
@@ -271,20 +258,6 @@ impl SourceCopy {
 fn failed_test(output: &str) -> Option<String> {
     let thread = output.lines().find_map(|line| line.trim().strip_prefix("thread '"))?;
     thread.split('\'').next().map(str::to_string)
-}
-
-fn copy_dir(from: &Path, to: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(to).with_context(|| to.display().to_string())?;
-    for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
-        let entry = entry?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
-        if entry.file_type()?.is_dir() {
-            copy_dir(&source, &target)?;
-        } else {
-            fs::copy(&source, &target).with_context(|| source.display().to_string())?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
