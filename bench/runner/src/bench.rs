@@ -1,5 +1,6 @@
 //! The command `bench`: measures the performance of release builds, and writes the figures to
-//! `bench/README.md`, and with `--summary` the headline figures to `docs/reference/benchmarks.md`.
+//! `bench/README.md`, and with `--summary` the headline figures to
+//! `docs/reference/benchmarks.md`.
 //!
 //! Each bench has a file. All of them use `bench_env` (programs and directories), `local_network`
 //! (nodes as processes), `process` (runs and times a program), `figure` and `table` (the results as
@@ -52,12 +53,12 @@ mod wan;
 mod warm;
 mod web;
 
-use crate::{debug_build, project::Project, steps::Steps};
 use anyhow::{Context as _, bail, ensure};
 use bench_env::BenchEnv;
 use figure::Figure;
 use std::{path::PathBuf, time::Instant};
 use wan::WanOptions;
+use xtask_lib::{debug_build, project::Project, steps::Steps};
 
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
@@ -258,11 +259,10 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             continue;
         }
         let is_part = options.summary && summary::BENCHES.contains(&(name, summary::Loads::Fewer));
-        let section = section_name(name, is_part);
-        let order = BENCHES.map(|(name, _)| [true, false].map(|part| section_name(name, part)));
-        let rows = table::rows(&section, &machine, &figures);
+        let order = BENCHES.map(|(name, _)| name);
+        let run = table::BenchRun { bench: name, is_part, machine: &machine, figures: &figures };
         table::update(&project.root.join("bench/README.md"), |old| {
-            table::replace(old, order.as_flattened(), &section, &rows)
+            table::replace(old, &order, &run)
         })?;
         if options.summary {
             let page = project.root.join("docs/reference/benchmarks.md");
@@ -273,11 +273,6 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         bail!("these benches failed: {}", failed.join(", "));
     }
     Ok(())
-}
-
-/// A run of only some loads has its own section in the table, so that the other rows stay.
-fn section_name(bench: &str, is_part: bool) -> String {
-    if is_part { format!("{bench} --summary") } else { bench.into() }
 }
 
 #[cfg(test)]

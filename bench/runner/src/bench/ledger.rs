@@ -7,7 +7,6 @@ use super::{
     local_network::{LocalNetwork, Node},
     process,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use std::{
@@ -17,6 +16,7 @@ use std::{
     thread,
     time::Duration,
 };
+use xtask_lib::steps::Steps;
 
 /// Package and name of the example that submits them; see `crates/node/examples/ledger_load`.
 pub(crate) const EXAMPLE: (&str, &str) = ("polity", "ledger_load");
@@ -187,16 +187,14 @@ fn figure(load: Load, report: &Report) -> Figure {
     let bytes = report.size_bytes;
     let Load { title, owners, rate, .. } = load;
     let asked = if rate == 0 { String::new() } else { format!(", {rate}/s asked") };
-    let mut figure = Figure::new(format!(
-        "signed {transactions} of {bytes:.0} B, {owners} keys, {title}{asked}"
-    ))
-    .with("rate", report.rate, Unit::PerS);
+    let mut figure = Figure::new(format!("signed {transactions}, {owners} keys, {title}{asked}"))
+        .with("rate", report.rate, Unit::PerS);
     if let (Some(p50), Some(p95)) = (report.p50_ms, report.p95_ms) {
         figure = figure.with("finality p50", p50, Unit::Ms).with("p95", p95, Unit::Ms);
     }
     figure = figure
         .with("longest time without a block", report.gap_ms, Unit::Ms)
-        .note(format!("{} in {} blocks", report.count, report.blocks));
+        .note(format!("{} of {bytes:.0} B in {} blocks", report.count, report.blocks));
     if report.finals < report.count {
         let lost = report.count - report.finals;
         figure = figure.note(format!("{lost} not final after {LIMIT_S} s"));

@@ -9,7 +9,6 @@ use super::{
     process,
     storage::write_to_disk,
 };
-use crate::{durable::peak_kib, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{
     fs,
@@ -17,6 +16,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(1_800);
 /// 100 GB in five minutes. On a slower disk, the goal is 0.8 of its speed.
@@ -110,13 +110,14 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let their_restore =
         theirs.time(&restic(0, &["restore", "latest", "--target"], Some(&their_back)), true)?;
-    let node = peak_kib(&network.home().proc_file("status")?)? << 10;
+    let node = network.home().peak_memory_bytes()?;
 
     Ok(vec![
-        first_figure
-            .compared_with(&rate("restic", backups[0]))
-            .compared_with(&rate("restic without compression", backups[1])),
-        rate("the next one, after 1% has changed", second)
+        first_figure,
+        Figure::new("speed of a first snapshot, over restic's")
+            .with("with its compression", backups[0] / first, Unit::Ratio)
+            .with("without", backups[1] / first, Unit::Ratio),
+        rate("the next snapshot, after 1% has changed", second)
             .with("over the first", first / second, Unit::Ratio)
             .goal("over the first", Goal::AtLeast(5.0))
             .compared_with(&rate("restic", their_second)),
@@ -126,7 +127,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
             .compared_with(&of_disk),
         Figure::new("the most memory in these")
             .with("command", ours.peak_bytes, Unit::Memory)
-            .with("node", node as f64, Unit::Memory)
+            .with("node", node, Unit::Memory)
             .goal("command", Goal::AtMost(f64::from(300 << 20)))
             .goal("node", Goal::AtMost(f64::from(300 << 20)))
             .compared_with(&Figure::new("restic").with("command", theirs.peak_bytes, Unit::Memory)),

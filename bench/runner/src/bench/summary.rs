@@ -1,5 +1,5 @@
-//! The table of headline figures in `docs/reference/benchmarks.md`. All its rows come from one commit and one
-//! kind of machine.
+//! The table of headline figures in `docs/reference/benchmarks.md`. All its rows come from one
+//! commit and one kind of machine.
 
 use super::figure::Figure;
 
