@@ -9,30 +9,30 @@ use std::{
 };
 
 /// The first command starts the node, and dropping this value stops it.
-pub(crate) struct BackgroundNode {
+pub struct BackgroundNode {
     polity: PathBuf,
     /// The user's `XDG_DATA_HOME`.
     home: PathBuf,
 }
 
 impl BackgroundNode {
-    pub(crate) fn new(polity: &Path, home: &Path) -> Self {
+    pub fn new(polity: &Path, home: &Path) -> Self {
         Self { polity: polity.into(), home: home.into() }
     }
 
     /// A `polity` command that uses this node.
-    pub(crate) fn polity(&self, args: &[&str]) -> Command {
+    pub fn polity(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.polity);
         command.args(args).env("XDG_DATA_HOME", &self.home).env_remove("POLITY_DATA");
         command
     }
 
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.home.join("polity-embedded")
     }
 
     /// The content of `/proc/PID/stat` for the running node.
-    pub(crate) fn stat(&self) -> anyhow::Result<String> {
+    pub fn stat(&self) -> anyhow::Result<String> {
         let path = self.data().join("api.json");
         let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         let pid = &serde_json::from_str::<Value>(&text)?["run"]["process"]["pid"];

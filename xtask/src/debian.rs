@@ -122,7 +122,7 @@ pub(crate) fn install(steps: &mut Steps, packages: &BTreeSet<&str>) -> anyhow::R
 }
 
 /// Makes sure that tests can create namespaces.
-pub(crate) fn prepare_namespaces(steps: &mut Steps) -> anyhow::Result<()> {
+pub fn prepare_namespaces(steps: &mut Steps) -> anyhow::Result<()> {
     install_missing(steps, NAMESPACES)?;
     let mut probe = Command::new("unshare");
     probe.args(["--user", "--map-root-user", "--net", "--mount", "ip", "link", "set", "lo", "up"]);

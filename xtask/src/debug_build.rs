@@ -4,7 +4,7 @@ use crate::{project::Project, steps::Steps};
 use std::{path::PathBuf, process::Command};
 
 /// A cargo command with the words of `line`, which compiles only crates whose content has changed.
-pub(crate) fn cargo(steps: &Steps, line: &str) -> Command {
+pub fn cargo(steps: &Steps, line: &str) -> Command {
     let mut command = steps.cargo(line);
     command.args(["--locked", "--config", "build.rustc-wrapper='xtask/reuse-outputs'"]);
     command

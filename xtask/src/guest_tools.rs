@@ -1,4 +1,4 @@
-//! Installs the compilers that the pages in `docs/guests` use. The test of those pages finds them
+//! Installs the compilers that the manual's examples use. The tests of its pages find them
 //! in `tools/bin` and `tools/node_modules`, beside the built guests.
 
 use crate::{assemblyscript, c_compiler::CCompiler, npm, project::Project, steps::Steps};

@@ -22,7 +22,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds all guests, and installs the compilers that the pages in `docs/guests` use.
+/// Builds all guests, and installs the compilers that the manual's examples use.
 pub(crate) fn build(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let compiler = CCompiler::find_or_install(project, steps)?;
     build_rust(project, steps)?;

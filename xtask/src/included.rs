@@ -131,7 +131,7 @@ impl Included {
     }
 }
 
-pub(crate) fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let listed = fs::read_dir(directory).with_context(|| directory.display().to_string())?;
     let mut paths = listed.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
     paths.sort();

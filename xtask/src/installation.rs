@@ -8,7 +8,7 @@ const MARK: &str = ".installed";
 
 /// Installs a version of something into an empty directory, unless that version is there already. A
 /// directory that is incomplete, because an installation failed or was killed, is replaced.
-pub(crate) fn install_once(
+pub fn install_once(
     directory: &Path,
     version: &str,
     install: impl FnOnce() -> anyhow::Result<()>,

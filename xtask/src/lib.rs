@@ -1,17 +1,16 @@
 //! Every project command.
+//!
+//! The public items are for `bench/runner`, which has the benches and long runs.
 
 mod assemblyscript;
-mod background_node;
-mod bench;
+pub mod background_node;
 mod c_compiler;
 mod check;
-mod debian;
-mod debug_build;
+pub mod debian;
+pub mod debug_build;
 mod demo;
-mod durable;
 mod engines;
 mod example;
-mod failover;
 mod features;
 mod fix;
 mod fuzz;
@@ -19,27 +18,25 @@ mod grpc_clients;
 mod guest_tools;
 mod guests;
 mod helia;
-mod included;
-mod installation;
+pub mod included;
+pub mod installation;
 mod interpreter_package;
-mod live;
 mod models;
 mod npm;
 mod package;
 mod planted;
-mod project;
+pub mod project;
 mod python;
 mod python_package;
 mod setup;
 mod small_interpreters;
-mod soak;
-mod steps;
+pub mod steps;
 mod test;
 mod wasm_compiler;
-mod web;
+pub mod web;
 mod wheels;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use project::Project;
 use std::process::ExitCode;
 use steps::Steps;
@@ -95,8 +92,11 @@ Every project command.
 Build results go to cargo's target directory, which CARGO_TARGET_DIR can change.
 ";
 
-fn main() -> ExitCode {
-    match run(std::env::args().skip(1).collect()) {
+/// Calls `run` with the command and the arguments of this process, and prints its error.
+pub fn run_with_args(run: fn(&str, &[String]) -> anyhow::Result<ExitCode>) -> ExitCode {
+    let mut args = std::env::args().skip(1);
+    let command = args.next().unwrap_or_else(|| "help".into());
+    match run(&command, &Vec::from_iter(args)) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("\nxtask: {error:#}");
@@ -105,32 +105,21 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
-    let (command, rest) = match args.split_first() {
-        None => return help(),
-        Some((command, rest)) => (command.as_str(), rest),
-    };
-    if !matches!(
+/// Runs one command of `cargo xtask`.
+pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
+    if matches!(command, "bench" | "durable" | "failover" | "live" | "soak") {
+        return run_bench_crate(command, rest);
+    }
+    let takes_arguments = matches!(
         command,
-        "test"
-            | "demo"
-            | "engines"
-            | "example"
-            | "durable"
-            | "failover"
-            | "live"
-            | "models"
-            | "fuzz"
-            | "soak"
-            | "bench"
-            | "package"
-            | "python"
-    ) && !rest.is_empty()
-    {
+        "test" | "demo" | "engines" | "example" | "models" | "fuzz" | "package" | "python"
+    );
+    if !takes_arguments && !rest.is_empty() {
         bail!("{command} takes no arguments; for help, run: cargo xtask");
     }
     if matches!(command, "help" | "--help" | "-h") {
-        return help();
+        print!("{HELP}");
+        return Ok(ExitCode::SUCCESS);
     }
     let project = Project::find()?;
     let mut steps = Steps::new(&project);
@@ -159,24 +148,19 @@ fn run(args: Vec<String>) -> anyhow::Result<ExitCode> {
         "models" => models::run(&project, &mut steps, rest)?,
         "planted" => planted::run(&project, &mut steps)?,
         "package" => package::run(&project, &mut steps, rest)?,
-        "durable" => durable::run(&project, &mut steps, rest)?,
-        "failover" => failover::run(&project, &mut steps, rest)?,
-        "live" => live::run(&project, &mut steps, rest)?,
-        "bench" => bench::run(&project, &mut steps, rest)?,
         "fuzz" => fuzz::run(&project, &mut steps, rest)?,
-        "soak" => soak::run(&project, &mut steps, rest)?,
         "demo" => match demo::run(&project, &mut steps, rest)? {},
         unknown => bail!("unknown command {unknown}; for the list, run: cargo xtask"),
     }
-    steps.summary();
-    if !steps.failures().is_empty() {
-        return Ok(ExitCode::FAILURE);
-    }
-    eprintln!("all steps succeeded");
-    Ok(ExitCode::SUCCESS)
+    Ok(steps.finish())
 }
 
-fn help() -> anyhow::Result<ExitCode> {
-    print!("{HELP}");
-    Ok(ExitCode::SUCCESS)
+/// Builds and runs `bench/runner`, which prints its own errors.
+fn run_bench_crate(command: &str, args: &[String]) -> anyhow::Result<ExitCode> {
+    let mut cargo = Steps::new(&Project::find()?).cargo("run --quiet --package bench --");
+    // Paths among the arguments are relative to the user's directory.
+    cargo.arg(command).args(args).current_dir(std::env::current_dir()?);
+    let status = cargo.status().context("cargo cannot be run")?;
+    let code = status.code().with_context(|| format!("{command}: {status}"))?;
+    Ok(u8::try_from(code)?.into())
 }

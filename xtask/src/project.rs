@@ -6,11 +6,11 @@ use std::{ffi::OsString, path::PathBuf, process::Command};
 
 /// The checkout, its crates and its target directory, as `cargo metadata` describes them.
 #[derive(Deserialize)]
-pub(crate) struct Project {
+pub struct Project {
     #[serde(rename = "workspace_root")]
-    pub(crate) root: PathBuf,
+    pub root: PathBuf,
     #[serde(rename = "target_directory")]
-    pub(crate) target: PathBuf,
+    pub target: PathBuf,
     #[serde(rename = "packages")]
     pub(crate) members: Vec<Member>,
 }
@@ -60,7 +60,7 @@ impl Target {
 
 impl Project {
     /// Asks `cargo metadata` about the checkout.
-    pub(crate) fn find() -> anyhow::Result<Self> {
+    pub fn find() -> anyhow::Result<Self> {
         let here = std::env::var_os("CARGO_MANIFEST_DIR")
             .context("run this program as `cargo xtask`, so that it finds the checkout")?;
         let output = Command::new(cargo())
@@ -82,17 +82,17 @@ impl Project {
     }
 
     /// The debug build of the program.
-    pub(crate) fn debug_polity(&self) -> PathBuf {
+    pub fn debug_polity(&self) -> PathBuf {
         self.target.join("debug/polity")
     }
 
     /// The directory where the builds of the program look for interpreters.
-    pub(crate) fn interpreters(&self) -> PathBuf {
+    pub fn interpreters(&self) -> PathBuf {
         self.target.join("share/polity")
     }
 
     /// The directory with the models that tests download.
-    pub(crate) fn hub_cache(&self) -> PathBuf {
+    pub fn hub_cache(&self) -> PathBuf {
         self.target.join("hub")
     }
 

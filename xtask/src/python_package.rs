@@ -22,6 +22,12 @@ const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 const SCRIPTS: [&str; 16] = [
     "../bench/models",
     "../bench/programs",
+    "../bench/runner/src/bench/baselines/hyperqueue_tasks.py",
+    "../bench/runner/src/bench/fleet",
+    "../bench/runner/src/bench/privacy",
+    "../bench/runner/src/bench/s3.py",
+    "../bench/runner/src/bench/scale",
+    "../bench/runner/src/bench/streams",
     "../crates/client/src/training",
     "../crates/base/links/src",
     "../crates/node/tests/grpc",
@@ -30,12 +36,6 @@ const SCRIPTS: [&str; 16] = [
     "../examples/streams/blocks",
     "../examples/streams/flights",
     "../examples/streams/learning",
-    "../xtask/src/bench/baselines/hyperqueue_tasks.py",
-    "../xtask/src/bench/fleet",
-    "../xtask/src/bench/privacy",
-    "../xtask/src/bench/s3.py",
-    "../xtask/src/bench/scale",
-    "../xtask/src/bench/streams",
 ];
 /// Libraries that every Linux with glibc has (PEP 600).
 const LIBRARIES: [&str; 8] = [

@@ -5,14 +5,14 @@ use anyhow::{Context as _, bail};
 use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus, Stdio},
+    process::{Command, ExitCode, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
 const SETPRIV: [&str; 4] = ["setpriv", "--pdeathsig", "TERM", "--"];
 
 /// The steps of one `cargo xtask` command.
-pub(crate) struct Steps {
+pub struct Steps {
     root: PathBuf,
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
@@ -23,7 +23,7 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    pub(crate) fn new(project: &Project) -> Self {
+    pub fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
         let root = project.root.clone();
         Self { root, setpriv, is_background: false, done: Vec::new(), failures: Vec::new() }
@@ -67,7 +67,7 @@ impl Steps {
 
     /// A command that runs in the root of the checkout. The kernel ends it when this program ends
     /// for any reason, if `setpriv` is installed.
-    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let setpriv = SETPRIV.iter().filter(|_| self.setpriv);
         let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_background);
         let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
@@ -83,14 +83,14 @@ impl Steps {
     }
 
     /// A cargo command with the words of `line` as arguments.
-    pub(crate) fn cargo(&self, line: &str) -> Command {
+    pub fn cargo(&self, line: &str) -> Command {
         let mut command = self.command(cargo());
         command.args(line.split_whitespace());
         command
     }
 
     /// Like [`Steps::cargo`], for a crate outside of the workspace.
-    pub(crate) fn cargo_in(&self, directory: &Path, target: &Path, line: &str) -> Command {
+    pub fn cargo_in(&self, directory: &Path, target: &Path, line: &str) -> Command {
         let mut command = self.cargo(line);
         command.current_dir(directory).arg("--target-dir").arg(target);
         command
@@ -100,7 +100,7 @@ impl Steps {
     ///
     /// # Errors
     /// If the program cannot be started, or fails.
-    pub(crate) fn run(&mut self, title: &str, command: &mut Command) -> anyhow::Result<()> {
+    pub fn run(&mut self, title: &str, command: &mut Command) -> anyhow::Result<()> {
         let status = self.status(title, command)?;
         check_status(title, command, status)
     }
@@ -132,6 +132,16 @@ impl Steps {
         let value = step();
         self.done.push((title.into(), start.elapsed()));
         value
+    }
+
+    /// Prints the summary, and returns the exit code of the command.
+    pub fn finish(self) -> ExitCode {
+        self.summary();
+        if !self.failures.is_empty() {
+            return ExitCode::FAILURE;
+        }
+        eprintln!("all steps succeeded");
+        ExitCode::SUCCESS
     }
 
     /// Prints how long each step took, and the steps that failed.

@@ -1,23 +1,20 @@
 //! The command `durable`: spreads a large object over six local nodes of six owners with the
 //! erasure code 4+2, kills two of them, reads the object, waits for its repair, and reads it again.
 
-use crate::{
-    bench::{
-        bench_env::{self, BenchEnv},
-        local_network::LocalNetwork,
-        process::{self, until},
-    },
-    project::Project,
-    steps::Steps,
+use crate::bench::{
+    bench_env::{self, BenchEnv},
+    local_network::LocalNetwork,
+    process::{self, until},
 };
 use anyhow::{Context as _, bail};
 use serde_json::Value;
 use std::{
     fs::{self, File},
-    io::{BufWriter, Read, Write as _},
-    path::{Path, PathBuf},
+    io::{self, Read},
+    path::PathBuf,
     time::{Duration, Instant},
 };
+use xtask_lib::{project::Project, steps::Steps};
 
 /// One for each of the 4+2 shards of a group.
 const NODES: usize = 6;
@@ -98,8 +95,10 @@ impl<'a> Scenario<'a> {
         }
         let network = LocalNetwork::start_founded(env, &homes, genesis)?;
         let file = env.new_dir("object")?.join("object");
-        write_random_file(&file, mib)?;
         let size_bytes = (mib * MIB) as u64;
+        let mut object = File::create(&file)?;
+        io::copy(&mut File::open("/dev/urandom")?.take(size_bytes), &mut object)?;
+        object.sync_all()?;
         println!("{NODES} nodes of {NODES} owners; an object of {mib} MiB");
         Ok(Self { env, network, file, size_bytes, root: String::new() })
     }
@@ -182,8 +181,7 @@ impl<'a> Scenario<'a> {
 
     /// Prints the peak memory of a node so far.
     fn print_memory_of(&self, index: usize) -> anyhow::Result<()> {
-        let status = self.network.nodes[index].proc_file("status")?;
-        let mib = peak_kib(&status)? >> 10;
+        let mib = self.network.nodes[index].peak_memory_bytes()? as usize / MIB;
         println!("node {}: at most {mib} MiB of memory", index + 1);
         Ok(())
     }
@@ -203,26 +201,6 @@ fn is_complete(locations: &Value) -> bool {
     holders.iter().map(slots).sum::<usize>() == NODES
         && holders.iter().all(has_all_shards)
         && locations["unreadable"] == 0
-}
-
-/// The peak resident memory in `/proc/PID/status`.
-pub(crate) fn peak_kib(status: &str) -> anyhow::Result<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let number = line.and_then(|line| line.split_whitespace().next());
-    number.and_then(|kib| kib.parse().ok()).context("/proc/PID/status has no VmHWM")
-}
-
-/// Writes pseudo-random bytes, so that no two blocks are equal.
-fn write_random_file(path: &Path, mib: usize) -> anyhow::Result<()> {
-    let mut state = 0x9e37_79b9_7f4a_7c15u64;
-    let mut file = BufWriter::with_capacity(MIB, File::create(path)?);
-    for _ in 0..mib * MIB / 8 {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        file.write_all(&state.to_le_bytes())?;
-    }
-    Ok(file.into_inner()?.sync_all()?)
 }
 
 /// The offset of the first byte that differs. If one input is shorter, that is its length.
@@ -287,12 +265,5 @@ mod tests {
         assert!(!is_complete(&locations(holder(&[5], 8, None))) && !is_complete(&json!(null)));
         assert!(!is_complete(&locations(holder(&[5], 0, Some("no connection")))));
         assert!(!is_complete(&locations(holder(&[], 9, None))), "a slot without a holder");
-    }
-
-    #[test]
-    fn the_peak_memory_is_parsed_from_proc() {
-        let status = "VmPeak:\t  900 kB\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n";
-        assert_eq!(peak_kib(status).expect("the text has VmHWM"), 2_048);
-        assert!(peak_kib("VmRSS: 1 kB").is_err());
     }
 }

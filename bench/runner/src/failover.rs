@@ -6,15 +6,11 @@
 //! started on another one, and the time until all tasks that had started are done. For comparison
 //! it prints the longest time of a task before the kill, which depends on the load of this machine.
 
-use crate::{
-    bench::{
-        bench_env::{self, BenchEnv},
-        cluster::{OwnerCluster, api_address},
-        process::{self, until},
-        trivial,
-    },
-    project::Project,
-    steps::Steps,
+use crate::bench::{
+    bench_env::{self, BenchEnv},
+    cluster::{OwnerCluster, api_address},
+    process::{self, until},
+    trivial,
 };
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
@@ -28,6 +24,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use xtask_lib::{project::Project, steps::Steps};
 
 /// Number of other owners, each with one machine. The verification `2of3` needs three owners.
 const OTHER_OWNERS: usize = 2;

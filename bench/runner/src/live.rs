@@ -8,15 +8,11 @@ mod load;
 mod random;
 mod usage;
 
-use crate::{
-    bench::{
-        bench_env::{self, BenchEnv},
-        local_network::{LocalNetwork, Node},
-        process::until,
-        trivial,
-    },
-    project::Project,
-    steps::Steps,
+use crate::bench::{
+    bench_env::{self, BenchEnv},
+    local_network::{LocalNetwork, Node},
+    process::until,
+    trivial,
 };
 use anyhow::{Context as _, bail, ensure};
 use faults::FaultStatistics;
@@ -31,6 +27,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 use usage::Snapshot;
+use xtask_lib::{project::Project, steps::Steps};
 
 /// Time between two snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,9 +1,9 @@
 //! The command `soak`: runs fault tests and the simulation for longer than the continuous
 //! integration does, and prints the seed.
 
-use crate::{debian, project::Project, steps::Steps};
 use anyhow::{Context as _, bail};
 use std::{fs, time::SystemTime};
+use xtask_lib::{debian, project::Project, steps::Steps};
 
 /// The test that kills nodes. It reads the number of kills and the seed from the environment.
 const KILLS: &str =
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn the_tests_exist_under_these_names() {
         let here = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it");
-        let tests = std::path::Path::new(&here).join("../crates/node/tests");
+        let tests = std::path::Path::new(&here).join("../../crates/node/tests");
         for name in [super::KILLS, super::CHAOS] {
             let (module, function) = name.rsplit_once("::").expect("the test is in a module");
             let file = tests.join(module.replace("::", "/")).with_extension("rs");

@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p sim --example trust_bench -- SEEDS FILE`
 //!
-//! `FILE` gets the opinions and ranks of 1,000 owners, for `xtask/src/bench/ranks.py`.
+//! `FILE` gets the opinions and ranks of 1,000 owners, for `bench/runner/src/bench/ranks.py`.
 
 use identity::PublicKey;
 use protocol::{

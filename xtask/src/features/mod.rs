@@ -13,6 +13,8 @@ use tree::{Features, Package};
 
 /// The directory of the crate, below the root of the checkout.
 pub(crate) const DIRECTORY: &str = "test-features";
+/// `cargo xtask` builds these crates alone, so their tests reuse the libraries of that build.
+const EXEMPT: [&str; 2] = ["bench", "xtask"];
 /// The added features bring in further libraries, which may need features in turn.
 const MAX_ROUNDS: usize = 10;
 const HEADER: &str = r#"# `cargo xtask features` writes this file; see docs/dev/decisions/0048-the-debug-build.md.
@@ -31,8 +33,7 @@ pub(crate) fn run(project: &Project) -> anyhow::Result<()> {
     let mut listed = Features::new();
     for _ in 0..MAX_ROUNDS {
         let before = listed.len();
-        // `cargo xtask` has built the libraries of xtask already, with the features that it needs.
-        for member in project.members.iter().filter(|member| member.name != "xtask") {
+        for member in project.members.iter().filter(|member| !EXEMPT.contains(&&*member.name)) {
             let differences = tree::differences(&project.root, &member.name, &workspace)?;
             listed.extend(differences.into_iter().filter(|(package, _)| !package.is_local));
         }

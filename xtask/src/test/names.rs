@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn the_names_are_those_that_the_built_program_lists() {
         let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
-        let mut names = of_program(&here.join("src/main.rs")).expect("the sources can be read");
+        let mut names = of_program(&here.join("src/lib.rs")).expect("the sources can be read");
         names.sort();
         let listed = crate::test::rust::list(&env::current_exe().expect("this program"));
         assert_eq!(names, listed.expect("this program runs"));

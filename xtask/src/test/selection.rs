@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn a_name_selects_its_program_and_only_the_tools_of_its_test() -> anyhow::Result<()> {
         let own = select(Filter::Names(&["tests::a_name_selects_its_program"]))?;
-        assert_eq!(own.builds, ["--package xtask --all-features --bin xtask"]);
+        assert_eq!(own.builds, ["--package xtask --all-features --lib"]);
         assert!(own.tools.is_empty());
 
         let peers = select(Filter::Tier(Tier::Peers))?;

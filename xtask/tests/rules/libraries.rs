@@ -48,6 +48,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
             "node-tiers",
             "node-trust",
             "polity",
+            "bench",
             "xtask",
         ],
     ),

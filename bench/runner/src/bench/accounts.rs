@@ -9,9 +9,9 @@ use super::{
     sample::Sample,
     sweep,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{fs, process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 pub(super) const EXAMPLE: (&str, &str) = ("sim", "accounts_bench");
 const LIMIT: Duration = Duration::from_secs(600);

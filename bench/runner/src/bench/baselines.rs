@@ -10,10 +10,10 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 pub(super) use python::interpreter_with;
 use std::time::Duration;
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(600);
 

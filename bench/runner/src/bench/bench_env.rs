@@ -2,7 +2,6 @@
 //! number of repetitions.
 
 use super::wan::WanOptions;
-use crate::{project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
 use links::Namespace;
 use std::{
@@ -14,6 +13,7 @@ use std::{
     process::Command,
 };
 use tempfile::TempDir;
+use xtask_lib::{project::Project, steps::Steps};
 
 /// Programs and directories for benches.
 pub(crate) struct BenchEnv {

@@ -9,7 +9,6 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use std::{
@@ -18,6 +17,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 pub(crate) const EXAMPLE: (&str, &str) = ("catalog", "catalog_bench");
 const LIMIT: Duration = Duration::from_secs(900);

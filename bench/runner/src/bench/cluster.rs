@@ -10,7 +10,6 @@ use super::{
     sample::Sample,
     trivial,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use std::{
@@ -20,6 +19,7 @@ use std::{
     path::Path,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 /// How long one sweep, or one change of the leader, may take.
 const LIMIT: Duration = Duration::from_secs(900);

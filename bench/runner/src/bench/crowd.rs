@@ -10,13 +10,13 @@ use super::{
     scale::{FEW_NODES, VALIDATORS},
     sweep,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 use std::{
     fs,
     process::Command,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 /// A command needs a grant from each other owner, and an order carries at most 64.
 const MAX_OWNERS: usize = 50;

@@ -8,7 +8,6 @@ use super::{
     local_network::{LocalNetwork, Node},
     process, receipt, trivial,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 use std::{
     fs,
@@ -16,6 +15,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 /// How long it may take to generate the ledger of a year, or to read it.
 const LIMIT: Duration = Duration::from_secs(1_800);

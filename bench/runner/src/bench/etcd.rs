@@ -6,10 +6,10 @@ use super::{
     local_network::free_ports,
     process::{self, BackgroundProcess, until},
 };
-use crate::{installation::install_once, steps::Steps};
 use anyhow::{Context as _, ensure};
 use serde_json::json;
 use std::{path::PathBuf, time::Duration};
+use xtask_lib::{installation::install_once, steps::Steps};
 
 pub(crate) const VERSION: &str = "3.4.16";
 const MAX_START: Duration = Duration::from_secs(60);

@@ -9,10 +9,10 @@ use super::{
     sample::Sample,
     trivial,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use std::{fmt::Write as _, fs, path::Path, process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 /// Package and name of the example that measures the engine; see
 /// `crates/core/execution/examples/engine_bench.rs`.

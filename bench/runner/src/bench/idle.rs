@@ -6,7 +6,6 @@ use super::{
     local_network::{LocalNetwork, Node},
     sweep,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{
     fs, io,
@@ -14,6 +13,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 /// How long nodes are idle before the measurement starts.
 const SETTLE: Duration = Duration::from_secs(10);
@@ -154,6 +154,13 @@ mod tests {
         assert!(memory_bytes("Name:\tx\n", "VmRSS").is_err());
         let stat = "7 (a) b) S 1 1 1 0 -1 4194304 100 0 0 0 150 50 9 9 20 0 12 0 100";
         assert_eq!(cpu_seconds(stat).expect("the text has all fields"), 2.0);
+    }
+
+    #[test]
+    fn the_peak_memory_is_parsed_from_proc() {
+        let status = "VmPeak:\t  900 kB\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n";
+        assert_eq!(memory_bytes(status, "VmHWM").expect("the text has VmHWM"), 2_097_152.0);
+        assert!(memory_bytes("VmRSS: 1 kB", "VmHWM").is_err());
     }
 
     #[test]

@@ -10,13 +10,13 @@ use super::{
     sample::Sample,
     trivial, warm,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{
     fs,
     path::Path,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 const VALIDATORS: usize = 4;
 const LIMIT: Duration = Duration::from_secs(120);

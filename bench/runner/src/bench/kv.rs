@@ -11,7 +11,6 @@ use super::{
     process::{self, until},
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, anyhow, ensure};
 use serde_json::{Value, json};
 use std::{
@@ -21,6 +20,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 16;

@@ -2,7 +2,7 @@
 
 use super::{
     bench_env::BenchEnv,
-    idle::cpu_seconds,
+    idle::{cpu_seconds, memory_bytes},
     process::{self, tail, until},
 };
 use anyhow::{Context as _, bail, ensure};
@@ -309,6 +309,11 @@ impl Node {
     /// Processor time of the process so far.
     pub(crate) fn cpu_seconds(&self) -> anyhow::Result<f64> {
         cpu_seconds(&self.proc_file("stat")?)
+    }
+
+    /// The largest resident memory of the process so far.
+    pub(crate) fn peak_memory_bytes(&self) -> anyhow::Result<f64> {
+        memory_bytes(&self.proc_file("status")?, "VmHWM")
     }
 
     /// A `polity` command that uses this node's directory.

@@ -7,10 +7,10 @@ use super::{
     figure::{Figure, Goal, Unit},
     process,
 };
-use crate::{project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use std::{path::PathBuf, process::Command, time::Duration};
+use xtask_lib::{project::Project, steps::Steps};
 
 pub(crate) const RUNNER: (&str, &str) = ("execution", "program");
 pub(crate) const IMPORTER: (&str, &str) = ("model-import", "import");

@@ -9,9 +9,9 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::{background_node::BackgroundNode, project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{fs, path::PathBuf, process::Command, time::Duration};
+use xtask_lib::{background_node::BackgroundNode, project::Project, steps::Steps};
 
 const LIMIT: Duration = Duration::from_secs(900);
 const CALLS: u64 = 1_000;

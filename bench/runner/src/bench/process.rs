@@ -77,7 +77,7 @@ pub(crate) fn tail(text: &str) -> &str {
 pub(crate) struct BackgroundProcess(Child);
 
 impl BackgroundProcess {
-    /// Starts the program. `command` must come from [`crate::steps::Steps::command`], which makes
+    /// Starts the program. `command` must come from [`xtask_lib::steps::Steps::command`], which makes
     /// it end with this program.
     pub(crate) fn start(command: &mut Command, log: &Path) -> anyhow::Result<Self> {
         let file = File::create(log).with_context(|| log.display().to_string())?;

@@ -9,7 +9,6 @@ use super::{
     process::{self, CommandOutput},
     sample::Sample,
 };
-use crate::{included::entries, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{
     ffi::OsStr,
@@ -18,6 +17,7 @@ use std::{
     process::Command,
     time::Duration,
 };
+use xtask_lib::{included::entries, steps::Steps};
 
 const LIMIT: Duration = Duration::from_secs(600);
 /// The packages of the Python beside it. Its version decides which releases of them there are.

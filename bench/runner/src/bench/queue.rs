@@ -6,10 +6,10 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use std::{process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 /// Package and name of the example that measures; see `examples/queue_bench.rs` there.
 pub(crate) const EXAMPLE: (&str, &str) = ("work", "queue_bench");

@@ -8,9 +8,9 @@ use super::{
     sample::Sample,
     sweep,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 use std::{fs, path::Path, process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 /// How long one verification may take.
 const LIMIT: Duration = Duration::from_secs(300);

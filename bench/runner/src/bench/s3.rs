@@ -11,10 +11,10 @@ use super::{
     sample::Sample,
     seaweed::{ACCESS_KEY, BUCKET, SECRET_KEY, Seaweed},
 };
-use crate::{durable::peak_kib, steps::Steps};
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use std::{fs, process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(600);
 const KEYS_PER_PAGE: u64 = 1_000;
@@ -74,12 +74,12 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         change(json!({ "put": { "objects": objects } }))?;
     }
     let times = Sample::new(serde_json::from_value(client(env, &server, "list", [keys, 100])?)?)?;
-    let memory = peak_kib(&network.home().proc_file("status")?)? << 10;
+    let memory = network.home().peak_memory_bytes()?;
     figures.push(
         Figure::new(format!("a page of {KEYS_PER_PAGE} among {keys} keys, at a random place"))
             .with_times(&times)
             .goal("p50", Goal::AtMost(20.0))
-            .with("node's peak memory", memory as f64, Unit::Memory),
+            .with("node's peak memory", memory, Unit::Memory),
     );
     Ok(figures)
 }

@@ -5,10 +5,10 @@ use super::{
     local_network::free_ports,
     process::{self, BackgroundProcess, until},
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{fs, net::TcpStream, process::Command, time::Duration};
 use tempfile::TempDir;
+use xtask_lib::steps::Steps;
 
 pub(crate) const ACCESS_KEY: &str = "bench";
 pub(crate) const SECRET_KEY: &str = "bench-secret";

@@ -8,7 +8,6 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use std::{
@@ -19,6 +18,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(600);
 /// A module with a memory and an empty `_start`.

@@ -5,9 +5,9 @@ use super::{
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{fs, time::Instant};
+use xtask_lib::steps::Steps;
 
 /// Measures the size of the binary.
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {

@@ -7,7 +7,6 @@ use super::{
     local_network::LocalNetwork,
     process,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, ensure};
 use std::{
     collections::BTreeMap,
@@ -17,6 +16,7 @@ use std::{
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(900);
 /// Size of one write to a file of the test directory.
@@ -89,7 +89,7 @@ fn measure_store(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
                 Unit::BytesPerS,
             )),
     );
-    let mut fjall = steps.cargo("run --release --quiet --manifest-path bench/Cargo.toml --");
+    let mut fjall = steps.cargo("run --release --quiet --manifest-path bench/fjall/Cargo.toml --");
     let fjall = BenchOutput::of(fjall.arg(env.new_dir("fjall")?))?;
     figures.push(
         Figure::new("put of 256 KiB blocks, durable, 16 to a sync, over fjall")

@@ -8,8 +8,8 @@ use super::{
     local_network::LocalNetwork,
     process, trivial,
 };
-use crate::steps::Steps;
 use std::{ops::Range, path::Path, time::Duration};
+use xtask_lib::steps::Steps;
 
 /// How long one sweep may take.
 const LIMIT: Duration = Duration::from_secs(180);

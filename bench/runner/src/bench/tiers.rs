@@ -14,7 +14,6 @@ use super::{
     seaweed::{ACCESS_KEY, BUCKET, SECRET_KEY, Seaweed},
     trivial::write_wasm,
 };
-use crate::{durable::peak_kib, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{
     fs::{self, File},
@@ -23,6 +22,7 @@ use std::{
     process::Command,
     time::Duration,
 };
+use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(3_600);
 const MAX_FILE_MIB: u64 = 16;
@@ -91,7 +91,7 @@ fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<F
     let sweep = lab.sweep("out")?;
     ensure!(lab.hot_share()? <= 0.2, "the node has exceeded its quota");
     lab.polity("storage tier sync cold")?;
-    let memory = peak_kib(&lab.network.home().proc_file("status")?)? << 10;
+    let memory = lab.network.home().peak_memory_bytes()?;
     lab.destroy()?;
 
     let lab = Lab::start(env, 1, quota_mib)?;
@@ -103,7 +103,7 @@ fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<F
     Ok(Figure::new(format!("{mib} MiB on a node with a quota of {quota_mib} MiB"))
         .with("put", rate(mib, put), Unit::BytesPerS)
         .with("sweep", rate(mib, sweep), Unit::BytesPerS)
-        .with("peak memory", memory as f64, Unit::Memory)
+        .with("peak memory", memory, Unit::Memory)
         .with("restore on a new node", restore * 1e3, Unit::Ms)
         .with("get there", rate(mib, get), Unit::BytesPerS))
 }

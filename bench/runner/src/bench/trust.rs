@@ -7,10 +7,10 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 use serde::Deserialize;
 use std::{process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 pub(super) const EXAMPLE: (&str, &str) = ("sim", "trust_bench");
 const LIMIT: Duration = Duration::from_secs(900);

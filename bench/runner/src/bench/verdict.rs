@@ -7,9 +7,9 @@ use super::{
     sample::Sample,
     trivial, warm,
 };
-use crate::steps::Steps;
 use anyhow::{Context as _, bail, ensure};
 use std::time::{SystemTime, UNIX_EPOCH};
+use xtask_lib::steps::Steps;
 
 const TARGET_MS: f64 = 5_000.0;
 /// The liar gets about every fourth task, and lies about the first.

@@ -10,8 +10,8 @@ use super::{
     sample::Sample,
     trivial,
 };
-use crate::steps::Steps;
 use std::{path::Path, time::Duration};
+use xtask_lib::steps::Steps;
 
 /// How long one task may take.
 const LIMIT: Duration = Duration::from_secs(120);

@@ -9,7 +9,6 @@ use super::{
     sample::Sample,
     sweep,
 };
-use crate::{project::Project, steps::Steps, web::WebTools};
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use std::{
@@ -19,6 +18,7 @@ use std::{
     process::Stdio,
     time::{Duration, Instant},
 };
+use xtask_lib::{project::Project, steps::Steps, web::WebTools};
 
 const LIMIT: Duration = Duration::from_secs(900);
 

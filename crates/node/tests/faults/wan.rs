@@ -10,8 +10,8 @@ use serde_json::Value;
 use std::{fs, path::Path, process::Stdio, thread, time::Duration};
 use tempfile::TempDir;
 
-const SPIN: &str = include_str!("../../../../xtask/src/bench/wan/spin.wat");
-const ECHO: &str = include_str!("../../../../xtask/src/bench/wan/echo.wat");
+const SPIN: &str = include_str!("../../../../bench/runner/src/bench/wan/spin.wat");
+const ECHO: &str = include_str!("../../../../bench/runner/src/bench/wan/echo.wat");
 const FLOW: &str = "[source.lines]\nfrom = 'http'\n\
                     [stage.echo]\nrun = 'echo.wasm'\nin = 'lines'\nverify = '3of3'\n\
                     [sink.file]\nin = 'echo'\nto = 'echoed.txt'\n";

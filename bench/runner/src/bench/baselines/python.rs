@@ -1,11 +1,12 @@
 //! Creates Python environments with packages from PyPI. They stay from one run to the next.
 
-use crate::{bench::bench_env::BenchEnv, installation::install_once, steps::Steps};
+use crate::bench::bench_env::BenchEnv;
 use anyhow::{Context as _, ensure};
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
 };
+use xtask_lib::{installation::install_once, steps::Steps};
 
 /// The interpreter of an environment with `package` (`name==version`), or several with spaces between.
 pub(in crate::bench) fn interpreter_with(

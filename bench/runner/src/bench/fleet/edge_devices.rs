@@ -1,17 +1,14 @@
 //! A thousand simulated edge devices at one node: the time from `polity run` to the last record.
 
 use super::LIMIT;
-use crate::{
-    bench::{
-        baselines::interpreter_with,
-        bench_env::BenchEnv,
-        figure::{Figure, Goal, Unit},
-        idle::memory_bytes,
-        local_network::{LocalNetwork, Node},
-        process::{self, BackgroundProcess, tail, until},
-        sample::Sample,
-    },
-    steps::Steps,
+use crate::bench::{
+    baselines::interpreter_with,
+    bench_env::BenchEnv,
+    figure::{Figure, Goal, Unit},
+    idle::memory_bytes,
+    local_network::{LocalNetwork, Node},
+    process::{self, BackgroundProcess, tail, until},
+    sample::Sample,
 };
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
@@ -21,6 +18,7 @@ use std::{
     path::Path,
     time::Duration,
 };
+use xtask_lib::steps::Steps;
 
 const DEVICES: usize = 1_000;
 const VALIDATORS: usize = 4;

@@ -9,10 +9,10 @@ use super::{
     figure::{Figure, Unit},
     process,
 };
-use crate::steps::Steps;
 use anyhow::Context as _;
 use serde_json::Value;
 use std::{process::Command, time::Duration};
+use xtask_lib::steps::Steps;
 
 pub(super) const EXAMPLE: (&str, &str) = ("sim", "fleet_bench");
 const LIMIT: Duration = Duration::from_secs(120);

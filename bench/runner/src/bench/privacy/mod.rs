@@ -10,7 +10,6 @@ use super::{
     sample::Sample,
     sweep::run_sweep,
 };
-use crate::{project::Project, steps::Steps};
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use std::{
@@ -20,6 +19,7 @@ use std::{
     process::Command,
     time::Duration,
 };
+use xtask_lib::{project::Project, steps::Steps};
 
 const SITES: usize = 5;
 const PARAMETERS: u64 = 100_000;
@@ -175,7 +175,7 @@ fn anonymise(env: &BenchEnv, table: &Path, rows: u64) -> anyhow::Result<Figure> 
 
 fn flower_round_ms(env: &BenchEnv, steps: &Steps) -> anyhow::Result<f64> {
     let mut command = steps.command(interpreter_with(env, steps, FLOWER)?);
-    command.arg(Project::find()?.root.join("xtask/src/bench/privacy/flower.py"));
+    command.arg(Project::find()?.root.join("bench/runner/src/bench/privacy/flower.py"));
     command.arg(env.new_dir("flower")?).args([SITES as u64, PARAMETERS, 3].map(|n| n.to_string()));
     let seconds = serde_json::from_str(&process::run(&env.scratch, &mut command, LIMIT)?.stdout)?;
     Ok(Sample::new(seconds)?.median() * 1e3)

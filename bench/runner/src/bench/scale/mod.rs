@@ -9,12 +9,12 @@ use super::{
     local_network::{LocalNetwork, Node},
     sweep,
 };
-use crate::steps::Steps;
 use namespace::Namespace;
 use std::{
     thread,
     time::{Duration, Instant},
 };
+use xtask_lib::steps::Steps;
 
 /// The size of the network that larger ones are compared with.
 pub(super) const FEW_NODES: usize = 5;

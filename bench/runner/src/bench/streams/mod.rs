@@ -10,7 +10,6 @@ use super::{
     process,
     sample::Sample,
 };
-use crate::{background_node::BackgroundNode, steps::Steps};
 use anyhow::{Context as _, ensure};
 use std::{
     fs,
@@ -18,6 +17,7 @@ use std::{
     process::Command,
     time::Duration,
 };
+use xtask_lib::{background_node::BackgroundNode, steps::Steps};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const LINES_PER_S: u64 = 10_000;

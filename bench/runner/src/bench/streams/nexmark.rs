@@ -1,15 +1,11 @@
 //! Four queries of Nexmark over one file, as flows, in Bytewax and in native timely.
 
 use super::{LIMIT, cpu_seconds_of, run_flow, stage};
-use crate::{
-    bench::{
-        baselines::interpreter_with,
-        bench_env::BenchEnv,
-        figure::{Figure, Goal, Unit},
-        process,
-    },
-    project::Project,
-    steps::Steps,
+use crate::bench::{
+    baselines::interpreter_with,
+    bench_env::BenchEnv,
+    figure::{Figure, Goal, Unit},
+    process,
 };
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
@@ -19,6 +15,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
+use xtask_lib::{project::Project, steps::Steps};
 
 const BYTEWAX: &str = "bytewax==0.21.1";
 /// How many times as many events as Bytewax a flow should handle without verification.

@@ -7,10 +7,10 @@ mod network;
 mod scenarios;
 
 use super::{bench_env::BenchEnv, figure::Figure};
-use crate::steps::Steps;
 use anyhow::ensure;
 use links::Profile::{Far, Home, Near};
 use std::{path::PathBuf, thread};
+use xtask_lib::steps::Steps;
 
 type Row = (&'static str, fn(&BenchEnv) -> anyhow::Result<Vec<Figure>>);
 

@@ -1,13 +1,11 @@
 //! The rows of `wan` that only have to work: a script, a model, and nodes of two versions.
 
 use super::{client::Client, figures::timed, network::Wan};
-use crate::{
-    bench::{bench_env::BenchEnv, figure::Figure},
-    project::Project,
-};
+use crate::bench::{bench_env::BenchEnv, figure::Figure};
 use anyhow::{Context as _, ensure};
 use links::Profile;
 use std::{array, fs, process::Command};
+use xtask_lib::project::Project;
 
 const MODEL: &str = "Xenova/all-MiniLM-L6-v2";
 
