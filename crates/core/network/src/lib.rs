@@ -25,6 +25,7 @@ mod control;
 mod directory;
 mod dns_transport;
 mod error;
+mod filtered;
 mod gate;
 mod gated_gossip;
 mod gossip;
