@@ -97,6 +97,13 @@ impl Mesh {
         Arc::new(MeshNode { me: key, mesh: self.clone() })
     }
 
+    /// Removes a node that has stopped. It can join again with [`Self::node`].
+    pub fn remove(&self, key: PublicKey) {
+        let mut state = self.state();
+        state.nodes.remove(&key);
+        state.notify(key, PeerEvent::Down);
+    }
+
     /// Cuts the link between two nodes. Their streams fail, and new ones cannot be opened.
     pub fn cut(&self, a: PublicKey, b: PublicKey) {
         let mut state = self.state();

@@ -169,7 +169,7 @@ async fn strangers_are_refused_and_oversized_frames_penalised() {
     let votes = Protocol("/polity/bft-votes/1");
 
     let stranger = crate::support::chain::key(99).public();
-    let port = network.mesh.port(stranger);
+    let port = network.mesh.node(stranger);
     let mut stream = port.open(validator, votes).await.unwrap();
     let mut welcome = [0];
     let closed = within_timeout("the stream closes", stream.read(&mut welcome)).await;
@@ -182,7 +182,7 @@ async fn strangers_are_refused_and_oversized_frames_penalised() {
     // A validator sends an oversized frame.
     network.stop(3).await;
     let attacker = network.keys[3].public();
-    let port = network.mesh.port(attacker);
+    let port = network.mesh.node(attacker);
     let mut stream = port.open(validator, votes).await.unwrap();
     within_timeout("a validator is welcome", stream.read_exact(&mut welcome)).await.unwrap();
     let sent = write_frame(&mut *stream, &vec![0; 1 << 20]).await;
@@ -205,7 +205,7 @@ async fn a_validator_that_sends_an_invalid_transaction_is_blocked() {
     let mut network = Network::started(4);
     network.stop(3).await;
     let (validator, attacker) = (network.keys[0].public(), network.keys[3].public());
-    let port = network.mesh.port(attacker);
+    let port = network.mesh.node(attacker);
     let mut stream = port.open(validator, Protocol("/polity/bft-mempool/2")).await.unwrap();
     within_timeout("it is welcome", stream.read_exact(&mut [0])).await.unwrap();
     write_frame(&mut *stream, b"not a transaction").await.unwrap();
@@ -235,7 +235,7 @@ async fn two_votes_of_one_validator_in_one_view_become_evidence() {
     };
 
     let (validator, attacker) = (network.keys[0].public(), network.keys[3].public());
-    let port = network.mesh.port(attacker);
+    let port = network.mesh.node(attacker);
     let mut stream = port.open(validator, Protocol("/polity/bft-votes/1")).await.unwrap();
     within_timeout("it is welcome", stream.read_exact(&mut [0])).await.unwrap();
     for payload in [1, 2] {

@@ -2,14 +2,13 @@
 #![allow(dead_code, unreachable_pub)]
 
 pub mod chain;
-pub mod mesh;
 
 use chain::{Chain, Ledger, keys, settings, tx};
 use consensus::{Config, Error, Event, Handle, Journal, Settings, start};
 use futures::future::join_all;
 use identity::{Digest, SecretKey};
-use mesh::Mesh;
 use protocol::HashedTx;
+use sim::streams::Mesh;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tempfile::TempDir;
 use tokio::{sync::mpsc, time::timeout};
@@ -79,7 +78,7 @@ impl Network {
     pub fn try_start(&mut self, index: usize, required: bool) -> Result<(), Error> {
         let key = &self.keys[index];
         let journal = Journal { dir: self.dir(index), required };
-        let streams = self.mesh.port(key.public());
+        let streams = self.mesh.node(key.public());
         let app = Arc::new(Ledger(self.chains[index].clone()));
         let settings = self.settings.clone();
         let (handle, events) = start(self.config.clone(), key, settings, &journal, streams, app)?;
@@ -90,9 +89,9 @@ impl Network {
 
     /// Stops one validator with a shutdown.
     pub async fn stop(&mut self, index: usize) {
-        self.mesh.remove(self.keys[index].public());
         let handle = self.handles[index].take().expect("it runs");
         handle.shutdown().await.expect("it had not failed");
+        self.mesh.remove(self.keys[index].public());
     }
 
     pub fn submit(&self, index: usize, number: u64) -> Digest {
