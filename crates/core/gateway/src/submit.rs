@@ -33,9 +33,9 @@ pub(crate) async fn form(
     }
     let (head, body) = request.into_parts();
     let mut chunks = BodyChunks::new(body, idle_timeout);
-    let mut first = chunks.next().await.map_err(|why| cut(&why))?;
+    let mut first = chunks.next().await.map_err(|reason| cut(&reason))?;
     while first.as_ref().is_some_and(Bytes::is_empty) {
-        first = chunks.next().await.map_err(|why| cut(&why))?;
+        first = chunks.next().await.map_err(|reason| cut(&reason))?;
     }
     let is_json =
         first.as_ref().is_some_and(|bytes| matches!(bytes[0], b'{' | b' ' | b'\r' | b'\n'));
@@ -67,7 +67,7 @@ impl SubmissionFrames {
 
     /// Reads the next chunk of the body; returns false at its end.
     async fn fill(&mut self) -> Result<bool, ApiError> {
-        match self.body.next().await.map_err(|why| cut(&why))? {
+        match self.body.next().await.map_err(|reason| cut(&reason))? {
             Some(bytes) => self.reader.push(&bytes),
             None => return Ok(false),
         }

@@ -19,7 +19,8 @@ impl Ledger {
     /// the current roster.
     pub fn next_draw(&self) -> (Height, Digest) {
         let tip = self.tip.height;
-        let height = self.roster_since().max(Height(tip.0 - tip.0 % DRAW_INTERVAL_BLOCKS));
+        let interval_start = Height(tip.0 - tip.0 % DRAW_INTERVAL_BLOCKS);
+        let height = self.roster_since().max(interval_start);
         match self.beacon_at(height) {
             Some(beacon) if self.rules() >= DRAW_RULES => (height, *beacon),
             _ => (tip, self.tip.beacon),
@@ -41,11 +42,11 @@ impl Ledger {
         let sparse_from = *self.beacons.sparse_from.get_or_insert(self.tip.height);
         let Some(mut beacons) = dropped else { return };
         let used: BTreeSet<_> = self.orders.draws().chain(self.roster_changes.heights()).collect();
-        // Under older rules a home may have drawn with any beacon.
         beacons.retain(|(height, _)| {
-            *height < sparse_from
-                || height.0.is_multiple_of(DRAW_INTERVAL_BLOCKS)
-                || used.contains(height)
+            // Under older rules a home may have drawn with any beacon.
+            let has_older_rules = *height < sparse_from;
+            let begins_interval = height.0.is_multiple_of(DRAW_INTERVAL_BLOCKS);
+            has_older_rules || begins_interval || used.contains(height)
         });
         let issued = self.tip.time.after_ms(self.params.clock_drift_ms);
         let expires = issued.after_ms(self.params.job_lifetime_ms);
@@ -84,17 +85,16 @@ impl Ledger {
         let roster = self.roster();
         let owner = self.owner_ever(node)?;
         let party = roster.party(&owner);
-        let is_barred = !roster.is_spared(&owner)
-            && roster
-                .owners()
-                .any(|(other, record)| record.barred.is_some() && roster.party(other) == party);
+        let mut barred = roster.owners().filter(|(_, record)| record.barred.is_some());
+        let is_party_barred = barred.any(|(other, _)| roster.party(other) == party);
+        let is_barred = is_party_barred && !roster.is_spared(&owner);
         let is_recent = |removed: Time| {
             order.payload.issued <= removed && time <= removed.after_ms(REMOVAL_GRACE_MS)
         };
+        let has_just_left = self.removed_at(node).is_some_and(is_recent);
         // Slurm workers leave all the time, and a submitter can admit any key as its own node.
-        let is_member = roster.node(node).is_some()
-            || owner == Job::submitter(order)
-            || self.removed_at(node).is_some_and(is_recent);
+        let is_own_node = owner == Job::submitter(order);
+        let is_member = roster.node(node).is_some() || is_own_node || has_just_left;
         if is_barred || roster.is_expelled(&owner) || !is_member {
             return Err(Refusal::Excluded(*node));
         }

@@ -54,7 +54,8 @@ pub(crate) fn apply(
         if draw == Draw::Certified {
             continue;
         }
-        let named = task.executors.iter().copied().chain(task.skipped.iter().map(|s| s.node));
+        let skipped = task.skipped.iter().map(|skip| skip.node);
+        let named = task.executors.iter().copied().chain(skipped);
         let candidates = draw::first_candidates(beacon, (id, task.task), &roster, named);
         check_draw(ledger, drawn, task, &candidates)?;
     }
@@ -110,7 +111,8 @@ fn check_signer(ledger: &Ledger, agreements: &Agreements) -> Result<(), Refusal>
 
 /// A disputed task waits for the verdict, and then needs the outcome of the verdict.
 fn check_dispute(ledger: &Ledger, settled: &Settled) -> Result<(), Refusal> {
-    let (job, task) = (settled.statement_id, settled.task);
+    let job = settled.statement_id;
+    let task = settled.task;
     let record = ledger.disputes.get(&job, task);
     match record.map(|record| record.status) {
         None if settled.decided => Err(Refusal::NoVerdict(task)),
@@ -126,11 +128,10 @@ fn check_dispute(ledger: &Ledger, settled: &Settled) -> Result<(), Refusal> {
 fn check_owners(roster: &Roster, order: &Signed<Job>, settled: &Settled) -> Result<(), Refusal> {
     let submitter = Job::submitter(order);
     let is_own = |node: &PublicKey| roster.node(node).is_some_and(|node| node.owner == submitter);
-    let mut executors = settled.executors.iter();
     let may_run = |node: &PublicKey| {
         order.payload.kind.may_run(is_own(node)) && Job::is_open_to(order, roster, node)
     };
-    match executors.find(|node| !may_run(node)) {
+    match settled.executors.iter().find(|node| !may_run(node)) {
         Some(node) => Err(Refusal::NotEligible { task: settled.task, node: *node }),
         None => Ok(()),
     }
@@ -150,12 +151,12 @@ fn check_draw(
     if let Some(first) = first.filter(|first| !is_candidate(first)) {
         return Err(Refusal::NotEligible { task: *task, node: first });
     }
-    let fair = match first {
+    let is_fair = match first {
         _ if *decided => executors.iter().all(is_candidate),
         Some(first) => draw::is_fair_with_first(first, candidates, skipped, executors),
         None => draw::is_fair(candidates, skipped, executors),
     };
-    if !fair {
+    if !is_fair {
         return Err(Refusal::Unfair(*task));
     }
     let mut sanctioned = skipped.iter().filter(|skip| skip.reason == SkipReason::Sanctioned);

@@ -22,7 +22,8 @@ pub(super) fn settles(
 ) -> Result<bool, Refusal> {
     let Settled { statement_id: job, task, .. } = *settled;
     let status = ledger.disputes.get(&job, task).map(|record| record.status);
-    if !order.kind.is_audited() || (status.is_none() && !settled.decided) {
+    let is_contested = status.is_some() || settled.decided;
+    if !order.kind.is_audited() || !is_contested {
         return Ok(false);
     }
     let Some(owners) = ledger.settling_owners() else { return Ok(false) };
@@ -30,8 +31,8 @@ pub(super) fn settles(
     let parties: BTreeSet<_> = executors().filter_map(|node| drawn.party_of_node(node)).collect();
     let voters: BTreeSet<_> =
         executors().filter_map(|node| ledger.roster.represented_owner(node)).collect();
-    let has_majority = parties.len() >= usize::from(order.verification.k)
-        && owners.is_majority(|owner| voters.contains(owner));
+    let has_enough_parties = parties.len() >= usize::from(order.verification.k);
+    let has_majority = has_enough_parties && owners.is_majority(|owner| voters.contains(owner));
     match status {
         // A dispute that the ledger has refused leaves no record.
         None | Some(DisputeStatus::Undecided { .. }) if has_majority => Ok(true),

@@ -102,12 +102,12 @@ pub(crate) fn check_drawn(
     if drawn >= height {
         return Err(Refusal::Drawn(drawn));
     }
-    match job.is_ordered_first() {
-        false => Ok(()),
-        true => match ledger.orders.height(id) {
-            None => Err(Refusal::NotOrdered(*id)),
-            Some(ordered) if ordered.next() == drawn => Ok(()),
-            Some(_) => Err(Refusal::OtherDraw(*id)),
-        },
+    if !job.is_ordered_first() {
+        return Ok(());
+    }
+    match ledger.orders.height(id) {
+        None => Err(Refusal::NotOrdered(*id)),
+        Some(ordered) if ordered.next() == drawn => Ok(()),
+        Some(_) => Err(Refusal::OtherDraw(*id)),
     }
 }
