@@ -270,7 +270,7 @@ test("machines, data and grants have screens, and a reader is told what is the o
   await sees("Only the owner can see this.", reader);
   await click("Revoke");
   await sees("revoked");
-  await sees(/^The token does not hold/, reader);
+  await sees(/^The token is not valid/, reader);
   await reader.context().close();
 
   for (const [name, text] of [
@@ -350,7 +350,7 @@ test("a read-only link shows its job and changes nothing, until it is revoked", 
   );
 
   ok(...(await page.getByText("polity grant revoke").innerText()).split(" ").slice(1));
-  await sees(/^The token does not hold/, reader);
+  await sees(/^The token is not valid/, reader);
   const logFile = readdirSync(world.dir, { recursive: true }).find((path) =>
     path.endsWith("node.log"),
   );

@@ -141,7 +141,7 @@ pub(crate) fn malformed_answer(error: impl ToString) -> ApiError {
         Code::Malformed,
         format!("the node's answer cannot be read: {}", error.to_string()),
     )
-    .next("is the node of another version? compare: polity --version, polity node describe")
+    .next("does the node run a different version? compare: polity --version, polity node describe")
 }
 
 #[cfg(test)]

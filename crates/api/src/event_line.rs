@@ -32,7 +32,9 @@ pub fn decode<E: DeserializeOwned>(line: &[u8]) -> Result<E, ApiError> {
         Ok(Line::Happened(event)) => Ok(event),
         Ok(Line::Failed { error }) => Err(error),
         Err(_) => Err(ApiError::new(Code::Malformed, "the node sent an event that cannot be read")
-            .next("is it of another version? compare: polity --version, polity node describe")),
+            .next(
+                "does it run a different version? compare: polity --version, polity node describe",
+            )),
     }
 }
 

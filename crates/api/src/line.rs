@@ -30,7 +30,7 @@ pub enum LineError {
         prefix: &'static str,
     },
     /// Characters are missing or changed.
-    #[error("the {0} was not copied whole; copy it again, as one line")]
+    #[error("the {0} was not copied completely; copy it again, as one line")]
     Damaged(&'static str),
     /// The line is complete, but its content is invalid.
     #[error("the {noun} is invalid: {reason}")]

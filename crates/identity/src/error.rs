@@ -10,7 +10,7 @@ pub enum Error {
     #[error("not a digest: {0}; a digest is 52 characters of base32 (a-z, 2-7)")]
     Digest(String),
     /// The signature is not valid for these bytes, this key, this domain and this network.
-    #[error("the signature of {by} over this {domain} does not hold for this network")]
+    #[error("the signature of {by} over this {domain} is not valid for this network")]
     Signature {
         /// Domain of the statement, for instance `job`.
         domain: &'static str,
@@ -32,6 +32,6 @@ pub enum Error {
         limit_bytes: usize,
     },
     /// The proof of the verifiable random function is invalid.
-    #[error("the proof of the verifiable random function does not hold")]
+    #[error("the proof of the verifiable random function is invalid")]
     Vrf,
 }

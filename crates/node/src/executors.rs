@@ -55,7 +55,8 @@ pub(crate) async fn admit(
         return Ok(());
     }
     let owner = owner.context(
-        "additional executors need the owner's key, and owner.key is not here; remove 'executors' from config.toml",
+        "additional executors need the owner's key, and owner.key is not here; remove \
+         'executors' from config.toml",
     )?;
     let record = ledger.owner_of_key(&owner.public()).and_then(|owner| roster.owner(&owner));
     let name = record.map(|record| record.name.clone());

@@ -89,10 +89,10 @@ pub enum Error {
         name: String,
     },
     /// A path that ends inside a DAG-CBOR value, where no CID is.
-    #[error("the path ends inside the value {0}; only links of it can be asked for")]
+    #[error("the path ends inside the value {0}; only its links can be requested")]
     InsideValue(Cid),
     /// The caller gave another block than the one that is wanted next.
-    #[error("{0} is not the block that is wanted next")]
+    #[error("{0} is not the block that was expected next")]
     NotWanted(Cid),
     /// A CAR stream that does not follow its specification.
     #[error("not a CAR stream: {0}")]

@@ -20,7 +20,7 @@ pub fn file_name(name: &[u8]) -> Result<&str, Error> {
     match text {
         "" => bad("a name cannot be empty"),
         "." | ".." => bad("it is a reserved name"),
-        _ if text.contains('/') => bad("a slash would lead elsewhere"),
+        _ if text.contains('/') => bad("a name cannot contain a slash"),
         _ if text.contains('\0') => bad("a zero byte"),
         _ if text.len() > NAME_BYTES => bad("it is longer than 255 bytes"),
         _ => Ok(text),

@@ -124,7 +124,7 @@ fn a_receipt_names_a_recovery_and_needs_two_of_four_validators_for_it() {
     assert!(warnings(twice).unwrap_err().contains("repeat"));
     let mut votes = recovery(&[101, 102]);
     votes.certificate.signatures = certificate(&votes.header, &[0, 1]).signatures;
-    assert!(warnings(votes).unwrap_err().contains("does not hold"));
+    assert!(warnings(votes).unwrap_err().contains("is invalid"));
     // Two validators cannot hide the break by naming a proposer.
     let mut hidden = first();
     let sign = |n: u8| (key(n).public(), Recovery::sign(&hidden.header, &key(n)));

@@ -50,7 +50,11 @@ pub async fn fetch_receipt(
     let wrong = |reason: String| Failure::new(Exit::Unverified, format!("the receipt: {reason}"));
     let report = CommandReceipt::decode(&bytes).and_then(|it| it.verify(Some(genesis.network())));
     let report = report.map_err(|error| wrong(error.to_string()))?;
-    if report.job == job { Ok((bytes, report)) } else { Err(wrong("it is another job's".into())) }
+    if report.job == job {
+        Ok((bytes, report))
+    } else {
+        Err(wrong("it belongs to another job".into()))
+    }
 }
 
 /// Writes the receipt, and the outputs that are not there yet. Returns the devices whose outputs

@@ -2,8 +2,8 @@
 //! confirmation of each.
 
 use crate::{
-    Application, Progress, Stage, convert, convert::Finalized, encoded_block::EncodedBlock,
-    mempool::Mempool, retention::RetentionWindow,
+    Application, Stage, ValidatorProgress, convert, convert::Finalized,
+    encoded_block::EncodedBlock, mempool::Mempool, retention::RetentionWindow,
 };
 use commonware_actor::Feedback;
 use commonware_codec::EncodeSize;
@@ -43,7 +43,7 @@ type Store = Mailbox<Scheme, Standard<EncodedBlock>>;
 #[derive(Clone)]
 pub(crate) struct BlockInbox {
     blocks: mpsc::Sender<(Digested<EncodedBlock>, Exact)>,
-    progress: watch::Sender<Progress>,
+    progress: watch::Sender<ValidatorProgress>,
 }
 
 impl BlockInbox {
@@ -51,7 +51,7 @@ impl BlockInbox {
     /// unconfirmed blocks, so the queue has space for twice as many. [`advance`] sets the next
     /// floor only when that space is free again.
     pub(crate) fn new(
-        progress: watch::Sender<Progress>,
+        progress: watch::Sender<ValidatorProgress>,
     ) -> (Self, mpsc::Receiver<(Digested<EncodedBlock>, Exact)>) {
         let (blocks, receiver) = mpsc::channel(2 * MAX_UNCONFIRMED.get());
         (Self { blocks, progress }, receiver)
@@ -82,7 +82,7 @@ pub(crate) struct Delivery {
     pub(crate) app: Arc<dyn Application>,
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) applied: Arc<AtomicU64>,
-    pub(crate) progress: watch::Sender<Progress>,
+    pub(crate) progress: watch::Sender<ValidatorProgress>,
     pub(crate) store: Store,
     pub(crate) retention: RetentionWindow,
 }
@@ -116,7 +116,7 @@ impl Delivery {
             // This comes after the height was updated, because a waiting leader reads both.
             self.mempool.set_block_wanted(self.app.wants_block());
         }
-        ("the engine hands over no more blocks".into(), None)
+        ("the engine has stopped delivering blocks".into(), None)
     }
 
     /// Gives the ledger the blocks up to this height that it lacks, as far as the engine still has
@@ -184,14 +184,14 @@ pub(crate) async fn advance(
     mut floors: mpsc::Receiver<Floor>,
     store: Store,
     applied: Arc<AtomicU64>,
-    mut progress: watch::Receiver<Progress>,
+    mut progress: watch::Receiver<ValidatorProgress>,
 ) -> &'static str {
     loop {
         let floor = match first.take() {
             Some(first) => first,
             None => match floors.recv().await {
                 Some(floor) => floor,
-                None => return "nobody can advance any more",
+                None => return "the channel for checkpoints is closed",
             },
         };
         let (block, finalization) = floor;
@@ -206,7 +206,7 @@ pub(crate) async fn advance(
         }
         store.set_floor(finalization);
         if progress.wait_for(|progress| progress.applied >= height).await.is_err() {
-            return "nobody confirms blocks any more";
+            return "the channel for block confirmations is closed";
         }
     }
 }

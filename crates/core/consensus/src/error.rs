@@ -44,7 +44,7 @@ pub enum Error {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// The certificate belongs to another block.
-    #[error("the certificate is not that of block {0}")]
+    #[error("the certificate does not belong to block {0}")]
     OtherBlock(Height),
     /// The engine stopped by itself. This node no longer votes.
     #[error("consensus stopped: {0}")]

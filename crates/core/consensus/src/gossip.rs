@@ -45,7 +45,7 @@ pub(crate) async fn send_transactions(
                     let more = std::iter::from_fn(|| fresh.try_recv().ok()).take(REPEAT_TXS);
                     std::iter::once(bytes).chain(more).collect()
                 }
-                None => return "nobody can submit any more".into(),
+                None => return "the channel for submitted transactions is closed".into(),
             },
             _ = clock.sleep(REPEAT_INTERVAL) => repetition(mempool.local_txs(REPEAT_TXS), &mut skipped),
         };
@@ -135,7 +135,7 @@ pub(crate) async fn receive_transactions(
             };
             let from = Origin::Peer(sender);
             if submissions.send(Submission { tx: Arc::new(tx), from }).await.is_err() {
-                return "nobody checks transactions any more".into();
+                return "the transaction checker has stopped".into();
             }
         }
     }

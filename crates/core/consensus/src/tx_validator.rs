@@ -38,7 +38,7 @@ impl TxValidator {
         while submissions.recv_many(&mut batch, BATCH_TXS).await > 0 {
             self.check_batch(std::mem::take(&mut batch));
         }
-        "nobody can submit any more"
+        "the channel for submitted transactions is closed"
     }
 
     /// Checks a batch, inserts the valid transactions into the mempool and answers the callers.

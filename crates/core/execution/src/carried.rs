@@ -56,7 +56,7 @@ pub(crate) fn check(program: &[u8]) -> Result<(), Error> {
     match files.intersection(&directories).next() {
         Some(path) => Err(Error::CarriedFile {
             path: printable(path),
-            reason: "would be a directory of another one, too",
+            reason: "would also be a directory of another file",
         }),
         None => Ok(()),
     }
@@ -67,7 +67,7 @@ pub(crate) fn check_component(program: &[u8]) -> Result<(), Error> {
     match sections(program).next() {
         Some((path, _)) => Err(Error::CarriedFile {
             path: printable(path),
-            reason: "only a module can carry, not a component",
+            reason: "only a module can carry files, not a component",
         }),
         None => Ok(()),
     }

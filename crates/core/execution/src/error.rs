@@ -7,7 +7,7 @@ use std::path::PathBuf;
 pub enum Error {
     #[error("the program has {size_bytes} bytes, at most {limit_bytes} are allowed")]
     TooLarge { size_bytes: usize, limit_bytes: usize },
-    #[error("its memory is shared between threads, and programs have a single one")]
+    #[error("its memory is shared between threads, but programs are single-threaded")]
     SharedMemory,
     /// The bytes are not valid WebAssembly.
     #[error("not a WebAssembly module or component that runs here: {0}")]
@@ -102,7 +102,8 @@ pub enum Error {
     Engine(String),
     /// A known-answer program gave a wrong result.
     #[error(
-        "the known-answer program '{program}' gave {found} instead of {expected}: this machine computes wrongly and must not run tasks; check its memory and processor"
+        "the known-answer program '{program}' gave {found} instead of {expected}: this machine \
+         computes incorrect results and must not run tasks; check its memory and processor"
     )]
     KnownAnswer {
         program: &'static str,

@@ -76,7 +76,7 @@ fn check_imports(interface: GuestInterface, types: TypesRef<'_>) -> Result<Vec<S
         let expected = expected.ok_or_else(unknown)?;
         let found = match entity {
             EntityType::Func(id) => type_text(types[id].unwrap_func()),
-            _ => "something else than a function".into(),
+            _ => "something other than a function".into(),
         };
         if found != expected {
             return Err(Error::ImportType {

@@ -19,7 +19,7 @@ pub enum Refusal {
     NotANode(PublicKey),
     #[error("{0} is a temporary node, which only runs tasks; use another machine")]
     TemporaryNode(PublicKey),
-    #[error("{0} was taken out of the network")]
+    #[error("{0} was removed from the network")]
     Removed(PublicKey),
     #[error("the validators have expelled the owner {0}")]
     Expelled(PublicKey),
@@ -43,10 +43,10 @@ pub enum Refusal {
     #[error("{0} is admitted already")]
     Admitted(PublicKey),
     /// The invitation was used before.
-    #[error("the invitation is spent; ask for another one")]
+    #[error("the invitation has already been used; ask for another one")]
     Spent,
     /// This polity has one owner and admits no other.
-    #[error("this polity is one owner's alone; found one of several owners with: polity found")]
+    #[error("this network is for a single owner; found one for several owners with: polity found")]
     OneOwner,
     /// The transaction has expired.
     #[error("expired at {expires}, the block's time is {time}")]
@@ -82,7 +82,7 @@ pub enum Refusal {
     #[error("its nodes were drawn with block {0}, which is too long ago; run the job again")]
     DrawTooOld(Height),
     /// The executors do not follow from the draw.
-    #[error("task {0}: the executors are not those that the draw gives")]
+    #[error("task {0}: the executors do not match the draw")]
     Unfair(TaskIndex),
     /// The node of the first replica, which the score chose, was not a candidate of the draw: it
     /// was not admitted then, or barred.
@@ -111,7 +111,7 @@ pub enum Refusal {
     #[error("{0} is sealed, and its order is not on the ledger")]
     NotOrdered(JobId),
     /// The sealed job was not drawn with the beacon of the block after its order.
-    #[error("{0} is sealed, and was drawn with another beacon than the one after its order")]
+    #[error("{0} is sealed, but was not drawn with the beacon that follows its order")]
     OtherDraw(JobId),
     /// The task is disputed, and waits for the verdict.
     #[error("task {task} of {job} is disputed; it waits for the verdict")]
@@ -126,7 +126,7 @@ pub enum Refusal {
     #[error("task {0} rests on a verdict, and there is none")]
     NoVerdict(TaskIndex),
     /// A candidate was skipped as sanctioned, but its owner was not.
-    #[error("{0} was passed over as sanctioned, and is not")]
+    #[error("{0} was passed over as sanctioned, but has no sanction")]
     NotSanctioned(PublicKey),
     /// The owner has lost the right to do this.
     #[error("a sanction keeps {owner} from doing this until {until}")]
@@ -165,7 +165,7 @@ pub enum Refusal {
     TooManyKeyChanges(usize),
     #[error("this owner has {0} recovery keys; replace one: polity key recovery --replace -")]
     TooManyRecoveryKeys(usize),
-    #[error("validators that can make a block do not recover; see: polity validator propose")]
+    #[error("the ledger has a quorum and needs no recovery; see: polity validator propose")]
     RecoveryInOrdinaryBlock,
     #[error("{by} does not own {node}")]
     NotTheOwner { by: PublicKey, node: PublicKey },
@@ -288,7 +288,7 @@ pub enum Error {
         /// Height of the given block.
         got: Height,
     },
-    #[error("block {0} names other rules than those in force")]
+    #[error("block {0} names rules that are not in force")]
     Rules(Height),
     /// The block has another parent.
     #[error("block {0} has another parent")]
@@ -320,7 +320,7 @@ pub enum Error {
         root: &'static str,
     },
     /// Checking the transactions costs more than the limit for a block.
-    #[error("block {0} costs more to check than a block may")]
+    #[error("block {0} is too expensive to check")]
     Effort(Height),
     /// A transaction does not apply.
     #[error("block {height}: transaction {digest} does not apply: {refusal}")]

@@ -30,7 +30,7 @@ impl TaskSet {
         let id = ended.as_ref().map_or_else(|join_error| join_error.id(), |(id, _)| *id);
         let name = self.names.get(&id).copied().unwrap_or("a part of the node");
         match ended {
-            Ok((_, Ok(()))) => anyhow!("{name}: stopped by itself"),
+            Ok((_, Ok(()))) => anyhow!("{name}: stopped unexpectedly"),
             Ok((_, Err(error))) => error.context(name),
             Err(join_error) => anyhow::Error::from(join_error).context(format!("{name}: crashed")),
         }
@@ -56,7 +56,7 @@ mod tests {
 
     #[tokio::test]
     async fn error_names_the_task_that_ended() {
-        assert_eq!(end(async { Ok(()) }).await, "the one that ends: stopped by itself");
+        assert_eq!(end(async { Ok(()) }).await, "the one that ends: stopped unexpectedly");
         assert_eq!(end(async { Err(anyhow!("no disk")) }).await, "the one that ends: no disk");
         let panicked = end(async { panic!("a test panics here") }).await;
         assert!(panicked.starts_with("the one that ends: crashed: "), "{panicked}");

@@ -44,7 +44,7 @@ fn streams_and_tunnels_end_with_their_grant_also_while_the_ledger_is_stalled() {
         let events = send(node, &owner.grant_for("read", 1_000).token(), EVENTS, "");
         (events.status == 200).then_some(events)
     });
-    assert!(expiring.rest().contains("the token does not hold"));
+    assert!(expiring.rest().contains("the token is not valid"));
 
     let holder = owner.grant_as_released("call:copy");
     let events = send(node, &holder.grant("read").token(), EVENTS, "");

@@ -109,7 +109,10 @@ impl DirectoryWalker {
         let entries = match node {
             Node::Shard(shard) => {
                 if *self.bits.get_or_insert(shard.bits) != shard.bits {
-                    return Err(Error::malformed(cid, "a shard of another width than its root"));
+                    return Err(Error::malformed(
+                        cid,
+                        "a shard whose width differs from its root's",
+                    ));
                 }
                 if shard.slots.is_empty() && refused.is_empty() && !is_root {
                     return Err(Error::malformed(cid, "an empty shard below another"));

@@ -189,7 +189,7 @@ impl Resolver {
     fn descend(&mut self, cid: Cid, shard: &super::Shard<LinkCid>) -> Result<(), Error> {
         let (position, bits) = self.shard.unwrap_or((TriePosition::default(), shard.bits));
         if bits != shard.bits {
-            return Err(Error::malformed(cid, "a shard of another width than its root"));
+            return Err(Error::malformed(cid, "a shard whose width differs from its root's"));
         }
         let name = self.segments[self.done].as_str();
         let index = position.slot_of(murmur(name.as_bytes()), bits);

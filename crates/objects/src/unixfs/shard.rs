@@ -85,7 +85,7 @@ impl Shard<LinkCid> {
             return Err(malformed("a shard with an invalid number of slots"));
         }
         if data.hash_type != Some(MURMUR3_64) {
-            return Err(malformed("a shard of another hash than murmur3-x64-64"));
+            return Err(malformed("a shard with a hash other than murmur3-x64-64"));
         }
         let bits = fanout.trailing_zeros();
         let mut slots: Vec<_> = links

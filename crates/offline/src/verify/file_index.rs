@@ -81,7 +81,7 @@ impl FileIndex {
         file.take(INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
         if bytes.len() as u64 > INPUT_BYTES {
             return Err(Failure::usage(format!("{}: more than 1 GiB", text::path(path)))
-                .next("run only tasks again that read less: --task NAME"));
+                .next("rerun only tasks with smaller inputs: --task NAME"));
         }
         check_unchanged(cid, path, bytes.into())
     }

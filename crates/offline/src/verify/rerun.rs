@@ -186,7 +186,7 @@ impl RerunTask {
             Comparison::Other { differs } => {
                 let what = if differs.is_empty() { "" } else { ": it differs in " };
                 let differs = differs.join(", ");
-                let line = format!("{name}: another result on this machine{what}{differs}");
+                let line = format!("{name}: a different result on this machine{what}{differs}");
                 let line = row("FAIL", &line);
                 [line].into_iter().chain(digests()).collect()
             }
@@ -197,7 +197,7 @@ impl RerunTask {
                 [line, next].into_iter().chain(digests()).collect()
             }
             Comparison::OtherEngine { theirs, ours } => vec![
-                row("??", &format!("{name}: not comparable; this machine has another engine")),
+                row("??", &format!("{name}: not comparable; this machine has a different engine")),
                 format!("          the job's {theirs}"),
                 format!("          here      {ours}"),
             ],
@@ -225,8 +225,9 @@ impl<'a> RerunContext<'a> {
         ids: Option<StatementIds>,
         tasks: &[TaskIndex],
     ) -> Result<Self, Failure> {
-        let ids =
-            ids.ok_or_else(|| Failure::new(Exit::Unverified, "the tables are not the job's"))?;
+        let ids = ids.ok_or_else(|| {
+            Failure::new(Exit::Unverified, "the task tables do not belong to the job")
+        })?;
         let mut files = FileIndex::of(inputs.program.as_deref(), &inputs.inputs)?;
         files.add_interpreter(&job.program, &inputs.interpreters);
         let mut needed: Vec<NeededFile> = vec![("the program".into(), job.program)];

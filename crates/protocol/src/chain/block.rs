@@ -9,7 +9,7 @@ use bytes::Bytes;
 use identity::{Batch, Digest, NetworkId, PublicKey, Signed, canonical};
 use serde::{Deserialize, Serialize};
 
-pub(super) const TXS_MISMATCH: &str = "the transactions are not those of the header";
+pub(super) const TXS_MISMATCH: &str = "the transactions do not match the header";
 
 /// One entry of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -307,7 +307,7 @@ impl Finality {
             at = above;
         }
         if self.certificate.payload != at.digest() {
-            return Err(Error::invalid("finality", "the certificate is another block's"));
+            return Err(Error::invalid("finality", "the certificate belongs to another block"));
         }
         Ok(())
     }
@@ -385,7 +385,7 @@ mod tests {
         let good = block(2);
         let mut other = good.clone();
         other.txs.pop();
-        assert!(HashedBlock::decode(&other.encode()).is_err(), "not those of the header");
+        assert!(HashedBlock::decode(&other.encode()).is_err(), "do not match the header");
         // The same array, with its length in one byte more than necessary.
         let mut wide = good.encode();
         assert_eq!(wide[5], 0x82);

@@ -66,7 +66,7 @@ pub enum CertificateError {
         validators: usize,
     },
     /// A signature is invalid.
-    #[error("the signature of validator {signer} (…{}) does not hold", .key.short())]
+    #[error("the signature of validator {signer} (…{}) is invalid", .key.short())]
     Signature {
         /// Index of the signer.
         signer: u32,

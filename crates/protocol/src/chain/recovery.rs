@@ -93,7 +93,7 @@ impl Header {
         validators: &[PublicKey],
     ) -> Result<(), Error> {
         if certificate.payload != self.digest() || self.network != network {
-            return Err(Error::invalid("block", "the certificate is another block's"));
+            return Err(Error::invalid("block", "the certificate belongs to another block"));
         }
         if self.recovery_id().is_none() {
             return Ok(certificate.verify(network, validators)?);
@@ -110,7 +110,7 @@ impl Header {
         for &(signer, signature) in signatures {
             let key = validators.get(signer as usize);
             if !key.is_some_and(|key| Recovery::is_signed_by(self, *key, signature)) {
-                return wrong(format!("the signature of validator {signer} does not hold"));
+                return wrong(format!("the signature of validator {signer} is invalid"));
             }
         }
         Ok(())

@@ -153,7 +153,7 @@ impl ProvenValidators {
             }
             height = header.height;
             if certificate.payload != header.digest() {
-                return wrong("the certificate is another block's");
+                return wrong("the certificate belongs to another block");
             }
             if certificate.epoch != proven.ends.len() as u64 {
                 return wrong("it ends another epoch");

@@ -109,7 +109,7 @@ impl Vote {
         if self.by.verify(&self.signing_bytes(network), &self.signature) {
             return Ok(());
         }
-        let reason = format!("the signature of {} in view {} does not hold", self.by, self.view);
+        let reason = format!("the signature of {} in view {} is invalid", self.by, self.view);
         Err(Error::invalid("votes", reason))
     }
 }

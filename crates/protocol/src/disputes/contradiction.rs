@@ -72,7 +72,9 @@ fn replica<S: Batched, L: Serialize, T: Batched, M: Serialize>(
     second.check(network)?;
     let same = first.by() == second.by() && first.job() == second.job() && at == other;
     if !same {
-        return proves_nothing("the statements are of two keys, or about two replicas");
+        return proves_nothing(
+            "the statements have different signers, or are about different replicas",
+        );
     }
     let (task, attempt) = at;
     Ok((first.by(), first.job(), task, attempt))
@@ -130,7 +132,7 @@ fn verdicts(
     Verdicts::check(first, network)?;
     Verdicts::check(second, network)?;
     if first.by != second.by {
-        return proves_nothing("the verdicts are of two keys");
+        return proves_nothing("the verdicts have different signers");
     }
     // A validator that could not run the task at first, and ran it later, does not contradict
     // itself.
@@ -188,6 +190,6 @@ impl Accusation {
     /// The reason why nothing is proven.
     pub fn check(&self, network: NetworkId) -> Result<Cause, Error> {
         let (by, cause) = self.contradiction.check(network)?;
-        if by == self.against { Ok(cause) } else { proves_nothing("it is another key's") }
+        if by == self.against { Ok(cause) } else { proves_nothing("it belongs to another key") }
     }
 }

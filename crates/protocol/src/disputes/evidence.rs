@@ -21,7 +21,7 @@ const MAGIC: &[u8; 8] = b"POLITYE1";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvidenceError {
     /// The bytes are not an evidence file, or the file is cut short or changed.
-    #[error("not a whole evidence file: {0}")]
+    #[error("not an intact evidence file: {0}")]
     Damaged(&'static str),
     /// The genesis inside is not the pinned one.
     #[error("the evidence is from network {found}, not from the pinned {pinned}")]
@@ -41,7 +41,7 @@ pub enum EvidenceError {
     #[error("the task table is not the one that the job was signed with")]
     Table,
     /// No quorum of the validators found the same outcome.
-    #[error("no quorum of the validators found the same")]
+    #[error("no quorum of the validators got the same result")]
     NoVerdict,
     /// The verdict refutes nobody.
     #[error("the verdict refutes nobody in the file")]

@@ -62,9 +62,9 @@ impl fmt::Display for Cause {
             Self::Commits { task, .. } => write!(f, "committed to two outcomes of task {task}"),
             Self::Reveals { task, .. } => write!(f, "revealed two outcomes of task {task}"),
             Self::Opening { task, .. } => {
-                write!(f, "revealed what its commitment for task {task} does not hide")
+                write!(f, "revealed an outcome of task {task} that does not match its commitment")
             }
-            Self::Verdicts { task, .. } => write!(f, "ruled in two ways about task {task}"),
+            Self::Verdicts { task, .. } => write!(f, "gave two different verdicts on task {task}"),
             Self::Votes { view, .. } => write!(f, "voted twice in view {view}"),
             Self::Unfounded { failed } => {
                 write!(f, "{failed} of its disputes and accusations failed")

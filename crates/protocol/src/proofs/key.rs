@@ -110,7 +110,7 @@ impl KeyProof {
         let checked = members.verify(pinned)?;
         // Fewer than a quorum sign a recovery, and only a hand-over shows it to the reader.
         if header.recovery_id().is_some() {
-            return Err(InvalidProof::forged("its block is that of a recovery"));
+            return Err(InvalidProof::forged("its block is a recovery block"));
         }
         let validators = ProvenValidators::new(&members.genesis, &members.hand_overs)
             .map_err(InvalidProof::forged)?;

@@ -72,7 +72,7 @@ impl MembershipProof {
         if let Some((own, certificate)) = self.block.as_deref() {
             // Fewer than a quorum sign a recovery, and only a hand-over shows it to the reader.
             if own.recovery_id().is_some() {
-                return Err(invalid("its block is that of a recovery"));
+                return Err(invalid("its block is a recovery block"));
             }
             let signers = validators.of_header(own, certificate.epoch)?;
             own.check_certificate(certificate, own.network, signers)?;

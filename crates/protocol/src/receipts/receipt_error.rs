@@ -7,7 +7,7 @@ use identity::{NetworkId, PublicKey};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
     /// The bytes are not a receipt file, or the file is cut short or changed.
-    #[error("not a whole receipt file: {0}")]
+    #[error("not an intact receipt file: {0}")]
     Damaged(&'static str),
     /// The genesis inside is not the pinned one.
     #[error("the receipt is from network {found}, not from the pinned {pinned}")]
@@ -39,7 +39,7 @@ pub enum ReceiptError {
     #[error("nothing in the file shows who owns {0}")]
     Unvouched(PublicKey),
     /// Fewer owners than the job asks for.
-    #[error("task {0}: executors of too few different owners")]
+    #[error("task {0}: its executors belong to too few different owners")]
     Owners(TaskIndex),
     /// The file contains an item that nothing refers to.
     #[error("the file holds a voucher or statement that nothing refers to")]

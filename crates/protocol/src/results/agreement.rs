@@ -40,7 +40,7 @@ pub struct RevealBatch {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AgreementError {
     /// A batch is empty, too large, out of order, or differs from the signed one.
-    #[error("a batch of …{} is not what its signature covers", .by.short())]
+    #[error("a batch of …{} does not match its signature", .by.short())]
     Batch {
         /// The alleged signer.
         by: PublicKey,
@@ -81,19 +81,19 @@ pub enum AgreementError {
         by: PublicKey,
     },
     /// The executor that was allegedly chosen by score did not run the task.
-    #[error("task {task}: …{} is said to have been first, and did not run it", .by.short())]
+    #[error("task {task}: …{} is listed as the first executor, but did not run it", .by.short())]
     First { task: TaskIndex, by: PublicKey },
     /// An executor was chosen by score, but all executors of a sealed job are drawn.
     #[error("task {task}: the job is sealed, all its replicas are drawn")]
     Sealed { task: TaskIndex },
     /// Fewer agreeing replicas than the job asks for.
-    #[error("task {task}: {got} replicas agree, {needed} must")]
+    #[error("task {task}: {got} replicas agree, but {needed} must")]
     TooFew { task: TaskIndex, got: usize, needed: u16 },
     /// The tasks are out of order, repeated, or not of this job; or there are none.
     #[error("the list of tasks is empty, out of order, or leaves the job's table")]
     Tasks,
     /// The additions are out of order, without tasks, or of a job that has none.
-    #[error("the additions to the order are not those of the tasks")]
+    #[error("the additions to the order do not match the tasks")]
     Additions,
 }
 

@@ -107,17 +107,17 @@ impl fmt::Display for NoResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::StackOverflow => "the program's stack ran out",
-            Self::HostOutOfMemory => "the machine had no memory for it",
+            Self::HostOutOfMemory => "the machine ran out of memory",
             Self::WallTime => "it took longer than its wall time",
             Self::Cancelled => "the node was told to stop",
-            Self::MissingObject => "the program or an input could not be had",
-            Self::BadProgram => "the program is none that can be run",
-            Self::HostFailure => "the machine has no room, or its store failed",
-            Self::Busy => "there is too much to do",
+            Self::MissingObject => "the program or an input could not be fetched",
+            Self::BadProgram => "this file is not a runnable program",
+            Self::HostFailure => "the machine is out of disk space, or its store failed",
+            Self::Busy => "the node is too busy",
             Self::Refused => "the order is not accepted",
             Self::LowPrice => "the order pays less than the node's price",
             Self::NoCredit => "the submitter's credit is used up",
-            Self::OtherEngine => "the engine is another one than the order names",
+            Self::OtherEngine => "the order asks for a different engine",
         })
     }
 }

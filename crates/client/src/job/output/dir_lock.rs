@@ -30,7 +30,7 @@ impl DirLock {
                 Ok(()) if file.metadata().is_ok_and(|found| found.nlink() == 0) => {}
                 Err(TryLockError::WouldBlock) => {
                     let shown = text::path(dir);
-                    return Err(Failure::usage(format!("another command writes to {shown}"))
+                    return Err(Failure::usage(format!("another command is writing to {shown}"))
                         .next("wait for it, or name another directory with -o"));
                 }
                 // Some network file systems have no locks.

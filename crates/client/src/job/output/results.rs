@@ -85,7 +85,8 @@ pub fn check_inputs_are_elsewhere<'a>(
     let Ok(results) = dir.canonicalize() else { return Ok(()) };
     let is_there = |path: &&Path| path.canonicalize().is_ok_and(|real| real.starts_with(&results));
     let Some(path) = read.find(is_there) else { return Ok(()) };
-    let (path, dir) = (text::path(path), text::path(dir));
+    let path = text::path(path);
+    let dir = text::path(dir);
     Err(Failure::usage(format!(
         "the job reads {path}, and its results would replace those in {dir}"
     ))
@@ -141,7 +142,8 @@ fn is_leftover(entry: &fs::DirEntry) -> bool {
 fn check_free_space(dir: &Path) -> Result<(), Failure> {
     let free = machine::free_bytes(dir)?;
     if free < FREE_BYTES {
-        let (shown, free) = (text::path(dir), text::format_size(free));
+        let shown = text::path(dir);
+        let free = text::format_size(free);
         let message = format!("too little space for the results in {shown}: {free} free");
         return Err(Failure::new(Exit::Internal, message)
             .next("free some space, or name another directory with -o DIR"));
@@ -562,7 +564,7 @@ mod tests {
         let out = dir.path().join("out");
         let first = open(&out, 1).unwrap();
         let refused = open(&out, 1).unwrap_err();
-        assert!(refused.message.starts_with("another command writes to"), "{refused:?}");
+        assert!(refused.message.starts_with("another command is writing to"), "{refused:?}");
         first.write_receipt(b"receipt").unwrap();
         drop(first);
         assert!(!out.join(OWN_DIR).join(LOCK).exists());

@@ -131,14 +131,16 @@ async fn check_receipt(
     time: Option<Time>,
     pins: &NetworkPins,
 ) -> Result<Result<KnownReceipt, Failure>, Failure> {
-    let (pins, k, placement) = (pins.clone(), query.k, query.placement);
+    let pins = pins.clone();
+    let k = query.k;
+    let placement = query.placement;
     let taken = tokio::task::spawn_blocking(move || {
         let (receipt, report) = verify_receipt_of(&bytes, &job, &pins)?;
         if receipt.body.order.payload.verification.k < k {
             return Err(refused("fewer nodes agreed on its results than --verify asks for"));
         }
         if placement == Placement::Sealed && report.placement != placement {
-            return Err(refused("its nodes were not chosen in the way of --placement"));
+            return Err(refused("its nodes were not chosen as --placement requires"));
         }
         let tasks: Vec<_> = asked
             .into_iter()

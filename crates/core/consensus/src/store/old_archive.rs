@@ -45,7 +45,7 @@ pub(crate) async fn import_old_archive<E: Runtime>(
     limits: ImportLimits,
 ) -> Result<BlockStore<E>, String> {
     fn failed(error: impl Display) -> String {
-        format!("the blocks of an earlier version cannot be taken over: {error}")
+        format!("the blocks of an earlier version cannot be migrated: {error}")
     }
     let copied = format!("{}-copied", config.value_partition);
     let partitions = [&config.key_partition, &config.value_partition, &config.metadata_partition];

@@ -210,7 +210,7 @@ fn lookup(costs: &[InstantiationCost], index: u32) -> Result<InstantiationCost, 
 }
 
 fn module_as_value() -> Error {
-    Error::NotWasm("it passes modules or components about as values".into())
+    Error::NotWasm("it passes modules or components as values".into())
 }
 
 fn unreadable(error: wasmparser::BinaryReaderError) -> Error {

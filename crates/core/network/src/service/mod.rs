@@ -21,7 +21,7 @@ use crate::{
     gate::Gate,
     gossip::{Listeners, Topics},
     guests::Guests,
-    handle::{Listening, Shared},
+    handle::{Listening, NetworkState},
     names::Names,
     offences::Offences,
     peer_exchange,
@@ -107,7 +107,7 @@ fn connect(config: Config, key: &SecretKey, network: NetworkId) -> (Network, Dri
     let (version_sender, versions) = watch::channel(0);
     let (connection_sender, connections) = watch::channel(0);
     let names = Names::new(network);
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(NetworkState {
         me,
         gate: Arc::new(Gate::new(&config, &names)),
         names,
@@ -184,7 +184,7 @@ fn run(
 
 /// Ends every acceptor and topic, however the thread ends.
 struct Closing {
-    shared: Arc<Shared>,
+    shared: Arc<NetworkState>,
     _end: oneshot::Sender<()>,
 }
 
@@ -228,7 +228,7 @@ impl Service {
 impl Drop for Service {
     fn drop(&mut self) {
         if let Err(error) = self.join() {
-            tracing::error!(%error, "the network had ended before");
+            tracing::error!(%error, "the network has already stopped");
         }
     }
 }

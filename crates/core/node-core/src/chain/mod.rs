@@ -96,7 +96,8 @@ pub enum ChainError {
     Damaged { height: Height, reason: String },
     /// A final block does not apply to the state: the validators follow other rules than this node.
     #[error(
-        "block {height} is certified and does not apply here: {reason}; this node stops rather than follow a chain it cannot check"
+        "block {height} is certified, but cannot be applied here: {reason}; this node stops rather \
+         than follow a chain it cannot check"
     )]
     Broken { height: Height, reason: String },
     /// A block does not follow the last one.

@@ -519,8 +519,8 @@ fn block_time_ahead(block: Time, clock: Time) -> ApiError {
          then every order that ends earlier counts as expired"
     );
     ApiError::new(Code::Expired, message).next(
-        "if this clock is behind, set it; if it is right, the validators' clocks were ahead: submit \
-         it again when that time has come, or found a new network with 'polity found'",
+        "if this clock is behind, set it; if it is right, the validators' clocks were ahead: \
+         submit it again when that time has come, or found a new network with 'polity found'",
     )
 }
 

@@ -34,7 +34,8 @@ impl ApiService {
         if is_background_polity
             && (kind == InvitationKind::Owner || self.context.network.addresses().is_empty())
         {
-            let message = "nobody can join the background node's network: it is private to this machine, and has no open port";
+            let message = "nobody can join the background node's network: it is private to this \
+                           machine, and has no open port";
             return Err(ApiError::new(Code::Refused, message)
                 .next("found one with others, see: polity found --help"));
         }

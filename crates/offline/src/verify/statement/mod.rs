@@ -8,7 +8,7 @@ pub use comparison::Comparison;
 use super::{
     NetworkPins,
     breaks::{self, Break},
-    failure_json, failure_text, item, network_lines,
+    failure_json, failure_text, items, network_lines,
     owners::OwnerNames,
     row,
 };
@@ -65,7 +65,7 @@ impl StatementCheck {
                 };
                 result = Err(format!(
                     "line {line} of {} was edited, or saved in another format. The signed file \
-                     itself holds; name it to see the true totals",
+                     itself is valid; name it to see the true totals",
                     text::path(&file)
                 ));
                 break;
@@ -111,8 +111,9 @@ impl StatementCheck {
         if !self.checked_files.is_empty() {
             lines.push(row("Files", &format!("unchanged: {}", self.checked_files.join(", "))));
         }
-        let not_proven: String = valid.not_proven().into_iter().map(item).collect();
-        text::escape_lines(&lines.join("\n")).into_owned() + "\n\nNot proven:\n" + &not_proven
+        text::escape_lines(&lines.join("\n")).into_owned()
+            + "\n\nNot proven:\n"
+            + &items(&valid.not_proven())
     }
 }
 
