@@ -292,7 +292,7 @@ mod tests {
 
     /// Runs a cluster on the log of a node, and gives its status.
     async fn status(node: &StoppedNode) -> cluster::ClusterStatus {
-        let parts = cluster::Parts {
+        let parts = cluster::ClusterParts {
             config: cluster::Config::default(),
             me: node.me,
             labels: BTreeMap::new(),

@@ -42,7 +42,7 @@ pub(crate) async fn start_cluster(
     let mut random = [0; 8];
     getrandom::fill(&mut random).context("no randomness")?;
     let ledger = chain.clone();
-    let parts = cluster::Parts {
+    let parts = cluster::ClusterParts {
         config: startup.config.cluster.clone(),
         me,
         labels: startup.config.labels.clone(),

@@ -6,7 +6,7 @@ use crate::{
     alone::leads_alone,
     attachment::Attachment,
     engine::{Command, LeaderId, Member, Types},
-    failure::Failure,
+    failure::FatalError,
     log_client::propose,
     record,
     replica::SharedState,
@@ -41,7 +41,7 @@ pub(crate) struct Driver<M: Replicated> {
     pub(crate) state: SharedState<M>,
     pub(crate) deadline: watch::Receiver<Option<Time>>,
     pub(crate) role: watch::Sender<Role>,
-    pub(crate) failure: Failure,
+    pub(crate) failure: FatalError,
     /// Becomes true when the engine is asked to stop.
     pub(crate) stop: watch::Receiver<bool>,
     /// Shortest time between two ticks.

@@ -5,9 +5,9 @@ use std::{fmt::Display, io, sync::Arc};
 
 /// Holds the reason of the first unrecoverable error. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Failure(Arc<watch::Sender<Option<String>>>);
+pub(crate) struct FatalError(Arc<watch::Sender<Option<String>>>);
 
-impl Failure {
+impl FatalError {
     pub(crate) fn new() -> Self {
         Self(Arc::new(watch::Sender::new(None)))
     }

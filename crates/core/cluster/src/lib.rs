@@ -80,5 +80,5 @@ pub use offline_state::{ClusterSnapshot, OfflineState};
 pub use replica::Applied;
 pub use replicated::Replicated;
 pub use roster::RosterView;
-pub use service::{Begin, Parts, start};
+pub use service::{Begin, ClusterParts, start};
 pub use wire::Admits;

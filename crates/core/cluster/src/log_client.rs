@@ -6,7 +6,7 @@ use crate::{
     admission::Leases,
     attachment::Attachment,
     engine::{Command, LeaderId},
-    failure::Failure,
+    failure::FatalError,
     replica::SharedState,
     role::{Engine, Role},
     store::WriteBarrier,
@@ -38,7 +38,7 @@ pub(crate) struct LogClient<M: Replicated> {
     pub(crate) engine: Engine<M>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) role: watch::Receiver<Role>,
-    pub(crate) failure: Failure,
+    pub(crate) failure: FatalError,
     /// One permit for each KiB of the inputs that are in progress.
     pub(crate) queue_permits: Arc<Semaphore>,
     /// One change of members at a time.
@@ -108,7 +108,7 @@ impl IdleStreams {
 /// its index.
 pub(crate) async fn propose<M: Replicated>(
     engine: &Engine<M>,
-    failure: &Failure,
+    failure: &FatalError,
     leader: LeaderId,
     command: Command,
 ) -> Result<u64, Error> {

@@ -5,7 +5,7 @@ use crate::{
     engine::{
         Command, Entry, LeaderId, LogId, Member, Meta, Payload, Snapshot, StoredMembership, Types,
     },
-    failure::Failure,
+    failure::FatalError,
     record::{self, SnapshotContent},
     removed::Removed,
     snapshot::{SnapshotBuilder, SnapshotSchedule, Snapshots},
@@ -156,7 +156,7 @@ pub(crate) struct Replica<M: Replicated> {
     stop: watch::Receiver<bool>,
     snapshots: Snapshots,
     schedule: SnapshotSchedule,
-    failure: Failure,
+    failure: FatalError,
 }
 
 impl<M: Replicated> Replica<M> {

@@ -5,7 +5,7 @@ use crate::{
     attachment::Attachment,
     driver::Driver,
     engine::{Member, Tags, Types},
-    failure::Failure,
+    failure::FatalError,
     follower,
     handle::Inner,
     heartbeats, join, leaderless_probe,
@@ -50,7 +50,7 @@ pub enum Begin {
 }
 
 /// Everything that [`start`] needs.
-pub struct Parts<M> {
+pub struct ClusterParts<M> {
     pub config: Config,
     /// The key of this node.
     pub me: PublicKey,
@@ -83,13 +83,24 @@ pub struct Parts<M> {
 /// wrote the log or it is damaged; [`Error::Log`] or [`Error::Failed`] if it cannot be read or
 /// written.
 pub async fn start<M: Replicated>(
-    parts: Parts<M>,
+    parts: ClusterParts<M>,
 ) -> Result<(Cluster<M>, mpsc::Receiver<Applied<M::Effect>>), Error> {
-    let Parts { config, me, labels, initial, begin, log, clock, streams, admits, roster, life } =
-        parts;
+    let ClusterParts {
+        config,
+        me,
+        labels,
+        initial,
+        begin,
+        log,
+        clock,
+        streams,
+        admits,
+        roster,
+        life,
+    } = parts;
     config.check()?;
     let mut engine_config = config.engine()?;
-    let failure = Failure::new();
+    let failure = FatalError::new();
     let mut opened = store::open(&config, log.clone(), failure.clone()).await?;
     // If a later step fails, dropping the set ends the writer.
     let mut tasks = JoinSet::new();
@@ -330,7 +341,7 @@ async fn initialize<M: Replicated>(
 }
 
 /// The error of an engine that did not start, or ended at once.
-fn start_error(failure: &Failure, fatal: Fatal<Types>) -> Error {
+fn start_error(failure: &FatalError, fatal: Fatal<Types>) -> Error {
     match failure.error() {
         Error::Stopped => Error::Failed(fatal.to_string()),
         failed => failed,

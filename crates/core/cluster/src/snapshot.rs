@@ -2,7 +2,7 @@
 
 use crate::{
     engine::{Meta, Snapshot, Types},
-    failure::Failure,
+    failure::FatalError,
     record::{self, MAX_SNAPSHOT_BYTES, SnapshotContent},
     store::{SNAPSHOT, WriteQueue},
 };
@@ -16,7 +16,7 @@ use std::{io, sync::Arc};
 #[derive(Clone)]
 pub(crate) struct Snapshots {
     pub(crate) log: Arc<dyn Log>,
-    pub(crate) failure: Failure,
+    pub(crate) failure: FatalError,
     /// The last field, so that it is dropped last: the writer, and a shutdown with it, ends when no
     /// task holds the log.
     pub(crate) writes: WriteQueue,

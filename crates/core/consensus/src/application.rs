@@ -133,7 +133,7 @@ pub enum Event {
 
 /// The progress of this validator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct ValidatorProgress {
     /// The last block that the application confirmed.
     pub applied: Height,
     /// The highest block that is known to be final.

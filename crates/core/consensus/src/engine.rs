@@ -2,7 +2,7 @@
 //! on every runtime and network of commonware.
 
 use crate::{
-    Application, Config, Event, Progress, Stage,
+    Application, Config, Event, Stage, ValidatorProgress,
     bridge::Bridge,
     config::Timing,
     convert::{Finalized, Key},
@@ -125,7 +125,7 @@ pub(crate) struct Setup {
     /// every block before them.
     pub(crate) floors: mpsc::Receiver<deliver::Floor>,
     pub(crate) events: mpsc::Sender<Event>,
-    pub(crate) progress: watch::Sender<Progress>,
+    pub(crate) progress: watch::Sender<ValidatorProgress>,
     /// Prefix of all partition names. Empty unless several validators share one storage.
     pub(crate) prefix: String,
 }
@@ -285,7 +285,7 @@ impl<E: Runtime> EngineBuilder<E> {
         let mut progress = self.setup.progress.subscribe();
         let anchor = self.setup.anchor.map_or(0, |(height, _)| height.0);
         loop {
-            let Progress { stage, applied, .. } = *progress.borrow_and_update();
+            let ValidatorProgress { stage, applied, .. } = *progress.borrow_and_update();
             let is_lacking = matches!(stage, Stage::Lacking(_));
             if stage == Stage::Voting && applied.0 >= anchor {
                 return Ok(());

@@ -41,7 +41,7 @@ mod time_scale;
 mod tx_validator;
 
 pub use application::{
-    Application, BlockValidity, Draft, Event, Parent, Progress, ProposalRequest, Stage,
+    Application, BlockValidity, Draft, Event, Parent, ProposalRequest, Stage, ValidatorProgress,
 };
 pub use config::{Anchor, Config, EarlierEpoch, Settings};
 pub use error::{Error, SubmitError};

@@ -1,7 +1,7 @@
 //! Starts and stops consensus, which runs in its own thread with its own runtime.
 
 use crate::{
-    Anchor, Application, Config, Error, Event, Progress, Settings, SubmitError, convert,
+    Anchor, Application, Config, Error, Event, Settings, SubmitError, ValidatorProgress, convert,
     deliver::Floor,
     encoded_block::EncodedBlock,
     engine::{self, Setup},
@@ -82,7 +82,7 @@ pub fn start(
     let (submission_sender, submissions) = mpsc::channel(SUBMISSIONS);
     let (floors, floor_receiver) = mpsc::channel(FLOORS);
     let (stop, stopped) = oneshot::channel();
-    let progress = watch::Sender::new(Progress::default());
+    let progress = watch::Sender::new(ValidatorProgress::default());
     let progress_receiver = progress.subscribe();
     let mempool = Arc::new(Mempool::new(&config));
     let first_vote = FirstVote::new(&journal.dir, epoch);
@@ -216,7 +216,7 @@ pub struct Handle {
     mempool: Arc<Mempool>,
     submissions: mpsc::Sender<Submission>,
     floors: mpsc::Sender<Floor>,
-    progress: watch::Receiver<Progress>,
+    progress: watch::Receiver<ValidatorProgress>,
     outcome: watch::Receiver<Option<Result<(), String>>>,
     stop: Mutex<Option<oneshot::Sender<()>>>,
     thread: Option<JoinHandle<()>>,
@@ -253,7 +253,7 @@ impl Handle {
     }
 
     /// The progress of this validator, with a notification of each change.
-    pub fn progress(&self) -> watch::Receiver<Progress> {
+    pub fn progress(&self) -> watch::Receiver<ValidatorProgress> {
         self.progress.clone()
     }
 

@@ -49,7 +49,7 @@ const ATTEMPTS: usize = 3;
 
 /// The state that the handle and the network's thread share. Each lock is held for a few statements
 /// only.
-pub(crate) struct Shared {
+pub(crate) struct NetworkState {
     pub(crate) me: PublicKey,
     pub(crate) config: Config,
     pub(crate) names: Names,
@@ -78,7 +78,7 @@ pub(crate) struct Shared {
     pub(crate) changed: Notify,
 }
 
-impl Shared {
+impl NetworkState {
     fn note_new_addresses(&self) {
         self.book_changed.store(true, Ordering::Release);
         self.changed.notify_one();
@@ -103,7 +103,7 @@ impl Shared {
 
 /// Ends one hold when it is dropped.
 struct Release {
-    shared: Arc<Shared>,
+    shared: Arc<NetworkState>,
     peer: PublicKey,
 }
 
@@ -138,7 +138,7 @@ pub(crate) struct Listening {
 /// A running network. All clones share it; it ends with [`crate::Service`].
 #[derive(Clone)]
 pub struct Network {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<NetworkState>,
     pub(crate) open_requests: mpsc::Sender<OpenRequest>,
     pub(crate) outbox: mpsc::Sender<Publication>,
     pub(crate) provider_requests: mpsc::Sender<ProviderRequest>,

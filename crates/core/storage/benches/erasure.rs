@@ -24,7 +24,9 @@ use std::{
     time::Instant,
 };
 use storage::{
-    erasure::{Code, Config, Parts, PinStore, PinnedBlocks, Server, ShardManager, Wanted},
+    erasure::{
+        Code, Config, PinStore, PinnedBlocks, Server, ShardManager, ShardManagerParts, Wanted,
+    },
     exchange::{self, DagLimits, Fetcher},
 };
 
@@ -123,7 +125,7 @@ async fn node(mesh: &Mesh, clock: &Arc<ElapsedClock>, seed: u8) -> Node {
     };
     let served =
         exchange::serve(blobs.clone(), streams.clone(), clock.clone(), anyone.clone(), own.clone());
-    let parts = Parts {
+    let parts = ShardManagerParts {
         blobs: blobs.clone(),
         streams,
         steady: clock.clone(),

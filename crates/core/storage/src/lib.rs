@@ -33,6 +33,6 @@ pub use error::Error;
 pub use journal::Journal;
 pub use store::{
     Access, BlockState, BundleKey, BundleRecord, ColdCopy, CompactOptions, CompactReport,
-    GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin, PinKey, PinMode, Progress,
-    Recalled, RecallingGate, Round, ScrubOptions, ScrubReport, Store, Tiering, Walk, open,
+    GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin, PinKey, PinMode, Recalled,
+    RecallingGate, Round, ScrubOptions, ScrubProgress, ScrubReport, Store, Tiering, Walk, open,
 };

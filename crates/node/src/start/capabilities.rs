@@ -39,7 +39,7 @@ impl Capabilities {
         let trust = TrustService::new(context.clone(), catalog.clone(), config.trust.clone());
         let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
         let rotation = KeyRotation::new(context.clone(), catalog.clone());
-        let parts = node_services::Parts {
+        let parts = node_services::ServiceParts {
             catalog: catalog.clone(),
             peer_info: peer_info.clone(),
             boxes,

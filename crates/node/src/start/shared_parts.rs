@@ -126,7 +126,7 @@ impl SharedParts {
     ) -> anyhow::Result<(ObjectFetcher, Members)> {
         let StartupContext { config, clock, .. } = startup;
         let hot = Arc::new(self.store.with_access(Access::HotOnly));
-        let parts = erasure::Parts {
+        let parts = erasure::ShardManagerParts {
             blobs: hot.clone(),
             streams: self.streams.clone(),
             steady: startup.steady.clone(),

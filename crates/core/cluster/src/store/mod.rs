@@ -11,7 +11,7 @@ pub(crate) use writer::{WriteBarrier, WriteQueue, Writer};
 use crate::{
     Config, Error,
     engine::{Entry, LogId, Membership, Payload, Types, Vote},
-    failure::Failure,
+    failure::FatalError,
     record::{self, SnapshotContent},
     removed::Removed,
     workers::Workers,
@@ -94,7 +94,7 @@ pub(crate) struct Opened {
 pub(crate) async fn open(
     config: &Config,
     log: Arc<dyn Log>,
-    failure: Failure,
+    failure: FatalError,
 ) -> Result<Opened, Error> {
     let position = |bytes: bytes::Bytes| record::decode_position(&bytes);
     let purged = log.value(PURGED).await?.map(position).transpose()?;

@@ -3,7 +3,7 @@
 use super::{SharedTail, WriteQueue};
 use crate::{
     engine::{Command, Entry, Payload, Types, Vote},
-    failure::Failure,
+    failure::FatalError,
     record,
     wire::ENTRIES_BYTES,
 };
@@ -27,7 +27,7 @@ const CHUNK: u64 = 64;
 pub(crate) struct Reader {
     pub(super) log: Arc<dyn Log>,
     pub(super) tail: SharedTail,
-    pub(super) failure: Failure,
+    pub(super) failure: FatalError,
     /// The last field, so that it is dropped last: the writer, and a shutdown with it, ends when no
     /// task holds the log.
     pub(super) writes: WriteQueue,

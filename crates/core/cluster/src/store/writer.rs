@@ -4,7 +4,7 @@ use super::SharedTail;
 use crate::{
     Error,
     engine::{LogId, Types},
-    failure::Failure,
+    failure::FatalError,
 };
 use bytes::Bytes;
 use concurrency::lock;
@@ -57,7 +57,7 @@ enum Write {
 #[derive(Clone)]
 pub(crate) struct WriteBarrier {
     queue: mpsc::WeakSender<Write>,
-    failure: Failure,
+    failure: FatalError,
 }
 
 impl WriteBarrier {
@@ -79,7 +79,7 @@ impl WriteBarrier {
 #[derive(Clone)]
 pub(crate) struct WriteQueue {
     queue: mpsc::Sender<Write>,
-    failure: Failure,
+    failure: FatalError,
 }
 
 impl WriteQueue {
@@ -123,7 +123,7 @@ impl WriteQueue {
 pub(crate) struct Writer {
     log: Arc<dyn Log>,
     tail: SharedTail,
-    failure: Failure,
+    failure: FatalError,
     queue: mpsc::Receiver<Write>,
     max_batch: usize,
     /// The position of the stored snapshot.
@@ -134,7 +134,7 @@ impl Writer {
     pub(super) fn new(
         log: Arc<dyn Log>,
         tail: SharedTail,
-        failure: Failure,
+        failure: FatalError,
         max_batch: usize,
         snapshot: Option<LogId>,
     ) -> (Self, WriteQueue) {

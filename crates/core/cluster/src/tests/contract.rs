@@ -4,7 +4,7 @@ use super::{test_log::TestLog, test_machine::TestMachine};
 use crate::{
     Config,
     engine::{Member, Types},
-    failure::Failure,
+    failure::FatalError,
     replica::{PreviousRun, Replica, ReplicaHandles},
     snapshot::Snapshots,
     store::{self, LogStore},
@@ -40,7 +40,7 @@ where
 {
     async fn build(&self) -> Built<G> {
         let (log, guard) = (self.0)();
-        let failure = Failure::new();
+        let failure = FatalError::new();
         // No entry stays in memory, so that the store reads the log itself.
         let config = Config { recent_bytes: 0, ..Config::default() };
         let opened = store::open(&config, log.clone(), failure.clone()).await.unwrap();

@@ -26,7 +26,7 @@ pub(crate) mod watch;
 mod workers;
 
 use crate::Applied;
-use crate::{Begin, Cluster, Config, Parts, engine::Member, start};
+use crate::{Begin, Cluster, ClusterParts, Config, engine::Member, start};
 use clock::ManualClock;
 use identity::PublicKey;
 use protocol::port::{Clock, Log};
@@ -54,8 +54,8 @@ fn founding_parts<M>(
     initial: M,
     log: Arc<dyn Log>,
     clock: Arc<dyn Clock>,
-) -> Parts<M> {
-    Parts {
+) -> ClusterParts<M> {
+    ClusterParts {
         config: config.clone(),
         me: key(1),
         labels: BTreeMap::new(),

@@ -8,7 +8,7 @@ use super::{
     test_log::TestLog,
     test_machine::{Input, TestMachine},
 };
-use crate::{Begin, ClusterSnapshot, Config, Error, Leading, OfflineState, Parts, start};
+use crate::{Begin, ClusterParts, ClusterSnapshot, Config, Error, Leading, OfflineState, start};
 use protocol::{Time, port::Log};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,7 +43,8 @@ async fn another_node_starts_a_new_cluster_from_a_snapshot() {
         let log = recovered_log(offline, 2).await;
         let clock = Arc::new(ManualClock::at(0));
         let parts = founding_parts(&config, TestMachine::default(), log.clone(), clock);
-        let parts = Parts { me: key(2), streams: sim::streams::Mesh::new().node(key(2)), ..parts };
+        let parts =
+            ClusterParts { me: key(2), streams: sim::streams::Mesh::new().node(key(2)), ..parts };
         let (cluster, _effects) = start(parts).await.unwrap();
         cluster.propose(Input::Add(2_000)).await.unwrap();
         let added = cluster.read(|machine| machine.added.clone()).await.unwrap();

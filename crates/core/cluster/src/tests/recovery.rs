@@ -8,7 +8,7 @@ use super::{
     test_machine::{Effect, Input, TestMachine},
 };
 use crate::{
-    Config, Error, Parts,
+    ClusterParts, Config, Error,
     engine::{LeaderId, LogId, Member},
     record, start,
     store::JOINED,
@@ -147,7 +147,7 @@ async fn the_log_of_another_node_is_refused() {
     Node::start(&Config::default(), &log).await.cluster.shutdown().await.unwrap();
     let clock = Arc::new(ManualClock::at(0));
     let parts = founding_parts(&Config::default(), TestMachine::default(), log, clock);
-    let started = start(Parts { me: key(2), ..parts }).await;
+    let started = start(ClusterParts { me: key(2), ..parts }).await;
     assert_eq!(started.err(), Some(Error::Foreign { owner: key(1), me: key(2) }));
 }
 

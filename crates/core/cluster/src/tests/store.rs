@@ -4,7 +4,7 @@ use super::{key, test_log::TestLog};
 use crate::{
     Config, Error,
     engine::{Entry, LeaderId, LogId, Member, Payload, Types},
-    failure::Failure,
+    failure::FatalError,
     record,
     store::{self, LogStore, Opened},
 };
@@ -30,7 +30,7 @@ fn blank(index: u64) -> Entry {
 async fn open(log: &Arc<TestLog>, recent_bytes: usize) -> (LogStore, JoinSet<()>) {
     let config = Config { recent_bytes, ..Config::default() };
     let Opened { store, writer, .. } =
-        store::open(&config, log.clone(), Failure::new()).await.unwrap();
+        store::open(&config, log.clone(), FatalError::new()).await.unwrap();
     let mut tasks = JoinSet::new();
     tasks.spawn(writer.run());
     (store, tasks)
@@ -55,7 +55,7 @@ async fn a_log_with_a_hole_is_refused() {
     let log = TestLog::new();
     log.append(9, vec![record::encode_entry(&blank(9))]).await.unwrap();
     log.set("purged", record::encode_position(at(6))).await.unwrap();
-    let opened = store::open(&Config::default(), log, Failure::new()).await;
+    let opened = store::open(&Config::default(), log, FatalError::new()).await;
     assert!(matches!(opened.err(), Some(Error::Unreadable { .. })));
 }
 
@@ -105,7 +105,7 @@ async fn an_older_snapshot_never_replaces_a_newer_one() {
     let log = TestLog::new();
     let config = Config::default();
     let Opened { writer, writes, store: _store, .. } =
-        store::open(&config, log.clone(), Failure::new()).await.unwrap();
+        store::open(&config, log.clone(), FatalError::new()).await.unwrap();
     let mut tasks = JoinSet::new();
     tasks.spawn(writer.run());
     for (index, kept) in [(5, "5"), (3, "5"), (8, "8"), (8, "8")] {

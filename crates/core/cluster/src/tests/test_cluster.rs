@@ -6,7 +6,7 @@ use super::{
     test_log::TestLog,
     test_machine::{Effect, Input, TestMachine},
 };
-use crate::{Begin, Cluster, Config, Error, Leading, Parts, RosterView, start};
+use crate::{Begin, Cluster, ClusterParts, Config, Error, Leading, RosterView, start};
 use concurrency::lock;
 use identity::PublicKey;
 use protocol::{
@@ -107,8 +107,8 @@ impl TestCluster {
         n: u8,
         begin: Begin,
         log: &Arc<TestLog>,
-    ) -> Parts<TestMachine> {
-        Parts {
+    ) -> ClusterParts<TestMachine> {
+        ClusterParts {
             config: self.config.clone(),
             me: key(n),
             labels: BTreeMap::new(),
@@ -126,13 +126,17 @@ impl TestCluster {
     }
 
     /// The parts of a new member with any key. Key 1 founds the cluster.
-    pub(super) fn parts_of(&self, streams: Arc<dyn Streams>) -> Parts<TestMachine> {
+    pub(super) fn parts_of(&self, streams: Arc<dyn Streams>) -> ClusterParts<TestMachine> {
         let me = streams.me();
         let begin = match me == key(1) {
             true => Begin::Found { name: "home".into() },
             false => Begin::Join { seeds: vec![key(1)] },
         };
-        Parts { me, roster: self.admit(me), ..self.parts(streams, 1, begin, &TestLog::new()) }
+        ClusterParts {
+            me,
+            roster: self.admit(me),
+            ..self.parts(streams, 1, begin, &TestLog::new())
+        }
     }
 
     pub(super) async fn start(&self, n: u8, begin: Begin, log: Arc<TestLog>) -> Member {
@@ -158,7 +162,7 @@ impl TestCluster {
     pub(super) async fn join_temporarily(&self, n: u8) -> Member {
         let (log, begin) = (TestLog::new(), Begin::Join { seeds: vec![key(1)] });
         let labels = BTreeMap::from([(protocol::TEMPORARY_LABEL.into(), "1".into())]);
-        let parts = Parts { labels, ..self.parts(self.mesh.node(key(n)), n, begin, &log) };
+        let parts = ClusterParts { labels, ..self.parts(self.mesh.node(key(n)), n, begin, &log) };
         let (cluster, effects) = start(parts).await.unwrap();
         Member { key: key(n), cluster, effects, log }
     }

@@ -11,7 +11,7 @@ use crate::{
     config::multiaddr,
     directory::Directory,
     gossip::{Listeners, Publication},
-    handle::{Listening, OpenRequest, Shared},
+    handle::{Listening, NetworkState, OpenRequest},
     links::{Link, Links},
     liveness::Activity,
     names::Names,
@@ -74,7 +74,7 @@ pub(super) struct PendingOpen {
 /// The state of the thread.
 pub(super) struct Driver {
     pub(super) swarm: Swarm<Behaviour>,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<NetworkState>,
     pub(super) channels: DriverChannels,
     pub(super) links: Links,
     pub(super) traffic: Traffic,
@@ -112,7 +112,7 @@ pub(super) struct Driver {
 impl Driver {
     /// Creates the swarm and binds its addresses. Must run inside a runtime.
     pub(super) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<NetworkState>,
         channels: DriverChannels,
         keypair: &Keypair,
         directory: Directory,

@@ -8,7 +8,7 @@ use super::{
 };
 use anyhow::bail;
 use api::LedgerSync;
-use consensus::{Progress, Stage};
+use consensus::{Stage, ValidatorProgress};
 use protocol::{
     Block, Certificate, Distinct, Height,
     port::{Answer, Streams},
@@ -36,7 +36,7 @@ pub(crate) type Advance =
 pub async fn unblock_engine(
     chain: Chain,
     streams: Arc<dyn Streams>,
-    progress: watch::Receiver<Progress>,
+    progress: watch::Receiver<ValidatorProgress>,
     advance: Advance,
 ) -> anyhow::Result<()> {
     let mut check = tokio::time::interval(CHECK_INTERVAL);
@@ -68,7 +68,7 @@ pub async fn unblock_engine(
 
 struct EngineMonitor {
     chain: Chain,
-    progress: watch::Receiver<Progress>,
+    progress: watch::Receiver<ValidatorProgress>,
     advance: Advance,
     /// The heights of the ledger and of the engine at the last check.
     last_heights: Option<(Height, Height)>,
@@ -80,7 +80,7 @@ impl EngineMonitor {
     /// Whether the ledger has to fetch blocks from other nodes. If the ledger has more blocks than
     /// an engine that makes no progress, this moves the engine to them.
     async fn check(&mut self) -> anyhow::Result<bool> {
-        let Progress { applied, tip, stage } = *self.progress.borrow();
+        let ValidatorProgress { applied, tip, stage } = *self.progress.borrow();
         self.chain.peer_heights().report_certified(tip);
         let head = *self.chain.head().borrow();
         let before = self.last_heights.replace((head, applied));
@@ -152,9 +152,10 @@ mod tests {
     use std::sync::Mutex;
 
     /// An engine whose progress the test sets, and the heights to which it was moved.
-    async fn engine() -> (EngineMonitor, watch::Sender<Progress>, Arc<Mutex<Vec<u64>>>) {
+    async fn engine() -> (EngineMonitor, watch::Sender<ValidatorProgress>, Arc<Mutex<Vec<u64>>>) {
         let stage = Stage::Voting;
-        let (reported, progress) = watch::channel(Progress { stage, ..Progress::default() });
+        let (reported, progress) =
+            watch::channel(ValidatorProgress { stage, ..ValidatorProgress::default() });
         let moved = Arc::new(Mutex::new(Vec::new()));
         let moves = moved.clone();
         let advance: Advance = Box::new(move |block, certificate| {

@@ -56,7 +56,7 @@ async fn world(input_bytes: usize) -> World {
     let blobs = Arc::new(store.clone());
     let fetcher =
         storage::exchange::Fetcher::new(blobs, streams.clone(), clock.clone(), Default::default());
-    let parts = cluster::Parts {
+    let parts = cluster::ClusterParts {
         config: cluster::Config { input_bytes, ..cluster::Config::default() },
         me: node(101),
         labels: Default::default(),

@@ -38,7 +38,7 @@ pub use pin_store::{LendingQuota, PinStore, PinnedBlocks};
 pub use protect::Protected;
 pub use recover::{Recovered, Wanted};
 pub use shard_locations::{HolderStatus, LocateOptions, Presence, ShardLocations, ShardStatus};
-pub use shard_manager::{Parts, ShardManager};
+pub use shard_manager::{ShardManager, ShardManagerParts};
 pub use wire::PROTOCOL;
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ use std::{
 use tokio::sync::watch;
 
 /// The dependencies of a [`ShardManager`].
-pub struct Parts {
+pub struct ShardManagerParts {
     pub blobs: Arc<dyn Blobs>,
     pub streams: Arc<dyn Streams>,
     /// A monotonic clock, for durations.
@@ -57,7 +57,7 @@ pub struct ShardManager {
 }
 
 pub(super) struct Inner {
-    pub(super) parts: Parts,
+    pub(super) parts: ShardManagerParts,
     pub(super) registry: Arc<ShardRegistry>,
     pub(super) temp_store: TempStore,
     /// Fetches into `temp_store`.
@@ -72,8 +72,8 @@ impl ShardManager {
     ///
     /// # Errors
     /// [`Error::Store`].
-    pub async fn open(parts: Parts) -> Result<Self, Error> {
-        let Parts { blobs, keep, network, streams, clock, exchange, .. } = &parts;
+    pub async fn open(parts: ShardManagerParts) -> Result<Self, Error> {
+        let ShardManagerParts { blobs, keep, network, streams, clock, exchange, .. } = &parts;
         let records = shard_registry::read(&**blobs, &**keep, *network).await?;
         let temp_store = TempStore::default();
         let temp_fetcher = Fetcher::new(
@@ -202,7 +202,7 @@ impl Inner {
         node: PublicKey,
         request: &KeepRequest,
     ) -> Result<KeepReply, Error> {
-        let Parts { clock, streams, config, .. } = &self.parts;
+        let ShardManagerParts { clock, streams, config, .. } = &self.parts;
         wire::ask(&**clock, &**streams, node, request, config.request_ms, config.progress_ms).await
     }
 

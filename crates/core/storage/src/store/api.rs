@@ -2,9 +2,9 @@
 //! status.
 
 use super::{
-    CompactOptions, CompactReport, GcOptions, GcReport, MaintenanceRequest, Pin, PinKey, Progress,
-    ScrubOptions, ScrubReport, Store, index::IndexError, reader::ReadRequest, scrub::ScrubMode,
-    shared::Shared, thread_died, writer::Job,
+    CompactOptions, CompactReport, GcOptions, GcReport, MaintenanceRequest, Pin, PinKey,
+    ScrubOptions, ScrubProgress, ScrubReport, Store, index::IndexError, reader::ReadRequest,
+    scrub::ScrubMode, shared::StoreState, thread_died, writer::Job,
 };
 use crate::Error;
 use objects::Cid;
@@ -108,7 +108,7 @@ impl Store {
     /// [`Error::Io`] or [`Error::Blob`].
     pub async fn verify(
         &self,
-        progress: impl FnMut(Progress) + Send + 'static,
+        progress: impl FnMut(ScrubProgress) + Send + 'static,
     ) -> Result<ScrubReport, Error> {
         let ask = |reply| MaintenanceRequest::Scrub(ScrubMode::Whole(Box::new(progress)), reply);
         self.0.scrub.ask(ask).await.unwrap_or_else(|| Ok(thread_died()?))
@@ -185,7 +185,7 @@ impl Store {
     /// Runs a query on a reading thread.
     pub(super) async fn query<T: Send + 'static>(
         &self,
-        run: impl FnOnce(&Shared) -> Result<T, Error> + Send + 'static,
+        run: impl FnOnce(&StoreState) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let ask = |reply: oneshot::Sender<Result<T, Error>>| {
             // The caller may be gone.

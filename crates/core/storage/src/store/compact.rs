@@ -7,11 +7,11 @@
 use super::{
     index::{IndexError, PackUsage},
     pack::{IntegrityCheck, Location, OVERHEAD_BYTES},
-    pack_reader::{PackReader, Step},
+    pack_reader::{PackPart, PackReader},
     prepared_blob::PreparedBlob,
     reader,
     record::{Control, Position, Record},
-    shared::Shared,
+    shared::StoreState,
     writer::{Job, MaintenanceJob, MovedRecords, WriterClient},
 };
 use crate::{Config, Error, frame::FILE_HEADER_BYTES};
@@ -57,7 +57,7 @@ pub struct CompactReport {
 }
 
 pub(super) fn compact(
-    shared: &Shared,
+    shared: &StoreState,
     writer: &WriterClient,
     options: &CompactOptions,
     is_cancelled: &dyn Fn() -> bool,
@@ -104,7 +104,7 @@ pub(super) fn compact(
 /// The packs to rewrite, with their sizes. If the last pack is among them, the writer begins a new
 /// one.
 fn candidates(
-    shared: &Shared,
+    shared: &StoreState,
     writer: &WriterClient,
     options: &CompactOptions,
 ) -> Result<Vec<(PackUsage, u64)>, Error> {
@@ -134,7 +134,7 @@ fn candidates(
 
 /// The rewriting of one pack.
 struct PackRewrite<'a> {
-    shared: &'a Shared,
+    shared: &'a StoreState,
     writer: &'a WriterClient,
     options: &'a CompactOptions,
     must_stop: &'a dyn Fn() -> bool,
@@ -155,15 +155,15 @@ impl PackRewrite<'_> {
         let mut blobs = Vec::new();
         loop {
             match pack_reader.step().map_err(&io)? {
-                Step::Record(Record::Blob(cid, bytes), offset) => {
+                PackPart::Record(Record::Blob(cid, bytes), offset) => {
                     self.slice_bytes += bytes.len() as u64 + OVERHEAD_BYTES;
                     blobs.push((cid, bytes, offset));
                 }
-                Step::Record(Record::Control(control), offset) => {
+                PackPart::Record(Record::Control(control), offset) => {
                     self.control(control, offset, &numbers);
                 }
-                Step::Damaged { .. } => {}
-                Step::End(_) => break,
+                PackPart::Damaged { .. } => {}
+                PackPart::End(_) => break,
             }
             if self.slice_bytes >= SLICE_BYTES || blobs.len() >= SLICE_RECORDS {
                 self.flush(&mut blobs)?;
@@ -265,7 +265,7 @@ impl PackRewrite<'_> {
 }
 
 /// Sleeps long enough to keep the read rate within `bytes_per_second`.
-pub(super) fn pace(shared: &Shared, bytes: u64, bytes_per_second: u64, since: Instant) {
+pub(super) fn pace(shared: &StoreState, bytes: u64, bytes_per_second: u64, since: Instant) {
     if bytes_per_second > 0 {
         let time = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
         shared.stop.wait(time.saturating_sub(since.elapsed()));

@@ -3,7 +3,7 @@
 
 use super::{
     pack::{self, Pack},
-    pack_reader::{PackReader, Step},
+    pack_reader::{PackPart, PackReader},
     record::Record,
 };
 use crate::frame::FILE_HEADER_BYTES;
@@ -55,15 +55,15 @@ impl PackImage {
         let mut found = Vec::new();
         loop {
             match pack_reader.step()? {
-                Step::Record(record, offset) => {
+                PackPart::Record(record, offset) => {
                     let blob = match record {
                         Record::Blob(cid, bytes) => Some((cid, bytes)),
                         Record::Control(_) => None,
                     };
                     found.push(PackRecord { offset, end: pack_reader.at(), blob });
                 }
-                Step::Damaged { .. } => {}
-                Step::End(_) => return Ok(found),
+                PackPart::Damaged { .. } => {}
+                PackPart::End(_) => return Ok(found),
             }
         }
     }

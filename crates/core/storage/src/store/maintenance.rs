@@ -5,7 +5,7 @@ use super::{
     gc::{self, GcOptions, GcReport},
     pack::Tail,
     scrub::{self, ScrubMode, ScrubReport},
-    shared::Shared,
+    shared::StoreState,
     writer::WriterClient,
 };
 use crate::Error;
@@ -22,7 +22,7 @@ pub(super) enum MaintenanceRequest {
 }
 
 /// Handles one request.
-pub(super) fn serve(shared: &Shared, writer: &WriterClient, request: MaintenanceRequest) {
+pub(super) fn serve(shared: &StoreState, writer: &WriterClient, request: MaintenanceRequest) {
     match request {
         MaintenanceRequest::Gc(roots, options, reply) => {
             let result = collect(shared, writer, &roots, &options, &|| reply.is_closed());
@@ -46,7 +46,7 @@ pub(super) fn serve(shared: &Shared, writer: &WriterClient, request: Maintenance
 }
 
 fn collect(
-    shared: &Shared,
+    shared: &StoreState,
     writer: &WriterClient,
     roots: &[Cid],
     options: &GcOptions,

@@ -35,7 +35,7 @@ pub use compact::{CompactOptions, CompactReport};
 pub use gc::{GcOptions, GcReport};
 pub use image::{PackImage, PackRecord};
 pub use pin::{Label, Pin, PinKey, PinMode};
-pub use scrub::{Progress, ScrubOptions, ScrubReport};
+pub use scrub::{ScrubOptions, ScrubProgress, ScrubReport};
 pub use transient::{Hold, Round};
 
 use crate::{Config, Error, data_dir::DataDir, worker_pool::WorkerPool};
@@ -50,7 +50,7 @@ use prepared_blob::PreparedBlob;
 use protocol::port::{Answer, BlobError, Blobs};
 use reader::{GetSome, ReadRequest};
 use recent_blobs::RecentBlobs;
-use shared::{Clock, Shared, StopOnDrop, StopSignal};
+use shared::{Clock, StopOnDrop, StopSignal, StoreState};
 use std::{
     path::Path,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -85,7 +85,7 @@ struct Inner {
     checks: WorkerPool<Check>,
     writer: WorkerPool<Job>,
     readers: WorkerPool<ReadRequest>,
-    shared: Arc<Shared>,
+    shared: Arc<StoreState>,
     _data_dir: DataDir,
 }
 
@@ -118,7 +118,7 @@ fn open_on(disk: Arc<dyn Disk>, dir: &Path, config: Config, clock: Clock) -> Res
     let (recent, stop) = (RecentBlobs::default(), StopSignal::default());
     let transient = transient::TransientUse::default();
     let tiering = tokio::sync::watch::Sender::new(None);
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(StoreState {
         packs,
         index,
         cold,

@@ -14,7 +14,7 @@ const WINDOW_BYTES: u64 = 1 << 20;
 
 /// The next part of a pack.
 #[derive(Debug)]
-pub(super) enum Step {
+pub(super) enum PackPart {
     /// A valid record and its offset.
     Record(Record, u64),
     /// A part that cannot be read.
@@ -62,23 +62,23 @@ impl PackReader {
         self.end
     }
 
-    pub(super) fn step(&mut self) -> io::Result<Step> {
+    pub(super) fn step(&mut self) -> io::Result<PackPart> {
         let from = self.at;
         if let Some(body) = self.frame(from)? {
             let bytes = HEADER_BYTES + body.len() as u64;
             self.at = from + bytes;
             return Ok(match Record::parse(body) {
-                Some(record) => Step::Record(record, from),
-                None => Step::Damaged { from, to: self.at, blob: None },
+                Some(record) => PackPart::Record(record, from),
+                None => PackPart::Damaged { from, to: self.at, blob: None },
             });
         }
         // There may be acknowledged records behind the damaged part.
         match self.pack.framing.find(&*self.pack.file, from + 1)? {
             Some(to) => {
                 self.at = to;
-                Ok(Step::Damaged { from, to, blob: self.lost(from, to)? })
+                Ok(PackPart::Damaged { from, to, blob: self.lost(from, to)? })
             }
-            None => Ok(Step::End(from)),
+            None => Ok(PackPart::End(from)),
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{
     index::IndexError,
     pack::{IntegrityCheck, Location},
-    shared::Shared,
+    shared::StoreState,
     status::status,
 };
 use crate::Error;
@@ -25,7 +25,7 @@ pub(super) enum ReadRequest {
     Has(Vec<Cid>, Reply<Vec<bool>>),
     Status(oneshot::Sender<Result<StoreStats, Error>>),
     /// Any other query, which sends its own answer.
-    Other(Box<dyn FnOnce(&Shared) + Send>),
+    Other(Box<dyn FnOnce(&StoreState) + Send>),
 }
 
 /// Asks for the first of some blobs, as many as fit `limit_bytes`.
@@ -36,7 +36,7 @@ pub(super) struct GetSome {
 }
 
 pub(super) struct Reader {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<StoreState>,
 }
 
 impl Reader {
@@ -74,20 +74,20 @@ impl Reader {
     }
 }
 
-pub(super) fn get(shared: &Shared, cid: Cid) -> Result<Option<Bytes>, BlobError> {
+pub(super) fn get(shared: &StoreState, cid: Cid) -> Result<Option<Bytes>, BlobError> {
     match find(shared, cid)? {
         Some(at) => read(shared, cid, at, IntegrityCheck::Cid),
         None => Ok(None),
     }
 }
 
-fn find(shared: &Shared, cid: Cid) -> Result<Option<Location>, BlobError> {
+fn find(shared: &StoreState, cid: Cid) -> Result<Option<Location>, BlobError> {
     Ok(shared.index.find(&[cid]).map_err(IndexError::into_blob_error)?[0])
 }
 
 /// Reads a blob that was at this location a moment ago.
 fn read(
-    shared: &Shared,
+    shared: &StoreState,
     cid: Cid,
     mut at: Location,
     check: IntegrityCheck,
@@ -111,7 +111,7 @@ fn read(
 }
 
 /// Marks a blob as damaged, unless it has another location by now. Returns whether it did.
-pub(super) fn mark_damaged(shared: &Shared, cid: Cid, at: Location) -> Result<bool, BlobError> {
+pub(super) fn mark_damaged(shared: &StoreState, cid: Cid, at: Location) -> Result<bool, BlobError> {
     let is_out = shared.index.mark_damaged(&cid, at).map_err(IndexError::into_blob_error)?;
     if is_out {
         tracing::warn!(%cid, pack = at.pack, offset = at.offset, "a blob is damaged");

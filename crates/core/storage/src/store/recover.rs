@@ -3,7 +3,7 @@
 use super::{
     index::{Index, IndexError},
     pack::{Location, Packs, Tail, VERSION},
-    pack_reader::{PackReader, Step},
+    pack_reader::{PackPart, PackReader},
     record::{IndexUpdate, Position, Record},
 };
 use crate::Error;
@@ -109,14 +109,14 @@ impl<'a> IndexRebuild<'a> {
         let mut pack_reader = PackReader::new(self.packs, pack, from.end)?;
         loop {
             match pack_reader.step()? {
-                Step::Record(Record::Blob(cid, bytes), offset) => {
+                PackPart::Record(Record::Blob(cid, bytes), offset) => {
                     let length = u32::try_from(bytes.len()).expect("a frame has a u32 length");
                     self.rows.push(IndexUpdate::Blob(cid, Location { pack, offset, length }));
                 }
-                Step::Record(Record::Control(control), offset) => {
+                PackPart::Record(Record::Control(control), offset) => {
                     self.rows.push(IndexUpdate::of(control, Position { pack, offset }));
                 }
-                Step::Damaged { from, to, blob } => {
+                PackPart::Damaged { from, to, blob } => {
                     tracing::warn!(pack, from, to, "a damaged part of a pack is left out");
                     // In the last pack the damaged part may belong to a write that was never
                     // acknowledged.
@@ -127,7 +127,7 @@ impl<'a> IndexRebuild<'a> {
                         ));
                     }
                 }
-                Step::End(end) => {
+                PackPart::End(end) => {
                     self.read_bytes += pack_reader.end() - from.end.min(pack_reader.end());
                     if is_last && pack_reader.end() > end {
                         let bytes = pack_reader.end() - end;

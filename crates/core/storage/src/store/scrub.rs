@@ -8,11 +8,11 @@ use super::{
     compact::pace,
     index::{Index, IndexError},
     pack::{IntegrityCheck, Location},
-    pack_reader::{PackReader, Step},
+    pack_reader::{PackPart, PackReader},
     prepared_blob::PreparedBlob,
     reader,
     record::{Control, Record},
-    shared::Shared,
+    shared::StoreState,
     writer::{Job, MovedRecords, WriterClient},
 };
 use crate::{Error, frame::FILE_HEADER_BYTES};
@@ -80,7 +80,7 @@ pub struct ScrubReport {
 
 /// The progress of a verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub struct ScrubProgress {
     /// Bytes that were read.
     pub bytes: u64,
     /// Size of all packs.
@@ -93,7 +93,7 @@ pub(super) enum ScrubMode {
     /// At a limited rate, from the position where the last scrub ended.
     Paced(ScrubOptions),
     /// All packs at full speed.
-    Whole(Box<dyn FnMut(Progress) + Send>),
+    Whole(Box<dyn FnMut(ScrubProgress) + Send>),
 }
 
 impl fmt::Debug for ScrubMode {
@@ -114,7 +114,7 @@ pub(super) fn state(index: &Index) -> Result<ScrubState, Error> {
 }
 
 pub(super) fn scrub(
-    shared: &Shared,
+    shared: &StoreState,
     writer: &WriterClient,
     mode: ScrubMode,
     is_cancelled: &dyn Fn() -> bool,
@@ -143,11 +143,11 @@ pub(super) fn scrub(
 }
 
 struct Scrub<'a> {
-    shared: &'a Shared,
+    shared: &'a StoreState,
     writer: &'a WriterClient,
     options: ScrubOptions,
     budget: Option<Duration>,
-    progress: Option<Box<dyn FnMut(Progress) + Send>>,
+    progress: Option<Box<dyn FnMut(ScrubProgress) + Send>>,
     is_cancelled: &'a dyn Fn() -> bool,
     started: Instant,
     report: ScrubReport,
@@ -237,14 +237,14 @@ impl Scrub<'_> {
         let (mut started, mut from) = (Instant::now(), pack_reader.at());
         loop {
             match pack_reader.step().map_err(&io)? {
-                Step::Record(Record::Blob(cid, bytes), offset) => {
+                PackPart::Record(Record::Blob(cid, bytes), offset) => {
                     let length = u32::try_from(bytes.len()).expect("a frame has a u32 length");
                     let is_valid = cid.check(&bytes).is_ok();
                     slice.push((cid, Location { pack, offset, length }, is_valid));
                 }
-                Step::Record(Record::Control(_), _) => self.report.records += 1,
-                Step::Damaged { .. } => self.is_suspicious = true,
-                Step::End(end) => {
+                PackPart::Record(Record::Control(_), _) => self.report.records += 1,
+                PackPart::Damaged { .. } => self.is_suspicious = true,
+                PackPart::End(end) => {
                     // At the end of the last pack a record may be incomplete because it is being
                     // written.
                     self.is_suspicious |= !is_last && end < pack_reader.end();
@@ -355,7 +355,7 @@ impl Scrub<'_> {
         if let Some(progress) = &mut self.progress {
             let Self { report, all_bytes, .. } = self;
             let bytes = report.bytes.min(*all_bytes);
-            progress(Progress { bytes, all_bytes: *all_bytes, damaged: report.damaged });
+            progress(ScrubProgress { bytes, all_bytes: *all_bytes, damaged: report.damaged });
         }
     }
 

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-pub(super) struct Shared {
+pub(super) struct StoreState {
     pub(super) packs: Packs,
     pub(super) index: Index,
     pub(super) cold: ColdIndex,
@@ -31,13 +31,13 @@ pub(super) struct Shared {
 /// Returns the time in milliseconds since 1970.
 pub(super) type Clock = Box<dyn Fn() -> u64 + Send + Sync>;
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for StoreState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared").field("packs", &self.packs).finish_non_exhaustive()
+        f.debug_struct("StoreState").field("packs", &self.packs).finish_non_exhaustive()
     }
 }
 
-impl Shared {
+impl StoreState {
     pub(super) fn now_ms(&self) -> u64 {
         (self.clock)()
     }
@@ -69,7 +69,7 @@ impl StopSignal {
 
 /// Sets the signal when the store is dropped.
 #[derive(Debug)]
-pub(super) struct StopOnDrop(pub(super) Arc<Shared>);
+pub(super) struct StopOnDrop(pub(super) Arc<StoreState>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {

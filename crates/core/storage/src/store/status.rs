@@ -1,10 +1,10 @@
 //! Counts the contents of a store and measures its space.
 
-use super::{index::IndexError, scrub, shared::Shared};
+use super::{index::IndexError, scrub, shared::StoreState};
 use crate::Error;
 use protocol::{StoreStats, Time};
 
-pub(super) fn status(shared: &Shared) -> Result<StoreStats, Error> {
+pub(super) fn status(shared: &StoreState) -> Result<StoreStats, Error> {
     let pack_usage = shared.index.pack_usage().map_err(IndexError::into_blob_error)?;
     let (mut blobs, mut bytes) = (0, 0);
     for usage in pack_usage {

@@ -162,11 +162,11 @@ async fn verify(
     // The store reports progress from its own thread. This forwards the reports at the pace of the
     // client.
     let (sender, mut scanned) = mpsc::channel(PROGRESS_QUEUE);
-    let verifying = maintenance.home.store.verify(move |progress: storage::Progress| {
+    let verifying = maintenance.home.store.verify(move |progress: storage::ScrubProgress| {
         let _queue_full = sender.try_send(progress);
     });
     let forwarding = async {
-        while let Some(storage::Progress { bytes, all_bytes, .. }) = scanned.recv().await {
+        while let Some(storage::ScrubProgress { bytes, all_bytes, .. }) = scanned.recv().await {
             progress.send(0, bytes, Some(all_bytes));
         }
     };

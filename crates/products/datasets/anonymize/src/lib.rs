@@ -20,4 +20,4 @@ mod texts;
 pub use error::Error;
 pub use options::{Kind, Options, QuasiIdentifier};
 pub use release::{Release, anonymize};
-pub use report::{ColumnLoss, Report};
+pub use report::{ColumnLoss, ReleaseReport};

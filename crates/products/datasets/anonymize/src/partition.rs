@@ -46,7 +46,7 @@ pub(crate) fn partition(table: &Table, options: &Options) -> Vec<Vec<u32>> {
     parts.into_par_iter().flat_map_iter(finish).collect()
 }
 
-enum Step {
+enum Division {
     Cut(usize),
     SuppressFirst(usize),
     Done,
@@ -57,26 +57,26 @@ impl Partitioner<'_> {
     fn run<'r>(&mut self, rows: &'r mut [u32], max_rows: usize) -> Vec<&'r mut [u32]> {
         let (mut pending, mut parts) = (vec![rows], Vec::new());
         while let Some(rows) = pending.pop() {
-            let step = if rows.len() > max_rows { self.divide(rows) } else { Step::Done };
+            let step = if rows.len() > max_rows { self.divide(rows) } else { Division::Done };
             match step {
-                Step::Cut(at) => pending.extend(<[_; 2]>::from(rows.split_at_mut(at))),
-                Step::SuppressFirst(count) => pending.push(&mut rows[count..]),
-                Step::Done => parts.push(rows),
+                Division::Cut(at) => pending.extend(<[_; 2]>::from(rows.split_at_mut(at))),
+                Division::SuppressFirst(count) => pending.push(&mut rows[count..]),
+                Division::Done => parts.push(rows),
             }
         }
         parts
     }
 
     /// Reorders the rows for the step that it returns.
-    fn divide(&mut self, rows: &mut [u32]) -> Step {
+    fn divide(&mut self, rows: &mut [u32]) -> Division {
         if rows.len() / 2 < self.options.k {
-            return Step::Done;
+            return Division::Done;
         }
         let columns = self.widest_first(rows);
         let cut = columns.iter().find_map(|column| self.cut_between_values(rows, *column));
         let step =
             cut.or_else(|| columns.iter().find_map(|column| self.isolate_outliers(rows, *column)));
-        step.unwrap_or(Step::Done)
+        step.unwrap_or(Division::Done)
     }
 
     /// The dimensions in which the rows differ.
@@ -96,18 +96,18 @@ impl Partitioner<'_> {
         columns
     }
 
-    fn cut_between_values(&mut self, rows: &mut [u32], column: usize) -> Option<Step> {
+    fn cut_between_values(&mut self, rows: &mut [u32], column: usize) -> Option<Division> {
         let allowed = self.sort(rows, column)?;
         let (dimension, rank) = (&self.table.dimensions[column], |at: usize| self.sorted[at].0);
         let cost = |at: &usize| {
             (dimension.closeness(rank(at - 1), rank(*at)), at.abs_diff(rows.len() / 2))
         };
-        allowed.filter(|at| rank(at - 1) != rank(*at)).min_by_key(cost).map(Step::Cut)
+        allowed.filter(|at| rank(at - 1) != rank(*at)).min_by_key(cost).map(Division::Cut)
     }
 
     /// For a group in which nearly all rows have one value, and the others are too few for a group of
     /// their own. Suppresses those, or gives them as few companions as they need.
-    fn isolate_outliers(&mut self, rows: &mut [u32], column: usize) -> Option<Step> {
+    fn isolate_outliers(&mut self, rows: &mut [u32], column: usize) -> Option<Division> {
         let (first, last) = self.sort(rows, column)?.into_inner();
         let is_outlier = |(rank, _): &&(u32, u32)| *rank != self.sorted[first].0;
         let (outliers, cut) = match self.sorted.iter().take_while(is_outlier).count() {
@@ -121,9 +121,9 @@ impl Partitioner<'_> {
         if outliers < cut && outliers <= self.allowance.min(suppressible(self.options, rows.len()))
         {
             self.allowance -= outliers;
-            return Some(Step::SuppressFirst(outliers));
+            return Some(Division::SuppressFirst(outliers));
         }
-        Some(Step::Cut(cut))
+        Some(Division::Cut(cut))
     }
 
     /// Sorts the rows by a dimension. Returns the cuts with which both sides qualify, if any.

@@ -1,7 +1,7 @@
 //! Labels the groups of a table, and writes their rows.
 
 use crate::{
-    Error, Options, Report,
+    Error, Options, ReleaseReport,
     dimension::MISSING,
     partition::partition,
     table::{Role, Table},
@@ -22,7 +22,7 @@ pub struct Release {
     /// UTF-8, with the delimiter of the input. The rows are sorted by what they show, so their order
     /// reveals nothing else.
     pub table: String,
-    pub report: Report,
+    pub report: ReleaseReport,
 }
 
 /// `secret` is used only for pseudonyms. Equal rows and options give an equal release.
@@ -36,7 +36,7 @@ pub fn anonymize(input: impl Read, options: &Options, secret: &str) -> Result<Re
     let table = Table::read(input, options, secret)?;
     let partitions = partition(&table, options);
     let mut report =
-        Report::new(&table, table.rows - partitions.iter().map(Vec::len).sum::<usize>());
+        ReleaseReport::new(&table, table.rows - partitions.iter().map(Vec::len).sum::<usize>());
     let mut labelled = Vec::with_capacity(partitions.len());
     for batch in partitions.chunks(BATCH_GROUPS) {
         let labels: Vec<_> = batch.par_iter().map(|rows| labels(&table, rows)).collect();

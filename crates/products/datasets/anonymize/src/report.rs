@@ -20,7 +20,7 @@ const NOT_PROMISED: [&str; 4] = [
 ];
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Report {
+pub struct ReleaseReport {
     pub rows_read: usize,
     pub rows_suppressed: usize,
     /// Sets of rows with equal quasi-identifiers.
@@ -50,7 +50,7 @@ pub struct ColumnLoss {
     pub loss: f64,
 }
 
-impl Report {
+impl ReleaseReport {
     /// The report before any group is written.
     pub(crate) fn new(table: &Table, rows_suppressed: usize) -> Self {
         let names = |roles: &[Role]| -> Vec<_> {

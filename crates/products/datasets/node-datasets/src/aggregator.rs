@@ -7,7 +7,7 @@
 use crate::{
     Datasets, Fault,
     session::{Message, Session, position},
-    wire::{ASKER_TIMEOUT, Failure, Link, STEP_TIMEOUT},
+    wire::{ASKER_TIMEOUT, Link, QueryError, STEP_TIMEOUT},
 };
 use concurrency::lock;
 use identity::Digest;
@@ -28,7 +28,7 @@ pub(crate) struct Inbox {
 }
 
 impl Datasets {
-    pub(crate) async fn aggregate(&self, asker: &mut Link, plan: Plan) -> Result<(), Failure> {
+    pub(crate) async fn aggregate(&self, asker: &mut Link, plan: Plan) -> Result<(), QueryError> {
         let index = position(&plan.aggregators, self.context.me())?;
         let inbox = self.open_inbox(Session::new(self, plan)?)?;
         let session = &inbox.session;
@@ -41,7 +41,7 @@ impl Datasets {
         let deliveries = std::mem::take(&mut *lock(&inbox.deliveries));
         let needed = session.plan.min_sites();
         if deliveries.iter().flatten().count() < needed {
-            return Err(Failure::Refused(format!("fewer than {needed} sites sent it a share")));
+            return Err(QueryError::Refused(format!("fewer than {needed} sites sent it a share")));
         }
         let split = |Delivery { public, private, .. }| {
             (Share { public: public.payload.bytes.clone(), private: private.into() }, public)
@@ -57,7 +57,7 @@ impl Datasets {
         let mut released =
             self.in_turn(session, || aggregator.release(&checks, &mut rand::rng())).await?;
         match self.fault {
-            Some(Fault::VanishingAggregator) => return Err(Failure::offline()),
+            Some(Fault::VanishingAggregator) => return Err(QueryError::offline()),
             Some(Fault::LyingAggregator) => released.reverse(),
             Some(Fault::OutOfRangeShare) | None => {}
         }
@@ -72,16 +72,16 @@ impl Datasets {
         &self,
         session: &Session,
         step: impl FnOnce() -> Result<T, secure_sum::Error>,
-    ) -> Result<T, Failure> {
-        let _turn = self.aggregating.acquire().await.map_err(Failure::internal)?;
+    ) -> Result<T, QueryError> {
+        let _turn = self.aggregating.acquire().await.map_err(QueryError::internal)?;
         session.compute(|_| step())
     }
 
-    fn open_inbox(&self, session: Session) -> Result<Arc<Inbox>, Failure> {
+    fn open_inbox(&self, session: Session) -> Result<Arc<Inbox>, QueryError> {
         let mut inboxes = lock(&self.inboxes);
         inboxes.retain(|_, inbox| inbox.strong_count() > 0);
         if inboxes.contains_key(&session.digest) {
-            return Err(Failure::refused("it is adding the shares of this plan already"));
+            return Err(QueryError::refused("it is adding the shares of this plan already"));
         }
         let deliveries = Mutex::new(vec![None; session.plan.sites.len()]);
         let inbox = Arc::new(Inbox { session, deliveries });
@@ -89,8 +89,12 @@ impl Datasets {
         Ok(inbox)
     }
 
-    pub(crate) async fn receive_share(&self, site: &mut Link, plan: Digest) -> Result<(), Failure> {
-        let closed = || Failure::refused("it takes no more shares for this plan");
+    pub(crate) async fn receive_share(
+        &self,
+        site: &mut Link,
+        plan: Digest,
+    ) -> Result<(), QueryError> {
+        let closed = || QueryError::refused("it takes no more shares for this plan");
         let inbox = lock(&self.inboxes).get(&plan).and_then(Weak::upgrade).ok_or_else(closed)?;
         let session = &inbox.session;
         let index = position(&session.plan.sites, site.peer)?;
@@ -104,7 +108,7 @@ impl Datasets {
             && (spending.by, &spending.payload.dataset) == (site.peer, &session.plan.dataset)
             && spending.check(self.network_id()).is_ok();
         if !is_valid {
-            return Err(Failure::refused("the share or its record of spending is malformed"));
+            return Err(QueryError::refused("the share or its record of spending is malformed"));
         }
         self.spending.keep(site.peer, spending.clone())?;
         match lock(&inbox.deliveries).get_mut(index) {
@@ -121,12 +125,12 @@ async fn exchange(
     session: &Session,
     step: Step,
     bytes: Vec<u8>,
-) -> Result<Vec<Vec<u8>>, Failure> {
+) -> Result<Vec<Vec<u8>>, QueryError> {
     let own = session.sign(step, bytes);
     asker.done(&own).await?;
     let all: Vec<Message> = asker.receive(ASKER_TIMEOUT).await?;
     if !all.contains(&own) {
-        return Err(Failure::refused("the asker relayed the messages of another run"));
+        return Err(QueryError::refused("the asker relayed the messages of another run"));
     }
     session.read(&all, step)
 }

@@ -1,6 +1,6 @@
 //! What a site keeps about one dataset, and the operator's rules for a plan.
 
-use crate::{members, summary, wire::Failure};
+use crate::{members, summary, wire::QueryError};
 use api::{
     ApiError, Code,
     datasets::{DatasetLogEntry, DatasetSettings},
@@ -119,14 +119,14 @@ impl Dataset {
     }
 
     /// Checks every rule of the operator.
-    pub(crate) fn admit(&self, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
+    pub(crate) fn admit(&self, inquiry: &Inquiry<'_>) -> Result<(), QueryError> {
         let Inquiry { plan, asker, site, operator, roster, now } = *inquiry;
         if !self.is_offered_to(asker, operator) {
             return Err(not_offered(&plan.dataset, roster, &asker));
         }
         let refuse = |cause: &str, options: &str| {
             let command = format!("polity dataset set {} {options}", self.name);
-            Err(Failure::Refused(format!(
+            Err(QueryError::Refused(format!(
                 "{cause}; to change that, its operator can run: {command}"
             )))
         };
@@ -142,7 +142,7 @@ impl Dataset {
         {
             let names: Vec<_> =
                 self.aggregators.iter().map(|it| members::quoted(roster, it)).collect();
-            return Err(Failure::Refused(format!(
+            return Err(QueryError::Refused(format!(
                 "it requires {} as an aggregator; choose two or three with --aggregator",
                 names.join(" or ")
             )));
@@ -169,12 +169,12 @@ impl Dataset {
             }
         }
         if self.answered.iter().any(|answered| answered.nonce == plan.nonce) {
-            return Err(Failure::refused("it has answered this plan already"));
+            return Err(QueryError::refused("it has answered this plan already"));
         }
         let party = roster.party(&asker);
         let open = self.answered.iter().filter(|it| it.party == party && it.expires >= now);
         if open.count() >= MAX_ANSWERED {
-            return Err(Failure::refused(
+            return Err(QueryError::refused(
                 "you have asked too many questions; try again in an hour",
             ));
         }
@@ -182,7 +182,7 @@ impl Dataset {
     }
 
     /// Checks the rules again, because they may have changed, and records the answer.
-    pub(crate) fn spend(&mut self, inquiry: &Inquiry<'_>) -> Result<(), Failure> {
+    pub(crate) fn spend(&mut self, inquiry: &Inquiry<'_>) -> Result<(), QueryError> {
         self.admit(inquiry)?;
         let Plan { question, nonce, expires, sites, .. } = inquiry.plan;
         self.spent =
@@ -231,8 +231,8 @@ impl Inquiry<'_> {
 }
 
 /// The same refusal whether or not the dataset exists.
-pub(crate) fn not_offered(dataset: &str, roster: &Roster, asker: &PublicKey) -> Failure {
-    Failure::Refused(format!(
+pub(crate) fn not_offered(dataset: &str, roster: &Roster, asker: &PublicKey) -> QueryError {
+    QueryError::Refused(format!(
         "it offers you no dataset '{dataset}'; if it has one, its operator can run: polity dataset \
          set {dataset} --allow {}",
         members::quoted(roster, asker)

@@ -52,9 +52,9 @@ use tokio::sync::Semaphore;
 
 /// This node as asker, site and aggregator. Cheap to clone.
 #[derive(Clone)]
-pub struct Datasets(Arc<Shared>);
+pub struct Datasets(Arc<DatasetsState>);
 
-pub struct Shared {
+pub struct DatasetsState {
     context: NodeContext,
     registry: Registry,
     trainer: training::Trainer,
@@ -85,9 +85,9 @@ pub enum Fault {
 }
 
 impl Deref for Datasets {
-    type Target = Shared;
+    type Target = DatasetsState;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &DatasetsState {
         &self.0
     }
 }
@@ -101,7 +101,7 @@ impl Datasets {
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
         let dir = context.data.root().join("datasets");
-        let datasets = Self(Arc::new(Shared {
+        let datasets = Self(Arc::new(DatasetsState {
             registry: Registry::open(dir.join("offered")).context("the datasets cannot be read")?,
             trainer: training::Trainer::new(&context),
             asker: asker::Asker::at(dir.join("answers")),

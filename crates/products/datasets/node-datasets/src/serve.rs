@@ -3,7 +3,7 @@
 use crate::{
     Datasets, members,
     reservations::Reservation,
-    wire::{DATASETS, Failure, Link, PROMPT_TIMEOUT},
+    wire::{DATASETS, Link, PROMPT_TIMEOUT, QueryError},
 };
 use concurrency::StreamLimits;
 use futures::{FutureExt, future::BoxFuture};
@@ -43,7 +43,7 @@ impl Datasets {
             let Ok(party) = self.party_of(link.peer) else { return };
             let Some(_stream) = self.streams.take(party, 1, || STREAMS_PER_PARTY) else { return };
             let sent = match self.dispatch(&mut link).await {
-                Err(Failure::Refused(cause)) => link.send(&Reply::<()>::Refused(cause)).await,
+                Err(QueryError::Refused(cause)) => link.send(&Reply::<()>::Refused(cause)).await,
                 other => other,
             };
             match sent {
@@ -57,7 +57,7 @@ impl Datasets {
         .boxed()
     }
 
-    async fn dispatch(&self, link: &mut Link) -> Result<(), Failure> {
+    async fn dispatch(&self, link: &mut Link) -> Result<(), QueryError> {
         let (peer, owner) = (link.peer, self.owner_of(link.peer)?);
         match link.receive(PROMPT_TIMEOUT).await? {
             Request::Offers if self.is_blocked(peer) => link.done(Vec::<Offer>::new()).await,
@@ -75,7 +75,7 @@ impl Datasets {
         }
     }
 
-    fn offers_to(&self, asker: PublicKey) -> Result<Vec<Offer>, Failure> {
+    fn offers_to(&self, asker: PublicKey) -> Result<Vec<Offer>, QueryError> {
         let operator = self.owner_of(self.context.me())?;
         let offered = self.registry.offered().filter(|it| it.is_offered_to(asker, operator));
         let offers = offered.map(|dataset| Offer {
@@ -91,7 +91,7 @@ impl Datasets {
         &self,
         asker: PublicKey,
         plan: &Signed<Plan>,
-    ) -> Result<Reservation<'_, PublicKey>, Failure> {
+    ) -> Result<Reservation<'_, PublicKey>, QueryError> {
         self.context.restrictions.known().await;
         self.check_plan(asker, plan)?;
         self.reserve_role(asker)
@@ -100,9 +100,11 @@ impl Datasets {
     pub(crate) fn reserve_role(
         &self,
         node: PublicKey,
-    ) -> Result<Reservation<'_, PublicKey>, Failure> {
+    ) -> Result<Reservation<'_, PublicKey>, QueryError> {
         self.roles.take(self.party_of(node)?, 1, || ROLES_PER_PARTY).ok_or_else(|| {
-            Failure::refused("it is busy with your other questions; try again when they have ended")
+            QueryError::refused(
+                "it is busy with your other questions; try again when they have ended",
+            )
         })
     }
 
@@ -111,36 +113,38 @@ impl Datasets {
         &self,
         asker: PublicKey,
         signed: &Signed<Plan>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), QueryError> {
         if self.is_blocked(asker) {
-            return Err(Failure::refused("its operator has blocked you"));
+            return Err(QueryError::refused("its operator has blocked you"));
         }
         if signed.by != asker || signed.check(self.network_id()).is_err() {
-            return Err(Failure::refused("the plan lacks the signature of the node that sent it"));
+            return Err(QueryError::refused(
+                "the plan lacks the signature of the node that sent it",
+            ));
         }
         let (plan, now) = (&signed.payload, self.now());
         if !(now..=now.after_ms(2 * PLAN_LIFETIME_MS)).contains(&plan.expires) {
-            return Err(Failure::refused(
+            return Err(QueryError::refused(
                 "its clock and yours differ by an hour or more; see: polity doctor",
             ));
         }
-        plan.check().map_err(Failure::refused)?;
+        plan.check().map_err(QueryError::refused)?;
         if let Some(node) =
             plan.sites.iter().chain(&plan.aggregators).find(|it| self.is_blocked(**it))
         {
             let name =
                 members::quoted(self.context.home.chain.ledger().roster(), &self.owner_of(*node)?);
-            return Err(Failure::Refused(format!(
+            return Err(QueryError::Refused(format!(
                 "its operator has blocked {name}; leave out one of them with --without"
             )));
         }
         if let Some(node) = plan.aggregators.iter().find(|it| self.is_excluded(**it)) {
             let name = members::quoted(self.context.home.chain.ledger().roster(), node);
-            return Err(Failure::Refused(format!(
+            return Err(QueryError::Refused(format!(
                 "it has quarantined or banned {name}; name other aggregators with --aggregator"
             )));
         }
-        plan.check_parties(asker, |node| self.party_of(*node).ok()).map_err(Failure::refused)
+        plan.check_parties(asker, |node| self.party_of(*node).ok()).map_err(QueryError::refused)
     }
 
     fn is_blocked(&self, node: PublicKey) -> bool {
@@ -154,16 +158,16 @@ impl Datasets {
         is_excluded(node) || self.owner_of(node).is_ok_and(is_excluded)
     }
 
-    pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
+    pub(crate) fn owner_of(&self, node: PublicKey) -> Result<PublicKey, QueryError> {
         let ledger = self.context.home.chain.ledger();
         if ledger.roster().is_temporary(&node) {
             let reason = format!("…{} only runs tasks; use another machine", node.short());
-            return Err(Failure::Refused(reason));
+            return Err(QueryError::Refused(reason));
         }
         ledger.roster().owner_of(&node).ok_or_else(|| not_a_member(node))
     }
 
-    pub(crate) fn party_of(&self, node: PublicKey) -> Result<PublicKey, Failure> {
+    pub(crate) fn party_of(&self, node: PublicKey) -> Result<PublicKey, QueryError> {
         // A temporary node has no role in a question.
         self.owner_of(node)?;
         self.context
@@ -176,8 +180,8 @@ impl Datasets {
     }
 }
 
-fn not_a_member(node: PublicKey) -> Failure {
-    Failure::Refused(format!(
+fn not_a_member(node: PublicKey) -> QueryError {
+    QueryError::Refused(format!(
         "…{} is not a member of the network; see: polity node list",
         node.short()
     ))

@@ -2,7 +2,7 @@
 
 use crate::{
     Datasets, members,
-    wire::{Failure, MESSAGE_BYTES},
+    wire::{MESSAGE_BYTES, QueryError},
 };
 use concurrency::block_in_place;
 use identity::{Digest, PublicKey, Signed};
@@ -23,8 +23,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn new(datasets: &Datasets, plan: Plan) -> Result<Self, Failure> {
-        let sum = block_in_place(|| statistics::sum_of(&plan)).map_err(Failure::Refused)?;
+    pub(crate) fn new(datasets: &Datasets, plan: Plan) -> Result<Self, QueryError> {
+        let sum = block_in_place(|| statistics::sum_of(&plan)).map_err(QueryError::Refused)?;
         Ok(Self { digest: plan.digest(), plan, sum, home: datasets.context.home.clone() })
     }
 
@@ -46,13 +46,13 @@ impl Session {
         message: &Message,
         step: Step,
         author: PublicKey,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), QueryError> {
         let is_valid = (message.by, message.payload.plan, message.payload.step)
             == (author, self.digest, step)
             && message.payload.bytes.len() <= self.sum.max_message_bytes()
             && message.check(self.home.chain.network()).is_ok();
         is_valid.then_some(()).ok_or_else(|| {
-            Failure::Refused(format!(
+            QueryError::Refused(format!(
                 "a message of {} is not valid for this step",
                 self.name(&author)
             ))
@@ -60,9 +60,13 @@ impl Session {
     }
 
     /// The contents of one message from each aggregator.
-    pub(crate) fn read(&self, messages: &[Message], step: Step) -> Result<Vec<Vec<u8>>, Failure> {
+    pub(crate) fn read(
+        &self,
+        messages: &[Message],
+        step: Step,
+    ) -> Result<Vec<Vec<u8>>, QueryError> {
         if messages.len() != self.plan.aggregators.len() {
-            return Err(Failure::refused(secure_sum::Error::Incomplete));
+            return Err(QueryError::refused(secure_sum::Error::Incomplete));
         }
         for (message, author) in messages.iter().zip(&self.plan.aggregators) {
             self.check(message, step, *author)?;
@@ -74,10 +78,10 @@ impl Session {
     pub(crate) fn compute<T>(
         &self,
         step: impl FnOnce(&Sum) -> Result<T, secure_sum::Error>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, QueryError> {
         let names = |nodes: &[PublicKey]| nodes.iter().map(|it| self.name(it)).collect::<Vec<_>>();
         block_in_place(|| step(&self.sum)).map_err(|error| {
-            Failure::Refused(
+            QueryError::Refused(
                 error.describe(&names(&self.plan.sites), &names(&self.plan.aggregators)),
             )
         })
@@ -93,7 +97,9 @@ pub(crate) fn contents(messages: &[Message]) -> Vec<Vec<u8>> {
 }
 
 /// The index of a node among the sites or aggregators of a plan.
-pub(crate) fn position(nodes: &[PublicKey], node: PublicKey) -> Result<usize, Failure> {
+pub(crate) fn position(nodes: &[PublicKey], node: PublicKey) -> Result<usize, QueryError> {
     let index = nodes.iter().position(|other| *other == node);
-    index.ok_or_else(|| Failure::Refused(format!("the plan gives …{} no such role", node.short())))
+    index.ok_or_else(|| {
+        QueryError::Refused(format!("the plan gives …{} no such role", node.short()))
+    })
 }

@@ -8,8 +8,8 @@ use crate::{
     dataset::{Dataset, Inquiry, not_offered},
     session::{Session, position},
     wire::{
-        ASKER_TIMEOUT, COMPUTE_TIMEOUT, Failure, Link, MESSAGE_BYTES, PROMPT_TIMEOUT, STEP_TIMEOUT,
-        TEXT_CHARS,
+        ASKER_TIMEOUT, COMPUTE_TIMEOUT, Link, MESSAGE_BYTES, PROMPT_TIMEOUT, QueryError,
+        STEP_TIMEOUT, TEXT_CHARS,
     },
 };
 use bytes::Bytes;
@@ -37,7 +37,11 @@ struct PaidShares {
 }
 
 impl Datasets {
-    pub(crate) async fn act_as_site(&self, asker: &mut Link, plan: &Plan) -> Result<(), Failure> {
+    pub(crate) async fn act_as_site(
+        &self,
+        asker: &mut Link,
+        plan: &Plan,
+    ) -> Result<(), QueryError> {
         position(&plan.sites, self.context.me())?;
         // An owner that may not ask cannot even make this node write to the log.
         self.inquire(plan, |it| {
@@ -53,18 +57,22 @@ impl Datasets {
         };
         self.unanswered.fetch_add(1, Ordering::Relaxed);
         let cause = match &failure {
-            Failure::Refused(cause) => printable(cause, TEXT_CHARS),
-            Failure::Lost(_) => "the asker's node went away".into(),
+            QueryError::Refused(cause) => printable(cause, TEXT_CHARS),
+            QueryError::Lost(_) => "the asker's node went away".into(),
         };
         let entry = self.inquire(plan, |it| Ok(it.log_entry(Some(cause))))?;
-        self.registry.change(&plan.dataset, Failure::internal, |dataset| {
+        self.registry.change(&plan.dataset, QueryError::internal, |dataset| {
             dataset.record(entry);
             Ok(())
         })?;
         Err(failure)
     }
 
-    async fn prepare_and_pay(&self, asker: &mut Link, plan: &Plan) -> Result<PaidShares, Failure> {
+    async fn prepare_and_pay(
+        &self,
+        asker: &mut Link,
+        plan: &Plan,
+    ) -> Result<PaidShares, QueryError> {
         let (cost, dataset) = (plan.question.cost(), || self.registry.get(&plan.dataset));
         if cost > Decimal::ZERO {
             self.recall_spending(plan).await?;
@@ -73,7 +81,7 @@ impl Datasets {
         let left = || dataset().left_after(Decimal::ZERO).millionths();
         let _reserved =
             self.budgets.take(plan.dataset.clone(), cost.millionths(), left).ok_or_else(|| {
-                Failure::refused(
+                QueryError::refused(
                     "running questions have reserved the rest of its budget; try again",
                 )
             })?;
@@ -82,11 +90,11 @@ impl Datasets {
 
         let proceed: Option<Proceed> = asker.receive(ASKER_TIMEOUT).await?;
         let proceed =
-            proceed.ok_or_else(|| Failure::refused("a dry run, or the asker withdrew it"))?;
+            proceed.ok_or_else(|| QueryError::refused("a dry run, or the asker withdrew it"))?;
         self.check_plan(asker.peer, &proceed.plan)?;
         let Plan { sites, aggregators, .. } = proceed.plan.payload.clone();
         if proceed.plan.payload != (Plan { sites, aggregators, ..plan.clone() }) {
-            return Err(Failure::refused("the asker changed the question between the steps"));
+            return Err(QueryError::refused("the asker changed the question between the steps"));
         }
         self.pay(proceed, tally).await
     }
@@ -96,25 +104,25 @@ impl Datasets {
         asker: &mut Link,
         plan: &Plan,
         dataset: &Dataset,
-    ) -> Result<Tally, Failure> {
+    ) -> Result<Tally, QueryError> {
         let file = PathBuf::from(&dataset.path);
         let min_cell = dataset.min_cell.map_or(DEFAULT_MIN_CELL, u64::from);
         match &plan.question {
             Question::Statistics { query, checked } => {
-                let layout = Layout::new(query, *checked).map_err(Failure::refused)?;
+                let layout = Layout::new(query, *checked).map_err(QueryError::refused)?;
                 let tally = blocking(move || layout.tally_file(&file, min_cell)).await;
-                tally.map_err(Failure::internal)?.map_err(Failure::refused)
+                tally.map_err(QueryError::internal)?.map_err(QueryError::refused)
             }
             Question::Training(round) => {
                 self.trainer
                     .check(&dataset.name, round, plan.sites.len())
-                    .map_err(Failure::Refused)?;
+                    .map_err(QueryError::Refused)?;
                 asker.done(()).await?;
                 asker.limit_bytes = MESSAGE_BYTES + MAX_MODEL_BYTES;
                 let model: Bytes = asker.receive(STEP_TIMEOUT).await?;
                 tokio::select! {
                     values = self.trainer.contribute(&dataset.name, &file, round, model) => {
-                        Ok(Tally { values: values.map_err(Failure::Refused)?, notes: Vec::new() })
+                        Ok(Tally { values: values.map_err(QueryError::Refused)?, notes: Vec::new() })
                     }
                     failure = asker.ended(COMPUTE_TIMEOUT) => Err(failure),
                 }
@@ -123,12 +131,14 @@ impl Datasets {
     }
 
     /// Does everything that can fail before it spends the budget.
-    async fn pay(&self, proceed: Proceed, tally: Tally) -> Result<PaidShares, Failure> {
+    async fn pay(&self, proceed: Proceed, tally: Tally) -> Result<PaidShares, QueryError> {
         let session = Session::new(self, proceed.plan.payload)?;
         let plan = &session.plan;
         self.inquire(plan, |it| self.registry.get(&plan.dataset).admit(it))?;
         if let Question::Training(round) = &plan.question {
-            self.trainer.check(&plan.dataset, round, plan.sites.len()).map_err(Failure::Refused)?;
+            self.trainer
+                .check(&plan.dataset, round, plan.sites.len())
+                .map_err(QueryError::Refused)?;
         }
         let index = position(&plan.sites, self.context.me())?;
         let openings = session.read(&proceed.openings, Step::Open)?;
@@ -143,7 +153,7 @@ impl Datasets {
                 .await?;
 
         let spend = |dataset: &mut Dataset| self.inquire(plan, |it| dataset.spend(it));
-        let epsilon = self.registry.change(&plan.dataset, Failure::internal, spend)?.spent;
+        let epsilon = self.registry.change(&plan.dataset, QueryError::internal, spend)?.spent;
         let spending = self.sign(Spending { dataset: plan.dataset.clone(), epsilon });
         let public = session.sign(Step::Share, shares.public);
         let deliveries = shares.private.into_iter().map(|private| Delivery {
@@ -158,7 +168,7 @@ impl Datasets {
         })
     }
 
-    async fn announce(&self, session: &Session, aggregator: PublicKey) -> Result<Link, Failure> {
+    async fn announce(&self, session: &Session, aggregator: PublicKey) -> Result<Link, QueryError> {
         let announcing = async {
             let mut link =
                 self.open(aggregator, &Request::Deliver { plan: session.digest }).await?;
@@ -171,8 +181,8 @@ impl Datasets {
     fn inquire<T>(
         &self,
         plan: &Plan,
-        decide: impl FnOnce(&Inquiry<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        decide: impl FnOnce(&Inquiry<'_>) -> Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
         let (asker, operator) = (self.owner_of(plan.asker)?, self.owner_of(self.context.me())?);
         let ledger = self.context.home.chain.ledger();
         decide(&Inquiry {
@@ -187,7 +197,7 @@ impl Datasets {
 }
 
 impl PaidShares {
-    async fn deliver(self) -> Result<Shared, Failure> {
+    async fn deliver(self) -> Result<Shared, QueryError> {
         let deliver = |(mut link, delivery): (Link, Delivery)| async move {
             link.send(&delivery).await?;
             link.reply::<()>(STEP_TIMEOUT).await
@@ -200,6 +210,6 @@ impl PaidShares {
     }
 }
 
-fn undelivered(aggregator: &str, failure: &Failure) -> Failure {
-    Failure::Refused(format!("its share did not reach the aggregator {aggregator} ({failure})"))
+fn undelivered(aggregator: &str, failure: &QueryError) -> QueryError {
+    QueryError::Refused(format!("its share did not reach the aggregator {aggregator} ({failure})"))
 }

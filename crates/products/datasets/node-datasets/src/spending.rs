@@ -7,7 +7,7 @@ use crate::{
     Datasets, members,
     records::Records,
     registry::MAX_DATASETS,
-    wire::{Failure, PROMPT_TIMEOUT},
+    wire::{PROMPT_TIMEOUT, QueryError},
 };
 use api::datasets::DatasetLogEntry;
 use concurrency::{block_in_place, lock};
@@ -36,27 +36,31 @@ impl SpendingCopies {
         &self,
         site: PublicKey,
         dataset: &str,
-    ) -> Result<Option<Signed<Spending>>, Failure> {
+    ) -> Result<Option<Signed<Spending>>, QueryError> {
         let all =
-            block_in_place(|| lock(&self.of_others).get(&site.0)).map_err(Failure::internal)?;
+            block_in_place(|| lock(&self.of_others).get(&site.0)).map_err(QueryError::internal)?;
         Ok(all.and_then(|mut all| all.remove(dataset)))
     }
 
-    pub(crate) fn keep(&self, site: PublicKey, spending: Signed<Spending>) -> Result<(), Failure> {
+    pub(crate) fn keep(
+        &self,
+        site: PublicKey,
+        spending: Signed<Spending>,
+    ) -> Result<(), QueryError> {
         block_in_place(|| {
             let records = lock(&self.of_others);
-            let mut all = records.get(&site.0).map_err(Failure::internal)?.unwrap_or_default();
+            let mut all = records.get(&site.0).map_err(QueryError::internal)?.unwrap_or_default();
             let Spending { dataset, epsilon } = spending.payload.clone();
             if epsilon <= all.get(&dataset).map_or(Decimal::ZERO, |kept| kept.payload.epsilon) {
                 return Ok(());
             }
             all.insert(dataset, spending);
             if all.len() > MAX_DATASETS {
-                return Err(Failure::Refused(format!(
+                return Err(QueryError::Refused(format!(
                     "a node may have at most {MAX_DATASETS} datasets"
                 )));
             }
-            records.put(&site.0, &all).map_err(Failure::internal)
+            records.put(&site.0, &all).map_err(QueryError::internal)
         })
     }
 }
@@ -64,7 +68,7 @@ impl SpendingCopies {
 impl Datasets {
     /// Raises the spent budget to the highest total that a partner has kept. A partner that was
     /// offline is asked again when it is connected, or part of a plan.
-    pub(crate) async fn recall_spending(&self, plan: &Plan) -> Result<(), Failure> {
+    pub(crate) async fn recall_spending(&self, plan: &Plan) -> Result<(), QueryError> {
         let (name, ledger) = (&plan.dataset, self.context.home.chain.ledger());
         let (roster, dataset) = (ledger.roster(), self.registry.get(name));
         let operator = self.owner_of(self.context.me())?;
@@ -93,7 +97,7 @@ impl Datasets {
             copies.filter(is_own).map(|copy| copy.payload.epsilon).max().unwrap_or_default();
         if highest > self.registry.get(name).spent {
             tracing::warn!(dataset = %name, spent = %highest, "restored the spent budget");
-            self.registry.change(name, Failure::internal, |dataset| {
+            self.registry.change(name, QueryError::internal, |dataset| {
                 let missing = highest.millionths() - dataset.spent.millionths();
                 dataset.spent = dataset.spent.max(highest);
                 dataset.record(DatasetLogEntry {
@@ -117,7 +121,7 @@ impl Datasets {
         &self,
         node: PublicKey,
         dataset: &str,
-    ) -> Result<Option<Signed<Spending>>, Failure> {
+    ) -> Result<Option<Signed<Spending>>, QueryError> {
         let request = Request::Spending { dataset: dataset.into() };
         self.open(node, &request).await?.reply(PROMPT_TIMEOUT).await
     }

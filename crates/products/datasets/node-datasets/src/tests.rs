@@ -5,7 +5,7 @@ use crate::{
     members,
     registry::Registry,
     reservations::Reservations,
-    wire::Failure,
+    wire::QueryError,
 };
 use api::datasets::DatasetSettings;
 use identity::{Digest, PublicKey};
@@ -70,7 +70,7 @@ fn inquiry<'a>(plan: &'a Plan, roster: &'a Roster) -> Inquiry<'a> {
     Inquiry { plan, asker: owner(1), site: node(2), operator: owner(2), roster, now: Time(5) }
 }
 
-fn spend(dataset: &mut Dataset, plan: &Plan) -> Result<(), Failure> {
+fn spend(dataset: &mut Dataset, plan: &Plan) -> Result<(), QueryError> {
     dataset.spend(&inquiry(plan, &roster()))
 }
 
@@ -143,8 +143,9 @@ fn concurrent_questions_stay_within_a_budget_that_survives_a_restart() {
         *new = dataset();
         Ok(())
     };
-    registry.change("a", Failure::internal, add).unwrap();
-    let ask = |plan: &Plan| registry.change("a", Failure::internal, |it| spend(it, plan)).is_ok();
+    registry.change("a", QueryError::internal, add).unwrap();
+    let ask =
+        |plan: &Plan| registry.change("a", QueryError::internal, |it| spend(it, plan)).is_ok();
     let first = plan("0.01", &[2, 3, 4], [3, 4]);
     assert!(ask(&first));
     let answered = thread::scope(|scope| {

@@ -175,5 +175,5 @@ impl ApprovedRound<'_> {
 
 /// Keeps this machine's paths from the asker.
 fn logged(failure: Failure) -> String {
-    wire::Failure::internal(format!("{failure:?}")).to_string()
+    wire::QueryError::internal(format!("{failure:?}")).to_string()
 }

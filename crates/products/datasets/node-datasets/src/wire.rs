@@ -36,7 +36,7 @@ pub(crate) const ASKER_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// Why a node does not do its part. The text never contains a path, or a value of a row.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum QueryError {
     #[error("{0}")]
     Refused(String),
     /// The node is offline, silent, or breaks the protocol.
@@ -44,7 +44,7 @@ pub(crate) enum Failure {
     Lost(String),
 }
 
-impl Failure {
+impl QueryError {
     pub(crate) fn refused(cause: impl ToString) -> Self {
         Self::Refused(cause.to_string())
     }
@@ -80,7 +80,11 @@ pub(crate) struct Link {
 
 impl Datasets {
     /// Opens a stream with its first message. It dials the peer if there is no connection.
-    pub(crate) async fn open(&self, peer: PublicKey, request: &Request) -> Result<Link, Failure> {
+    pub(crate) async fn open(
+        &self,
+        peer: PublicKey,
+        request: &Request,
+    ) -> Result<Link, QueryError> {
         let mut link = if peer == self.context.me() {
             let (near, far) = tokio::io::duplex(LOOPBACK_BYTES);
             let task = tokio::spawn(self.clone().answer(self.link(peer, Box::new(far.compat()))));
@@ -91,11 +95,11 @@ impl Datasets {
         } else {
             let stream =
                 self.context.network.open(peer, DATASETS).await.map_err(|error| match error {
-                    StreamError::Unsupported(..) => Failure::refused(
+                    StreamError::Unsupported(..) => QueryError::refused(
                         "it runs a version of Polity without datasets; its operator must update it",
                     ),
-                    StreamError::Unreachable(_) | StreamError::Timeout(_) => Failure::offline(),
-                    other => Failure::Lost(other.to_string()),
+                    StreamError::Unreachable(_) | StreamError::Timeout(_) => QueryError::offline(),
+                    other => QueryError::Lost(other.to_string()),
                 })?;
             self.link(peer, stream)
         };
@@ -115,12 +119,15 @@ impl Datasets {
 }
 
 impl Link {
-    pub(crate) async fn send(&mut self, message: &(impl Serialize + Sync)) -> Result<(), Failure> {
+    pub(crate) async fn send(
+        &mut self,
+        message: &(impl Serialize + Sync),
+    ) -> Result<(), QueryError> {
         let frame = canonical::encode(message);
         let mut stream = StallGuard::new(&mut self.stream, STEP_TIMEOUT);
         write_frame(&mut stream, &frame).await.map_err(|error| match error.kind() {
-            ErrorKind::TimedOut => Failure::silent(STEP_TIMEOUT),
-            _ => Failure::disconnected(),
+            ErrorKind::TimedOut => QueryError::silent(STEP_TIMEOUT),
+            _ => QueryError::disconnected(),
         })
     }
 
@@ -128,27 +135,29 @@ impl Link {
     pub(crate) async fn done(
         &mut self,
         answer: impl Serialize + Send + Sync,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), QueryError> {
         self.send(&Reply::Done(answer)).await
     }
 
     pub(crate) async fn receive<T: DeserializeOwned>(
         &mut self,
         wait: Duration,
-    ) -> Result<T, Failure> {
-        let malformed = || Failure::Lost("it sent a malformed message".into());
+    ) -> Result<T, QueryError> {
+        let malformed = || QueryError::Lost("it sent a malformed message".into());
         // Shares and models that advance get as long as the other nodes wait.
         let limit = if self.limit_bytes > MESSAGE_BYTES { wait.max(ASKER_TIMEOUT) } else { wait };
         let mut stream = StallGuard::new(&mut self.stream, wait);
         let read = timeout(limit, read_frame(&mut stream, self.limit_bytes)).await;
-        let frame: Bytes = match read.map_err(|_| Failure::silent(limit))? {
+        let frame: Bytes = match read.map_err(|_| QueryError::silent(limit))? {
             Ok(Some(frame)) => frame,
             Err(error) if error.kind() == ErrorKind::InvalidData => return Err(malformed()),
-            Err(error) if error.kind() == ErrorKind::TimedOut => return Err(Failure::silent(wait)),
-            Ok(None) | Err(_) => return Err(Failure::disconnected()),
+            Err(error) if error.kind() == ErrorKind::TimedOut => {
+                return Err(QueryError::silent(wait));
+            }
+            Ok(None) | Err(_) => return Err(QueryError::disconnected()),
         };
         if let Some(capture) = &self.capture {
-            capture.save(self.peer, &frame).map_err(Failure::internal)?;
+            capture.save(self.peer, &frame).map_err(QueryError::internal)?;
         }
         canonical::parse(&frame, self.limit_bytes).map_err(|_| malformed())
     }
@@ -156,16 +165,16 @@ impl Link {
     pub(crate) async fn reply<T: DeserializeOwned>(
         &mut self,
         wait: Duration,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, QueryError> {
         match self.receive(wait).await? {
             Reply::Done(answer) => Ok(answer),
-            Reply::Refused(cause) => Err(Failure::Refused(printable(&cause, TEXT_CHARS))),
+            Reply::Refused(cause) => Err(QueryError::Refused(printable(&cause, TEXT_CHARS))),
         }
     }
 
     /// Waits until the peer ends the stream, or speaks out of turn.
-    pub(crate) async fn ended(&mut self, wait: Duration) -> Failure {
-        self.receive::<()>(wait).await.err().unwrap_or_else(Failure::disconnected)
+    pub(crate) async fn ended(&mut self, wait: Duration) -> QueryError {
+        self.receive::<()>(wait).await.err().unwrap_or_else(QueryError::disconnected)
     }
 }
 
@@ -196,7 +205,7 @@ mod tests {
         let receiving = async {
             let received = link.receive::<String>(STEP_TIMEOUT).await;
             assert_eq!(received.map(|text| text.len()), Ok(model.len()));
-            assert_eq!(link.ended(STEP_TIMEOUT).await, Failure::silent(STEP_TIMEOUT));
+            assert_eq!(link.ended(STEP_TIMEOUT).await, QueryError::silent(STEP_TIMEOUT));
         };
         tokio::join!(sending, receiving);
     }

@@ -42,7 +42,7 @@ type Retries = BTreeMap<JobId, (Instant, Duration)>;
 
 /// A [`DeviceStep`], with the change of the journal before a record as a step of its own. So only one
 /// of the two loops writes the journal.
-enum Step {
+enum CommandStep {
     Prepare { attempt: u8 },
     Ask(Start),
     Run(Start),
@@ -59,7 +59,7 @@ impl Device {
     }
 
     /// The next step for each command that has one, in the order of the ledger.
-    fn steps(&self, ledger: &Ledger, journal: &JournalState) -> Vec<(LedgerCommand, Step)> {
+    fn steps(&self, ledger: &Ledger, journal: &JournalState) -> Vec<(LedgerCommand, CommandStep)> {
         let me = self.key.public();
         let step = |record: &LedgerCommand| {
             if !record.names(&me) || journal.running == Some(record.job) {
@@ -68,12 +68,12 @@ impl Device {
             let status = ledger.device_statuses(record, &[me], ledger.tip().time).pop()?;
             let (attempts, entry) = (record.command().attempts(), journal.entry(&record.job));
             let step = match DeviceStep::next(record.job, attempts, &status, entry)? {
-                DeviceStep::Prepare { attempt } => Step::Prepare { attempt },
-                DeviceStep::Ask(start) => Step::Ask(start),
-                DeviceStep::Run(start) => Step::Run(start),
+                DeviceStep::Prepare { attempt } => CommandStep::Prepare { attempt },
+                DeviceStep::Ask(start) => CommandStep::Ask(start),
+                DeviceStep::Run(start) => CommandStep::Run(start),
                 DeviceStep::Publish(result) => entry
                     .and_then(|entry| entry.before_publishing(&result))
-                    .map_or(Step::Publish(result), Step::Write),
+                    .map_or(CommandStep::Publish(result), CommandStep::Write),
             };
             Some((record.clone(), step))
         };
@@ -85,11 +85,11 @@ impl Device {
         let (mut head, mut journal) = (home.chain.head(), self.journal.watch());
         let (mut resender, network) = (Resender::new(home), home.chain.network());
         let sign = |(_, step)| match step {
-            Step::Ask(start) => Some(FleetTx::Start(Signed::new(start, network, &self.key))),
-            Step::Publish(record) => {
+            CommandStep::Ask(start) => Some(FleetTx::Start(Signed::new(start, network, &self.key))),
+            CommandStep::Publish(record) => {
                 Some(FleetTx::Record(Signed::new(*record, network, &self.key)))
             }
-            Step::Prepare { .. } | Step::Run(_) | Step::Write(_) => None,
+            CommandStep::Prepare { .. } | CommandStep::Run(_) | CommandStep::Write(_) => None,
         };
         loop {
             head.borrow_and_update();
@@ -121,16 +121,16 @@ impl Device {
             let now = Instant::now();
             steps.retain(|(record, step)| {
                 let is_due = retries.get(&record.job).is_none_or(|(at, _)| *at <= now);
-                is_due && !matches!(step, Step::Publish(_))
+                is_due && !matches!(step, CommandStep::Publish(_))
             });
             let (job, tried) = match steps.first() {
-                Some((record, Step::Write(entry))) => {
+                Some((record, CommandStep::Write(entry))) => {
                     (record.job, self.write(record, entry.clone()).await)
                 }
-                Some((record, Step::Prepare { attempt })) => {
+                Some((record, CommandStep::Prepare { attempt })) => {
                     (record.job, self.prepare(record, *attempt).await)
                 }
-                Some((record, Step::Run(start))) if is_current(record.job) => {
+                Some((record, CommandStep::Run(start))) if is_current(record.job) => {
                     (record.job, self.run_program(record, *start).await)
                 }
                 // A command that waits for its start holds up the later ones, to keep their order.

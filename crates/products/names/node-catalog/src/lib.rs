@@ -40,9 +40,9 @@ use tokio::sync::{Notify, OwnedMutexGuard, mpsc, watch};
 
 /// The capability. Cheap to clone.
 #[derive(Clone)]
-pub struct CatalogReplica(Arc<Shared>);
+pub struct CatalogReplica(Arc<CatalogReplicaState>);
 
-pub struct Shared {
+pub struct CatalogReplicaState {
     catalog: Mutex<Catalog>,
     /// A writer holds this until the change is durable and merged.
     journal: Arc<tokio::sync::Mutex<RecordJournal>>,
@@ -62,9 +62,9 @@ pub struct Shared {
 }
 
 impl Deref for CatalogReplica {
-    type Target = Shared;
+    type Target = CatalogReplicaState;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &CatalogReplicaState {
         &self.0
     }
 }
@@ -107,7 +107,7 @@ impl CatalogReplica {
         let (journal, catalog) = RecordJournal::open(dir, config, now).await?;
         let (gossip, objects) = (Arc::new(context.network.clone()), context.objects.clone());
         let (to_publish, published) = mpsc::channel(gossip::QUEUE_RECORDS);
-        let replica = Self(Arc::new(Shared {
+        let replica = Self(Arc::new(CatalogReplicaState {
             catalog: Mutex::new(catalog),
             journal: Arc::new(journal.into()),
             peers: Peers::default(),

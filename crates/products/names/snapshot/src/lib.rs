@@ -26,7 +26,7 @@ mod snapshot;
 mod verify;
 
 pub use create::state::{Freeze, StatePlan, describe_state, save_state, while_kept};
-pub use create::{Created, Plan, Source, create, spread};
+pub use create::{Created, SnapshotPlan, Source, create, spread};
 pub use diff::{Change, Difference, diff};
 pub use encryption::{Encryption, SecretFile, Unlock};
 pub use entry::{Summary, find, history, objects_only_in, protected_root, uploaded_chunks};
@@ -43,7 +43,7 @@ use std::sync::Arc;
 /// The node whose store and catalog have the snapshots.
 pub type Node = Arc<dyn api::NodeApi>;
 /// Receives the bytes that are done since its last call, and all that there are to do, if known.
-pub type Progress = Arc<dyn Fn(u64, Option<u64>) + Send + Sync>;
+pub type ProgressCallback = Arc<dyn Fn(u64, Option<u64>) + Send + Sync>;
 
 /// What went wrong with one file. The others are not affected.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -4,7 +4,7 @@
 //! runs commands as the node's user, which no token allows.
 
 use crate::{
-    Node, Plan, Source, Summary, create,
+    Node, SnapshotPlan, Source, Summary, create,
     create::may_have_pipe,
     entry::time_of,
     history,
@@ -42,7 +42,7 @@ pub const FORMAT: u32 = 1;
 pub struct Schedule {
     #[serde(default)]
     pub format: u32,
-    pub plan: Plan,
+    pub plan: SnapshotPlan,
     /// The hour and the minute, in the time zone of the node's machine.
     pub at: (u32, u32),
     pub keep: Policy,
@@ -276,7 +276,7 @@ mod tests {
     const HOUR: u64 = 3_600_000;
 
     fn at_two(since: Time) -> Schedule {
-        let plan = Plan::default();
+        let plan = SnapshotPlan::default();
         let keep = Policy::default();
         Schedule {
             format: FORMAT,

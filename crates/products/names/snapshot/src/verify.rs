@@ -1,6 +1,6 @@
 //! Reads a whole snapshot, and checks every byte without writing any.
 
-use crate::{Problem, Progress, Snapshot, blocks::CHUNKS_AT_ONCE};
+use crate::{Problem, ProgressCallback, Snapshot, blocks::CHUNKS_AT_ONCE};
 use client::Failure;
 use concurrency::try_blocking;
 use identity::Digest;
@@ -20,7 +20,10 @@ pub struct VerifyReport {
 
 /// # Errors
 /// If the node fails.
-pub async fn verify(snapshot: Snapshot, progress: Progress) -> Result<VerifyReport, Failure> {
+pub async fn verify(
+    snapshot: Snapshot,
+    progress: ProgressCallback,
+) -> Result<VerifyReport, Failure> {
     try_blocking(move || {
         let mut pieces = BTreeMap::<_, Vec<_>>::new();
         for (id, location) in &snapshot.pieces {

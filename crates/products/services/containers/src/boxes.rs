@@ -40,11 +40,11 @@ pub type Fetch = Arc<dyn Fn(Cid) -> BoxFuture<'static, Result<(), String>> + Sen
 /// The boxes of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Boxes {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<BoxesState>,
     pub(crate) gpus_per_task: u16,
 }
 
-pub(crate) struct Shared {
+pub(crate) struct BoxesState {
     config: Config,
     pub(crate) dir: PathBuf,
     pub(crate) ids: Ids,
@@ -102,7 +102,7 @@ impl Boxes {
         let prepared = Mutex::default();
         let task_slots = Semaphore::new(threads);
         let gpus = Arc::new(Gpus::new(config.cdi_dirs.clone()));
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(BoxesState {
             config,
             dir,
             ids,

@@ -52,7 +52,7 @@ use std::{
 use work::Work;
 
 /// What services need besides the [`NodeContext`].
-pub struct Parts {
+pub struct ServiceParts {
     pub catalog: CatalogReplica,
     pub peer_info: PeerInfoCache,
     pub boxes: OpenBoxes,
@@ -64,9 +64,9 @@ pub struct Parts {
 
 /// The capability. Cheap to clone.
 #[derive(Clone)]
-pub struct Services(Arc<Shared>);
+pub struct Services(Arc<ServicesState>);
 
-pub struct Shared {
+pub struct ServicesState {
     context: NodeContext,
     config: Config,
     catalog: CatalogReplica,
@@ -85,9 +85,9 @@ pub struct Shared {
 }
 
 impl Deref for Services {
-    type Target = Shared;
+    type Target = ServicesState;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &ServicesState {
         &self.0
     }
 }
@@ -134,9 +134,10 @@ impl Capability for Services {
 }
 
 impl Services {
-    pub fn new(context: NodeContext, config: Config, parts: Parts) -> anyhow::Result<Self> {
-        let Parts { catalog, peer_info, boxes: OpenBoxes { boxes, fetch }, labels, tls } = parts;
-        Ok(Self(Arc::new(Shared {
+    pub fn new(context: NodeContext, config: Config, parts: ServiceParts) -> anyhow::Result<Self> {
+        let ServiceParts { catalog, peer_info, boxes: OpenBoxes { boxes, fetch }, labels, tls } =
+            parts;
+        Ok(Self(Arc::new(ServicesState {
             context,
             config,
             catalog,

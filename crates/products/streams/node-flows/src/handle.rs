@@ -1,6 +1,6 @@
 //! Reads and changes one flow in the cluster's state.
 
-use crate::{Fault, Flows, Shared, id_text};
+use crate::{Fault, Flows, FlowsState, id_text};
 use api::{ApiError, Code};
 use node_core::{errors::unavailable, home::Home};
 use std::{path::PathBuf, sync::Arc};
@@ -20,7 +20,7 @@ pub(crate) struct FlowHandle {
     pub(crate) flows: Flows,
     pub(crate) name: Arc<str>,
     pub(crate) id: u64,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<FlowsState>,
 }
 
 impl FlowHandle {

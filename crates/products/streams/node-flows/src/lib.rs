@@ -54,13 +54,13 @@ pub struct Flows {
     context: NodeContext,
     runtime: Arc<dyn Runtime>,
     /// By the id of the flow.
-    shared: Arc<Mutex<BTreeMap<u64, Arc<Shared>>>>,
+    shared: Arc<Mutex<BTreeMap<u64, Arc<FlowsState>>>>,
     /// One task at a time acts on a revoked key.
     stopping: Arc<Semaphore>,
 }
 
 /// What the tasks and the requests of one flow share on this machine.
-struct Shared {
+struct FlowsState {
     /// Stages share orders, and only one addition at a time can be the next one.
     adding_tasks: Semaphore,
     /// Likewise for the lines of clients.
@@ -124,7 +124,11 @@ impl Flows {
     fn handle(&self, name: &str, id: u64) -> FlowHandle {
         let new = || {
             let (adding_tasks, appending) = (Semaphore::new(1), Semaphore::new(1));
-            Arc::new(Shared { adding_tasks, appending, last_request: Mutex::new(Instant::now()) })
+            Arc::new(FlowsState {
+                adding_tasks,
+                appending,
+                last_request: Mutex::new(Instant::now()),
+            })
         };
         let mut all = lock(&self.shared);
         let shared = all.entry(id).or_insert_with(new).clone();

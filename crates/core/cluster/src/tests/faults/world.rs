@@ -1,7 +1,7 @@
 //! The simulated world: members that can crash, with their network, disks and clocks.
 
 use super::{process_streams::ProcessStreams, registers::Registers, slow::SlowLog};
-use crate::{Applied, Begin, Cluster, Config, Leading, Parts, start, tests::key, watch};
+use crate::{Applied, Begin, Cluster, ClusterParts, Config, Leading, start, tests::key, watch};
 use protocol::{
     Time,
     port::{Answer, Clock},
@@ -238,7 +238,7 @@ impl World {
         });
         let Some(log) = self.open(n, disk) else { return false };
         let (node, random) = (self.mesh.node(key(n)), Arc::new(Mutex::new(net)));
-        let parts = Parts {
+        let parts = ClusterParts {
             config: self.config.clone(),
             me: key(n),
             labels: BTreeMap::new(),

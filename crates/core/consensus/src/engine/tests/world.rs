@@ -4,7 +4,7 @@ use super::network::{
     ChannelName, RecordedVotes, RecordingReceiver, Simulated, Tamper, TamperingSender,
 };
 use crate::{
-    Application, Config, Event, Progress, Settings,
+    Application, Config, Event, Settings, ValidatorProgress,
     convert::{self, Finalized, Key},
     encoded_block::EncodedBlock,
     engine::{Channel, Channels, Setup, message_limits, run},
@@ -78,7 +78,7 @@ pub(super) struct TestValidator {
     pub(super) chain: Arc<Chain>,
     submissions: mpsc::Sender<Submission>,
     floors: mpsc::Sender<(Digested<EncodedBlock>, Finalized)>,
-    pub(super) progress: watch::Receiver<Progress>,
+    pub(super) progress: watch::Receiver<ValidatorProgress>,
     pub(super) connections: watch::Sender<u64>,
     events: mpsc::Receiver<Event>,
     evidence: Vec<Event>,
@@ -214,7 +214,7 @@ impl World {
         let mempool = Arc::new(Mempool::new(&config));
         let (submissions, submission_receiver) = mpsc::channel(64);
         let (floors, floor_receiver) = mpsc::channel(4);
-        let progress = watch::Sender::new(Progress::default());
+        let progress = watch::Sender::new(ValidatorProgress::default());
         let seen = progress.subscribe();
         let (event_sender, events) = mpsc::channel(1_024);
         let connections = watch::Sender::new(0);

@@ -96,7 +96,13 @@ impl World {
         Self { mesh: Mesh::new(), steady: ManualClock::at(Time(1_000)), clock }
     }
 
-    fn parts(&self, seed: u8, blobs: &MemoryBlobs, keep: &MemoryPins, config: Config) -> Parts {
+    fn parts(
+        &self,
+        seed: u8,
+        blobs: &MemoryBlobs,
+        keep: &MemoryPins,
+        config: Config,
+    ) -> ShardManagerParts {
         let streams = self.mesh.node(key(seed));
         let blobs = Arc::new(blobs.clone());
         let steady = Arc::new(self.steady.clone());
@@ -104,7 +110,7 @@ impl World {
         let fetcher = Fetcher::new(blobs.clone(), streams.clone(), steady.clone(), own);
         let exchange =
             exchange::Config { fetch_streams_per_peer: 2, ..exchange::Config::default() };
-        Parts {
+        ShardManagerParts {
             blobs,
             streams,
             steady,

@@ -17,7 +17,7 @@ use super::{
     index::IndexError,
     pack::IntegrityCheck,
     reader::GetSome,
-    shared::Shared,
+    shared::StoreState,
     thread_died,
     writer::{Job, MaintenanceJob},
 };
@@ -236,14 +236,14 @@ impl Store {
 
     async fn on_reader<T: Send + 'static>(
         &self,
-        run: impl FnOnce(&Shared) -> Result<T, BlobError> + Send + 'static,
+        run: impl FnOnce(&StoreState) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, BlobError> {
-        let run: Box<dyn FnOnce(&Shared) -> _ + Send> = Box::new(move |shared| Ok(run(shared)));
+        let run: Box<dyn FnOnce(&StoreState) -> _ + Send> = Box::new(move |shared| Ok(run(shared)));
         self.query(run).await.unwrap_or_else(|_| thread_died())
     }
 }
 
-impl Shared {
+impl StoreState {
     fn tiering(&self) -> Option<Arc<dyn Tiering>> {
         self.cold.is_enabled().then(|| self.tiering.borrow().as_ref()?.upgrade())?
     }

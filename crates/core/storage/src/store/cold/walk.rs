@@ -1,7 +1,7 @@
 //! Lists the blocks below some roots with their states, without reading a leaf or a tier.
 
 use super::{
-    super::{Store, gc::links, reader, shared::Shared},
+    super::{Store, gc::links, reader, shared::StoreState},
     BlockState,
 };
 use objects::{Cid, Codec};
@@ -43,7 +43,7 @@ impl Walk {
             return Ok(None);
         }
         let mut cursor = std::mem::take(&mut self.cursor);
-        let advance = move |shared: &Shared| Ok((cursor.advance(shared)?, cursor));
+        let advance = move |shared: &StoreState| Ok((cursor.advance(shared)?, cursor));
         let (page, cursor) = self.store.on_reader(advance).await?;
         self.cursor = cursor;
         Ok(Some(page))
@@ -51,7 +51,7 @@ impl Walk {
 }
 
 impl Cursor {
-    fn advance(&mut self, shared: &Shared) -> Result<Vec<BlockState>, BlobError> {
+    fn advance(&mut self, shared: &StoreState) -> Result<Vec<BlockState>, BlobError> {
         let mut page = Vec::new();
         while page.len() < PAGE_BLOCKS
             && let Some(cid) = self.pending.pop()

@@ -1,7 +1,7 @@
 //! Marks all blobs that pins and roots reach.
 
 use super::{
-    super::{index::IndexError, pin::PinMode, reader, shared::Shared},
+    super::{index::IndexError, pin::PinMode, reader, shared::StoreState},
     GcReport,
     links::links,
     live::LiveSet,
@@ -15,7 +15,7 @@ const MAX_WARNINGS: u64 = 10;
 
 /// Marks the live blobs of one collection.
 pub(super) struct Marker<'a> {
-    shared: &'a Shared,
+    shared: &'a StoreState,
     pub(super) live: LiveSet,
     /// Nodes that were marked, but whose links were not followed yet.
     pending: Vec<Cid>,
@@ -25,7 +25,7 @@ pub(super) struct Marker<'a> {
 
 impl<'a> Marker<'a> {
     pub(super) fn new(
-        shared: &'a Shared,
+        shared: &'a StoreState,
         live: LiveSet,
         logs_missing: bool,
         must_stop: &'a dyn Fn() -> bool,

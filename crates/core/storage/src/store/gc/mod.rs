@@ -17,7 +17,7 @@ use super::{
     pack::{Location, Tail},
     pin::PinMode,
     record::Position,
-    shared::Shared,
+    shared::StoreState,
     writer::{Job, MaintenanceJob, SweepResult, WriterClient},
 };
 use crate::Error;
@@ -84,7 +84,7 @@ pub struct GcReport {
 
 /// Collects garbage without compaction. With a `horizon` it frees only transient blobs before that.
 pub(super) fn collect(
-    shared: &Shared,
+    shared: &StoreState,
     writer: &WriterClient,
     roots: &[Cid],
     options: &GcOptions,
@@ -109,7 +109,7 @@ pub(super) fn collect(
 }
 
 struct Collection<'a> {
-    shared: &'a Shared,
+    shared: &'a StoreState,
     writer: &'a WriterClient,
     mark: Marker<'a>,
     must_stop: &'a dyn Fn() -> bool,
@@ -134,7 +134,7 @@ enum Fate {
 
 impl<'a> Collection<'a> {
     fn new(
-        shared: &'a Shared,
+        shared: &'a StoreState,
         writer: &'a WriterClient,
         options: &GcOptions,
         tail: Tail,

@@ -13,7 +13,7 @@ use super::{
     pack::Tail,
     record::{IndexUpdate, Position},
     recover,
-    shared::Shared,
+    shared::StoreState,
 };
 use batch::Batch;
 use maintenance::ConcurrentChanges;
@@ -35,7 +35,7 @@ const TOUCH_MS: u64 = 10 * 60_000;
 const MAX_TOUCHED: usize = 16_384;
 
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    shared: Arc<StoreState>,
     tail: Tail,
     /// Size of all blobs, for the quota.
     used_bytes: u64,
@@ -54,7 +54,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(shared: Arc<Shared>, tail: Tail) -> Self {
+    pub(super) fn new(shared: Arc<StoreState>, tail: Tail) -> Self {
         Self {
             shared,
             tail,

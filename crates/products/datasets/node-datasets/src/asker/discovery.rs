@@ -6,7 +6,7 @@ use crate::{
     dataset::not_offered,
     members::{self, find_nodes},
     registry::MAX_DATASETS,
-    wire::{Failure, PROMPT_TIMEOUT},
+    wire::{PROMPT_TIMEOUT, QueryError},
 };
 use api::{
     ApiError,
@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const CONCURRENT_DIALS: usize = 128;
 
-type Answers = BTreeMap<PublicKey, Result<Vec<Offer>, Failure>>;
+type Answers = BTreeMap<PublicKey, Result<Vec<Offer>, QueryError>>;
 
 impl Datasets {
     pub(crate) async fn list_offers(&self) -> DatasetOffers {
@@ -108,14 +108,14 @@ impl Datasets {
         stream::iter(nodes).map(ask).buffer_unordered(CONCURRENT_DIALS).collect().await
     }
 
-    async fn offers_of(&self, node: PublicKey, is_needed: bool) -> Result<Vec<Offer>, Failure> {
+    async fn offers_of(&self, node: PublicKey, is_needed: bool) -> Result<Vec<Offer>, QueryError> {
         if node != self.context.me() && self.context.home.is_local(&node) {
             return Ok(Vec::new());
         }
         // A temporary node cannot be its owner's site.
         self.owner_of(node)?;
         if !is_needed && !self.is_online(node).await {
-            return Err(Failure::offline());
+            return Err(QueryError::offline());
         }
         let mut offers: Vec<Offer> =
             self.open(node, &Request::Offers).await?.reply(PROMPT_TIMEOUT).await?;

@@ -5,7 +5,7 @@ use crate::{
     Datasets,
     serve::PLAN_LIFETIME_MS,
     session::{Message, Session, contents},
-    wire::{COMPUTE_TIMEOUT, Failure, Link, PROMPT_TIMEOUT, STEP_TIMEOUT, TEXT_CHARS},
+    wire::{COMPUTE_TIMEOUT, Link, PROMPT_TIMEOUT, QueryError, STEP_TIMEOUT, TEXT_CHARS},
 };
 use api::{
     ApiError, Code,
@@ -102,7 +102,7 @@ impl Datasets {
         site: PublicKey,
         request: &Request,
         model: Option<&Bytes>,
-    ) -> Result<(Link, Decimal), Failure> {
+    ) -> Result<(Link, Decimal), QueryError> {
         let mut link = self.open(site, request).await?;
         if let Some(model) = model {
             link.reply::<()>(PROMPT_TIMEOUT).await?;
@@ -145,7 +145,7 @@ impl Datasets {
         node: PublicKey,
         request: &Request,
         session: &Session,
-    ) -> Result<(Link, Message), (PublicKey, Failure)> {
+    ) -> Result<(Link, Message), (PublicKey, QueryError)> {
         let opening = async {
             let mut link = self.open(node, request).await?;
             let opening = link.reply(PROMPT_TIMEOUT).await?;
@@ -204,7 +204,7 @@ impl Prepared {
             selection.leave_out(
                 site,
                 reported
-                    .map_or_else(|| Failure::Refused(format!("it {why}")), |(_, it)| it.clone()),
+                    .map_or_else(|| QueryError::Refused(format!("it {why}")), |(_, it)| it.clone()),
             );
         }
         Ok(Outcome {
@@ -265,7 +265,7 @@ impl Aggregators {
         try_join_all(calls).await
     }
 
-    async fn public_shares(&mut self) -> Result<Vec<Option<Message>>, Failure> {
+    async fn public_shares(&mut self) -> Result<Vec<Option<Message>>, QueryError> {
         let shares: Vec<Option<Message>> = self.links[0].reply(STEP_TIMEOUT).await?;
         for (share, site) in shares.iter().zip(&self.session.plan.sites) {
             share.iter().try_for_each(|share| self.session.check(share, Step::Share, *site))?;
@@ -274,7 +274,7 @@ impl Aggregators {
     }
 }
 
-fn blame(session: &Session, aggregator: &PublicKey, failure: &Failure) -> String {
+fn blame(session: &Session, aggregator: &PublicKey, failure: &QueryError) -> String {
     format!("the aggregator {} released no total: {failure}", session.name(aggregator))
 }
 
@@ -282,7 +282,7 @@ async fn call<T: DeserializeOwned>(
     link: &mut Link,
     message: &(impl Serialize + Sync),
     wait: Duration,
-) -> Result<T, Failure> {
+) -> Result<T, QueryError> {
     link.send(message).await?;
     link.reply(wait).await
 }

@@ -1,7 +1,7 @@
 //! The sites and aggregators of one question while nodes drop out, and what the asker can do if too
 //! few remain.
 
-use crate::{members, wire::Failure};
+use crate::{members, wire::QueryError};
 use api::{
     ApiError, Code,
     datasets::{LeftOutSite, Participants},
@@ -20,8 +20,8 @@ use std::{
 pub(super) struct Selection {
     pub(super) sites: Vec<PublicKey>,
     pub(super) notes: Vec<String>,
-    pub(super) failed_aggregators: BTreeMap<PublicKey, Failure>,
-    left_out: Vec<(PublicKey, Failure)>,
+    pub(super) failed_aggregators: BTreeMap<PublicKey, QueryError>,
+    left_out: Vec<(PublicKey, QueryError)>,
     /// For each aggregator that the asker named, the nodes that can be it.
     named_aggregators: Vec<BTreeSet<PublicKey>>,
     is_partial: bool,
@@ -48,7 +48,7 @@ impl Selection {
         }
     }
 
-    pub(super) fn leave_out(&mut self, site: PublicKey, failure: Failure) {
+    pub(super) fn leave_out(&mut self, site: PublicKey, failure: QueryError) {
         self.sites.retain(|other| *other != site);
         self.left_out.push((site, failure));
     }
@@ -58,7 +58,7 @@ impl Selection {
         for node in self.sites.iter().chain(self.named_aggregators.iter().flatten()) {
             if is_excluded(*node) {
                 let cause = "you have quarantined or banned it; see: polity trust list";
-                self.failed_aggregators.insert(*node, Failure::refused(cause));
+                self.failed_aggregators.insert(*node, QueryError::refused(cause));
             }
         }
     }
@@ -168,7 +168,7 @@ impl Selection {
     }
 
     /// One line for each cause, with the nodes that gave it.
-    pub(super) fn error(&self, headline: &str, failures: &[(PublicKey, Failure)]) -> ApiError {
+    pub(super) fn error(&self, headline: &str, failures: &[(PublicKey, QueryError)]) -> ApiError {
         let mut by_cause = BTreeMap::<_, Vec<_>>::new();
         for (node, failure) in failures {
             by_cause.entry(failure.to_string()).or_default().push(self.name(node));
@@ -177,7 +177,7 @@ impl Selection {
             .iter()
             .map(|(cause, names)| format!("{}: {cause}", names.join(", ")))
             .collect();
-        let is_lost = failures.iter().all(|(_, failure)| matches!(failure, Failure::Lost(_)));
+        let is_lost = failures.iter().all(|(_, failure)| matches!(failure, QueryError::Lost(_)));
         let code = if is_lost { Code::Unavailable } else { Code::Refused };
         ApiError::new(code, format!("{headline}\n  {}", lines.join("\n  ")))
     }

@@ -26,7 +26,7 @@ pub struct Model {
 
 /// The figures that the asker learns in a round, besides the model.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Progress {
+pub struct RoundFigures {
     pub rows: u64,
     pub clipped_sites: u64,
     /// The weighted mean, if every site reported a finite loss.
@@ -104,7 +104,7 @@ impl Model {
     ///
     /// # Errors
     /// If honest sites cannot have produced the total. The model is then unchanged.
-    pub fn apply(&mut self, total: &Total) -> Result<Progress, Error> {
+    pub fn apply(&mut self, total: &Total) -> Result<RoundFigures, Error> {
         let values = total.values(self.counters())?;
         let (header, update) = values.split_at(HEADER);
         let (rows, clipped, with_loss, sites) =
@@ -120,7 +120,7 @@ impl Model {
             *parameter += update / (rows * STEPS) * self.clip;
         }
         let loss = (with_loss == sites).then(|| from_wide(&header[3..]) / rows);
-        Ok(Progress { rows: rows as u64, clipped_sites: clipped as u64, loss })
+        Ok(RoundFigures { rows: rows as u64, clipped_sites: clipped as u64, loss })
     }
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn import(
     check_tokenizer(&tokenizer, model.vocabulary).map_err(|cause| Error::damaged(path, cause))?;
     let tokenizer = tokenizer.to_string();
 
-    let plan = shards::Plan::new(path, &model, tensors, settings.precision)?;
+    let plan = shards::ShardPlan::new(path, &model, tensors, settings.precision)?;
     plan.check_size(tokenizer.len() as u64)?;
     model.weights = plan.write(out_dir, on_progress)?;
     let tokenizer_path = out_dir.join(TOKENIZER_FILE);

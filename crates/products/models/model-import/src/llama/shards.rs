@@ -16,7 +16,7 @@ const SHARD_BYTES: u64 = 256 << 20;
 /// Every tensor begins at a cache line.
 const ALIGNMENT: u64 = 64;
 
-pub(super) struct Plan {
+pub(super) struct ShardPlan {
     /// The precision of most weights in the layers.
     pub(super) precision: Precision,
     head_width: usize,
@@ -32,7 +32,7 @@ struct Entry {
     precision: Precision,
 }
 
-impl Plan {
+impl ShardPlan {
     pub(super) fn new(
         path: &Path,
         model: &Llama,

@@ -160,7 +160,7 @@ fn files_in<'a>(items: &'a [Item], path: &'a [u8]) -> impl Iterator<Item = &'a I
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Plan, create::walk};
+    use crate::{SnapshotPlan, create::walk};
     use client::DataDir;
 
     #[test]
@@ -173,7 +173,7 @@ mod tests {
             fs::write(file, "").unwrap();
         }
         let (named, data) = (["home", "disk"].map(path), DataDir::at(path("data")));
-        let (top, mut scan) = walk::list(&Plan::default(), &named, &data).unwrap();
+        let (top, mut scan) = walk::list(&SnapshotPlan::default(), &named, &data).unwrap();
         fs::remove_dir_all(path("home/cache")).unwrap();
         // An unmounted disk leaves another directory in its place.
         fs::rename(path("disk"), path("away")).unwrap();

@@ -1,6 +1,6 @@
 //! Runs the shell commands of a snapshot: those that pause a program, and the one that prints a dump.
 
-use super::Plan;
+use super::SnapshotPlan;
 use client::{Exit, Failure, text};
 use concurrency::{lock, try_blocking};
 use std::{
@@ -24,7 +24,7 @@ pub(super) struct Pause {
 }
 
 impl Pause {
-    pub(super) async fn begin(plan: &Plan) -> Result<Self, Failure> {
+    pub(super) async fn begin(plan: &SnapshotPlan) -> Result<Self, Failure> {
         // Without pipefail, so that nothing keeps the second command from resuming the program.
         let after = plan.after.as_ref().map(|line| hook(shell(plan, "sh", &[], line)));
         let mut pause = Self { before: None, after };
@@ -64,7 +64,7 @@ pub(crate) fn may_have_pipe(line: &str) -> bool {
 }
 
 /// A shell in which a pipeline fails if any of its programs does.
-pub(super) fn strict_shell(plan: &Plan, line: &str) -> Result<Command, Failure> {
+pub(super) fn strict_shell(plan: &SnapshotPlan, line: &str) -> Result<Command, Failure> {
     if !may_have_pipe(line) {
         return Ok(shell(plan, "sh", &[], line));
     }
@@ -79,7 +79,7 @@ pub(super) fn strict_shell(plan: &Plan, line: &str) -> Result<Command, Failure> 
     Ok(shell(plan, program, options, line))
 }
 
-fn shell(plan: &Plan, program: &str, options: &[&str], line: &str) -> Command {
+fn shell(plan: &SnapshotPlan, program: &str, options: &[&str], line: &str) -> Command {
     let mut command = Command::new(program);
     command.args(options).arg("-c").arg(line).stdin(Stdio::null());
     if let Some(directory) = &plan.directory {

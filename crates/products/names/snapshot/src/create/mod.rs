@@ -12,7 +12,7 @@ pub(crate) mod state;
 mod walk;
 
 use crate::{
-    Encryption, Machine, Node, Problem, Progress, Summary,
+    Encryption, Machine, Node, Problem, ProgressCallback, Summary,
     blocks::{BlockReader, read_root},
     codec::ChunkCodec,
     entry::{protected_objects, time_of},
@@ -54,7 +54,7 @@ const VERSION_ATTEMPTS: u64 = 60;
 /// What to save, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Plan {
+pub struct SnapshotPlan {
     pub name: String,
     pub source: Source,
     pub exclude: Vec<String>,
@@ -119,7 +119,7 @@ struct Stored {
     scan: reader::Scan,
 }
 
-impl Plan {
+impl SnapshotPlan {
     /// Checks what can be checked without reading the data.
     ///
     /// # Errors
@@ -152,8 +152,8 @@ impl Plan {
 pub async fn create(
     node: &Node,
     data: &DataDir,
-    plan: &Plan,
-    progress: Progress,
+    plan: &SnapshotPlan,
+    progress: ProgressCallback,
 ) -> Result<Created, Failure> {
     plan.check()?;
     let last = last_entry(node, &plan.name).await?;
@@ -218,10 +218,10 @@ pub async fn spread(node: &Node, cid: Cid, durability: Durability) -> Result<(),
 /// Reads the source, and gives the node the blocks that it lacks.
 async fn store(
     node: &Node,
-    plan: &Plan,
+    plan: &SnapshotPlan,
     data: &DataDir,
     series: Series,
-    progress: Progress,
+    progress: ProgressCallback,
 ) -> Result<(Stored, send::SendStats), Failure> {
     let plan = plan.clone();
     let data = data.clone();
@@ -267,7 +267,7 @@ fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
 async fn prepare(
     node: &Node,
     data: &DataDir,
-    plan: &Plan,
+    plan: &SnapshotPlan,
     series: Digest,
     predecessor: &Predecessor,
 ) -> Result<(Series, Vec<Problem>), Failure> {
@@ -331,7 +331,7 @@ async fn protect(
 
 async fn give_name(
     node: &Node,
-    plan: &Plan,
+    plan: &SnapshotPlan,
     cid: Cid,
     summary: &Summary,
     first: Time,

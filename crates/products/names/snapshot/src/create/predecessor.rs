@@ -1,6 +1,6 @@
 //! Finds the snapshot that a new one continues.
 
-use super::{Plan, disks::Guard};
+use super::{SnapshotPlan, disks::Guard};
 use crate::{Machine, Node, Summary, history};
 use api::EntryInfo;
 use client::Failure;
@@ -17,7 +17,7 @@ impl Predecessor {
     /// `last` is the last snapshot of the name.
     pub(super) async fn find(
         node: &Node,
-        plan: &Plan,
+        plan: &SnapshotPlan,
         machine: &Machine,
         source_id: &str,
         last: Option<&EntryInfo>,

@@ -2,7 +2,7 @@
 //! files, and seal all pieces.
 
 use super::{
-    Plan, Source,
+    SnapshotPlan, Source,
     cutter::{Cutter, FILE_PIECES, SMALL_FILE_BYTES},
     disks::{self, Anchor, Guard},
     file::{OpenFile, PENDING, ReadFile, read_small},
@@ -12,7 +12,7 @@ use super::{
     walk,
 };
 use crate::{
-    Problem, Progress,
+    Problem, ProgressCallback,
     codec::Sealer,
     format::{Extent, FileContent, Item, ItemKind, Meta},
     worker_count,
@@ -80,12 +80,12 @@ struct Feeder<'a> {
 }
 
 pub(super) fn read(
-    plan: &Plan,
+    plan: &SnapshotPlan,
     data: &DataDir,
     parent: &Parent,
     guard: Guard,
     packer: &Packer<'_>,
-    progress: &Progress,
+    progress: &ProgressCallback,
 ) -> Result<Scan, Failure> {
     let Source::Paths(paths) = &plan.source else {
         let mut scan = Scan::default();
@@ -301,7 +301,7 @@ impl Feeder<'_> {
 }
 
 /// Reads stdin or the output of a command, as a file with the last part of the snapshot's name.
-fn read_stream(plan: &Plan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
+fn read_stream(plan: &SnapshotPlan, feeder: &Feeder<'_>) -> Result<Item, Failure> {
     let mut content = FileContent::default();
     let read = match &plan.source {
         Source::Command(line) => {

@@ -1,7 +1,7 @@
 //! Lists the items below some paths, with their metadata and without their content.
 
 use super::{
-    Plan,
+    SnapshotPlan,
     disks::{self, Anchor},
     reader::Scan,
 };
@@ -55,7 +55,7 @@ struct Walk<'a> {
 
 /// Returns the directory to which the paths of the items are relative.
 pub(super) fn list(
-    plan: &Plan,
+    plan: &SnapshotPlan,
     paths: &[PathBuf],
     data: &DataDir,
 ) -> Result<(PathBuf, Scan), Failure> {

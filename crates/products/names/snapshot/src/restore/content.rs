@@ -6,7 +6,7 @@ use super::{
     target::{Target, remove_if_present},
 };
 use crate::{
-    Problem, Progress, Snapshot,
+    Problem, ProgressCallback, Snapshot,
     format::{Extent, FileContent, Item, malformed},
     snapshot::{Location, lost},
     worker_count,
@@ -210,7 +210,11 @@ impl<'a> Transfer<'a> {
             .next("free some space and try again, or choose files with --only"))
     }
 
-    pub(super) fn run(self, progress: &Progress, report: &mut Restored) -> Result<(), Failure> {
+    pub(super) fn run(
+        self,
+        progress: &ProgressCallback,
+        report: &mut Restored,
+    ) -> Result<(), Failure> {
         let threads = self.thread_count()?;
         self.snapshot.prefetch(self.segments.iter().copied())?;
         for file in self.files.iter().filter(|file| file.missing.load(Ordering::Relaxed) == 0) {
@@ -244,7 +248,7 @@ impl<'a> Transfer<'a> {
         Ok(())
     }
 
-    fn work(&self, next: &AtomicUsize, progress: &Progress) -> Result<(), Failure> {
+    fn work(&self, next: &AtomicUsize, progress: &ProgressCallback) -> Result<(), Failure> {
         while let Some(rest @ [_, ..]) =
             self.chunks.get(next.fetch_add(CHUNKS_AT_ONCE, Ordering::Relaxed)..)
         {

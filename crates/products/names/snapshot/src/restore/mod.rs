@@ -8,7 +8,7 @@ mod metadata;
 mod target;
 
 use crate::{
-    Problem, Progress, Snapshot,
+    Problem, ProgressCallback, Snapshot,
     format::{Extent, Item},
     patterns::Patterns,
 };
@@ -59,7 +59,7 @@ pub struct Restored {
 pub async fn restore(
     mut snapshot: Snapshot,
     mut options: RestoreOptions,
-    progress: Progress,
+    progress: ProgressCallback,
 ) -> Result<Restored, Failure> {
     try_blocking(move || {
         let only = Patterns::new(&options.only)?;
@@ -125,7 +125,7 @@ struct Restorer<'a> {
 }
 
 impl<'a> Restorer<'a> {
-    fn restore(&mut self, items: &[&'a Item], progress: &Progress) -> Result<(), Failure> {
+    fn restore(&mut self, items: &[&'a Item], progress: &ProgressCallback) -> Result<(), Failure> {
         let top = self.target.make_top(items.first().is_some_and(|item| item.path.is_empty()))?;
         self.directories.insert(b"", top);
         let mut transfer = Transfer::new(self.snapshot, self.target);

@@ -1,7 +1,7 @@
 //! Asks nodes for fresh quotes, compares them with the pinned values, and records failures.
 
 use super::{
-    Enrolment, FAILED, Failure, MeasuredBoot, failures,
+    Enrolment, FAILED, FailedBootCheck, MeasuredBoot, failures,
     wire::{self, ANSWER_BYTES, Answer, BOOT, Request},
 };
 use crate::own_records;
@@ -99,7 +99,7 @@ impl MeasuredBoot {
             (BootState::Changed | BootState::Failed, false) => {
                 let reason = info.reason.clone().unwrap_or_default();
                 tracing::warn!(node = %info.node.short(), reason, "a node failed its boot check");
-                let failure = Failure { time: self.context.home.clock.now(), reason };
+                let failure = FailedBootCheck { time: self.context.home.clock.now(), reason };
                 own_records::write(&self.catalog, &name, &failure).await
             }
             (BootState::Verified | BootState::Unpinned, true) => {

@@ -52,14 +52,14 @@ struct Enrolment {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct FailedBootCheck {
     /// When the node began to fail.
     pub time: Time,
     pub reason: String,
 }
 
 /// The nodes whose last check by any machine of this owner failed.
-pub fn failures(catalog: &CatalogReplica) -> BTreeMap<PublicKey, Failure> {
+pub fn failures(catalog: &CatalogReplica) -> BTreeMap<PublicKey, FailedBootCheck> {
     by_node(own_records::read(catalog, FAILED))
 }
 

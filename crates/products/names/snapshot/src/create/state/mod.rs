@@ -7,7 +7,7 @@ mod changes;
 mod cleaning;
 mod stamps;
 
-use super::{Plan, cutter::Sizes, packer::Packer, parent::Parent, reader::Scan, walk};
+use super::{SnapshotPlan, cutter::Sizes, packer::Packer, parent::Parent, reader::Scan, walk};
 use crate::{
     Node, Snapshot,
     blocks::{BlockReader, read_root},
@@ -175,7 +175,7 @@ impl Run<'_> {
     }
 
     fn list(&self) -> Result<Scan, Failure> {
-        Ok(walk::list(&Plan::default(), &[self.top.into()], self.data)?.1)
+        Ok(walk::list(&SnapshotPlan::default(), &[self.top.into()], self.data)?.1)
     }
 
     /// The files that must be read, each under its first name.

@@ -2,7 +2,7 @@
 //!
 //! Their names are random, and `sediments` looks like one of them. So such a file is delayed, not skipped.
 
-use super::{entry::Entry, name::origins, progress::Progress, selection::Selection};
+use super::{entry::Entry, name::origins, progress::ReadProgress, selection::Selection};
 use std::{
     collections::{HashMap, HashSet},
     fs,
@@ -30,7 +30,7 @@ impl Drafts {
         &mut self,
         paths: &mut Vec<PathBuf>,
         selection: &Selection,
-        progress: &Progress,
+        progress: &ReadProgress,
         now: Instant,
     ) {
         let before = std::mem::take(&mut self.first_seen);

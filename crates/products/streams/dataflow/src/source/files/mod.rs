@@ -29,7 +29,7 @@ use super::{Chunk, Source};
 use crate::{Error, Part, local::Blocking};
 use concurrency::try_blocking;
 pub use progress::Loss;
-use progress::Progress;
+use progress::ReadProgress;
 use protocol::{flow::Format, port::Answer};
 use reader::{Reader, Reading};
 pub(super) use selection::Selection;
@@ -67,7 +67,7 @@ impl FileSource {
         let changes = changes.transpose().map_err(cannot_wait)?;
         let (directory, position) = (part.directory.clone(), position.map(str::to_string));
         let reader = try_blocking(move || {
-            let progress = Progress::open(directory, position.as_deref())?;
+            let progress = ReadProgress::open(directory, position.as_deref())?;
             Reader::open(Tracker::new(selection, follow, progress), format, watcher, Instant::now())
         });
         Ok(Self { reader: Blocking::new(reader.await??), changes })

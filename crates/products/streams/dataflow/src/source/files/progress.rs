@@ -135,7 +135,7 @@ struct Position {
     loss: Option<Loss>,
 }
 
-pub(super) struct Progress {
+pub(super) struct ReadProgress {
     directory: PathBuf,
     _lock: File,
     cursors: HashMap<FileId, Cursor>,
@@ -152,7 +152,7 @@ pub(super) struct Progress {
     losses: Vec<DeadLine>,
 }
 
-impl Progress {
+impl ReadProgress {
     pub(super) fn open(directory: PathBuf, position: Option<&str>) -> Result<Self, Error> {
         let position: Position = decode_position(position)?;
         let mut progress = Self {

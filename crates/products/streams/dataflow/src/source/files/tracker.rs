@@ -7,7 +7,7 @@ use super::{
     family::{Family, Missing, Outcome},
     name::{Age, origins},
     open_files::OpenFiles,
-    progress::{Cursor, FileId, Progress},
+    progress::{Cursor, FileId, ReadProgress},
     selection::Selection,
     survey::{Survey, is_unmounted},
 };
@@ -28,7 +28,7 @@ pub(super) const FORGET_AFTER: Duration = Duration::from_secs(60);
 pub(super) struct Tracker {
     pub(super) selection: Selection,
     pub(super) follow: bool,
-    pub(super) progress: Progress,
+    pub(super) progress: ReadProgress,
     pub(super) open: OpenFiles,
     pub(super) survey: Survey,
     pub(super) missing: HashMap<FileId, Missing>,
@@ -51,7 +51,7 @@ pub(super) enum Reaction {
 }
 
 impl Tracker {
-    pub(super) fn new(selection: Selection, follow: bool, mut progress: Progress) -> Self {
+    pub(super) fn new(selection: Selection, follow: bool, mut progress: ReadProgress) -> Self {
         let older = progress.cursors().iter().filter(|(_, cursor)| cursor.device.is_none());
         let older: Vec<_> = older.map(|(id, it)| (*id, upgrade(it.clone(), &selection))).collect();
         for (id, cursor) in older {

@@ -3,7 +3,7 @@
 mod cases;
 mod histories;
 
-use super::{Progress, Reader, Reading, Selection, Tracker, Watcher};
+use super::{ReadProgress, Reader, Reading, Selection, Tracker, Watcher};
 use flate2::{Compression, write::GzEncoder};
 use protocol::flow::Format;
 use std::{
@@ -101,7 +101,8 @@ impl Rig {
         let reader = self.reader.get_or_insert_with(|| {
             let root = self.directory.path();
             let selection = Selection::new(root.join(self.from).to_str().unwrap()).unwrap();
-            let progress = Progress::open(root.join(".part"), self.position.as_deref()).unwrap();
+            let progress =
+                ReadProgress::open(root.join(".part"), self.position.as_deref()).unwrap();
             let tracker = Tracker::new(selection, true, progress);
             Reader::open(tracker, Format::Lines, Watcher::new(), self.now).unwrap()
         });
