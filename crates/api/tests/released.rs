@@ -1,130 +1,300 @@
-//! A program that was written against the first release still compiles and works: every name that
+//! A program that was written against an earlier release still compiles and works: every name that
 //! the value crates offered exists, and earlier names of methods do what the new ones do.
 
 #![allow(deprecated, unused_imports, clippy::unwrap_used)]
 
-// All names that the crates had.
+// All public paths of 0.2.1, which include those of the earlier releases. `as _` marks a name that
+// occurs twice. `crates/node/tests/released/rust_paths.rs` has those of `client` and `node`.
 mod identity_names {
     use identity::{
-        AtOnce, Batch, Digest, Error, Hasher, NetworkId, Notary, PublicKey, SecretKey, Sign,
-        Signature, Signed, Verified, signing_bytes,
+        AtOnce, Batch, Digest, Error, Hasher, Immediate, NetworkId, Notary, PublicKey, SecretKey,
+        Sign, Signature, SignatureVerifier, Signed, Verified,
+        canonical::{decode, encode, parse},
+        signing_bytes,
+        vrf::{Output, PROOF_BYTES, prove, verify},
     };
-    mod canonical {
-        use identity::canonical::{decode, encode, parse};
-    }
-    mod vrf {
-        use identity::vrf::{Output, PROOF_BYTES, prove, verify};
-    }
 }
 
 mod objects_names {
     use objects::{
-        Block, CHUNK_BYTES, CaseClashes, Checked, Cid, Codec, DIRECTORY_BYTES, DagLimits,
-        DagWalker, DirectoryBuilder, DirectoryRoot, DirectoryWalker, Entry, Error, FileBuilder,
-        FileLink, FileNode, FileRoot, FileWalker, Hash, MAX_DEPTH, MAX_FILE_LINKS, MAX_SEGMENTS,
-        NAME_BYTES, NODE_BYTES, NODE_LINKS, Node, Resolved, Resolver, Shard, Slot, directory, file,
-        links, safe_name, symlink,
+        Attributes, Block, CHUNK_BYTES, CaseClashes, Checked, Cid, Codec, DIRECTORY_BYTES,
+        DagLimits, DagWalker, DirectoryBuilder, DirectoryRoot, DirectoryWalker, Entry, Error,
+        FileBuilder, FileLink, FileNode, FileRoot, FileWalker, Hash, LeftOut, LinkCid, MAX_DEPTH,
+        MAX_FILE_LINKS, MAX_SEGMENTS, NAME_BYTES, NODE_BYTES, NODE_LINKS, Node, Resolved, Resolver,
+        Shard, Slot, UnixTime, all_links, attributes,
+        car::{Part, Reader, header, header_of_links, section, section_head, section_head_of_link},
+        directory, file, file_name, file_with_attributes, links, resolve_relative, safe_name,
+        symlink, symlink_with_attributes,
     };
-    mod car {
-        use objects::car::{Part, Reader, header, section, section_head};
-    }
 }
 
 mod protocol_names {
     use protocol::{
-        About, Accusation, Accused, Admission, Agreed, AgreementError, Agreements, Attempt, Audit,
-        Axis, Batched, Block, Body, Case, Cause, Certificate, CertificateError, ChainReply,
-        ChainRequest, Claim, Claimed, Class, CommitBatch, CommitQuote, Commitment, Commits,
-        Consent, Contradiction, Decided, Dispute, Distinct, Durability, End, Error, Evidence,
-        EvidenceError, EvidenceReport, Finality, Finding, Founder, Genesis, Groups, Header, Height,
-        Input, Introduction, Invitation, InvitationKind, Job, JobEvent, JobId, Limits, Machine,
-        Manifest, Member, NamedBlock, NamedTx, Needs, NoResult, NodeRecord, Outcome, OutcomeDigest,
-        Output, OwnerRecord, Params, Part, Placement, Priority, Profile, Proof, Proposal, Quote,
-        Range, Receipt, ReceiptError, Report, Reveal, RevealBatch, RevealQuote, Reveals, Right,
-        Roster, Ruled, Ruling, Salt, Sanction, Seal, Seconding, Settled, SettledTask, Speed, Step,
-        TaskIndex, TaskKey, TaskSpec, TaskTable, Terms, Time, ToHome, ToWorker, Trap, Tx,
-        Unsettled, Verdicts, Verification, Vote, VoteKind, VotePair, Voucher, Warning, case_at,
-        case_name, check_labels, combinations, commitment_of, dispute_name, is_param_name,
-        is_printable, printable, set_digest,
-    };
-    mod beacon {
-        use protocol::beacon::{check, contribute, of_genesis};
-    }
-    mod draw {
-        use protocol::draw::{
+        ACCUSED_JOB_RULES, ADOPTION_BLOCKS, About, Accusation, Accused, AccusedJob, Addition,
+        Admission, AdmittedNode, Agreed, AgreedTask, AgreementError, Agreements, Attempt, Audit,
+        AuditCount, Axis, Batched, Block, Body, Budgets, CHECKPOINT_BLOCKS, Case, Cause,
+        Certificate, CertificateError, ChainReply, ChainRequest, CheckpointHead, CheckpointRequest,
+        Claim, Claimed, Class, CommitBatch, CommitQuote, Commitment, Commits, Common, Consent,
+        Contradiction, Cover, Decided, Dispute, Distinct, Durability, End, Endorsement, Error,
+        Evidence, EvidenceError, EvidenceReport, ExpulsionVote, Factors, Finality, Finding,
+        Founder, Genesis, Groups, HAND_OVER_BLOCKS, HandOver, HashedBlock, HashedTx, Header,
+        Height, HomeSignature, Ineligible, Input, Introduction, Invitation, InvitationKind, Job,
+        JobEvent, JobId, JobTables, JobTimes, KERNEL_MODULE, KERNEL_RULES, KeyChange, KeyPurpose,
+        Kind, Limits, Machine, Manifest, Member, MembershipProof, NamedBlock, NamedTx, Needs,
+        NeighbourRule, NewKey, NoResult, NodeLoad, NodeRecord, NodeRequirements, NotAgreed,
+        Outcome, OutcomeDigest, Output, OwnerRecord, PROOF_RULES, Params, Part, PeerInfo,
+        PeerReport, PeerStatus, Placement, PoolSize, Priority, PrivateTerms, Profile,
+        ProgressReply, ProgressRequest, Proof, Proposal, ProvenCommitment, ProvenLeaf,
+        ProvenReveal, ProvenValidators, Quota, QuotaInfo, Quote, ROTATION_RULES, RULES, Range,
+        Receipt, ReceiptError, Recovery, RecoveryReport, Removal, ReplicaDetail, ReplicaProgress,
+        ReplicaState, Report, Reveal, RevealBatch, RevealQuote, Reveals, Right, Roster, Ruled,
+        RulesAdoption, RulesVote, Ruling, Salt, Sanction, Scheduling, Seal, Seconding, Settled,
+        SettledTask, Speed, StatementIds, Step, StoreStats, TEMPORARY_LABEL, TEMPORARY_RULES,
+        TaskIndex, TaskKey, TaskSource, TaskSpec, TaskTable, Terms, Time, ToHome, ToWorker, Totals,
+        Trap, Tx, TxPool, TxTicket, UnrecordedPart, Unsettled, ValidatorChange, ValidatorsVote,
+        Verdicts, Verification, Vote, VoteKind, VotePair, Voucher, Warning, Withdrawal,
+        accounts::{
+            ACCOUNT_RULES, Account, Amount, Bill, CountedLines, Credit, Entry, Item, Line, LineKey,
+            MAX_BILL_TASKS, MAX_REFERENCE_CHARS, OwnerOf, Period, Posting, RecordedWork, Replica,
+            Settlement, Statement, StatementHead, StatementWriter, Subject, Sum, Turnover,
+        },
+        beacon::{check, contribute, of_genesis},
+        case_at, case_name,
+        catalog::{
+            Attestation, AttestationType, CATALOG_RULES, CLOCK_DRIFT_MS, DELETION_KEPT_MS,
+            Entry as _, EntryType, Name, Record, RecordNumber, Version, VersionChoice, is_below,
+            sync::{
+                Branch, ForwardedWrite, MESSAGE_BYTES, Prefix, RECORDS_BYTES, REQUEST_ITEMS,
+                SyncReply, SyncRequest, VectorClock,
+            },
+        },
+        check_labels, combinations, commitment_of,
+        datasets::{
+            AGGREGATORS, MAX_SITES, MIN_SITES, Plan, Question, check_name,
+            message::{Delivery, Offer, Proceed, Reply, Request, Shared, Spending},
+            question::{
+                Axis as _, Bins, BoundedColumn, Categories, Decimal, MAX_CELLS, Query, RowFilter,
+                Statistic,
+            },
+            receipt::{Contribution, QuestionReceipt, Signers, Step as _},
+            training::{
+                Learner, MAX_MODEL_BYTES, MAX_PARAMETERS, MAX_ROUND_COUNTER, MAX_ROUND_COUNTERS,
+                MAX_SCRIPT_MS, Round,
+            },
+        },
+        dispute_id, dispute_name,
+        draw::{
             Candidate, Skip, SkipReason, auditors, candidates, first_candidates, is_audited,
-            is_fair, is_fair_beside, walk, walk_beside,
-        };
-    }
-    mod durability {
-        use protocol::durability::{
-            CODE, Candidate, DATA_MAX, Durability, Group, Groups, KeepReply, KeepRequest,
-            KeptObject, Manifest, NotKept, Placement, Sha3, Shard, TOTAL_MAX, Tolerance,
-            UNIT_BYTES, answer_to, fill_slots, slot_of,
-        };
-    }
-    mod limits {
-        use protocol::limits::{
-            ABOUT_BYTES, AFTER, ARGS, ARGS_BYTES, BATCH_LEAVES, BLOB_BYTES, BLOCK_BYTES,
-            EVIDENCE_BYTES, FOUND, GENESIS_BYTES, GROUPS_BYTES, INPUTS, KEEP_BYTES, KEEP_SOURCES,
-            LABEL_BYTES, LABELS, MANIFEST_BYTES, MESSAGE_BYTES, NAME_BYTES, NAMED, NAMED_TASKS,
-            OUTPUTS, PARAMS, PARAMS_BYTES, PLACEMENT_BYTES, RECEIPT_BYTES, RECEIPT_REPLICA_BYTES,
-            RECEIPT_TASK_BYTES, REPLICAS, RULINGS, SHOWN, TABLE_BYTES, TASKS, TX_BYTES, VALIDATORS,
-        };
-    }
-    mod merkle {
-        use protocol::merkle::{Growing, Inclusion, ProofError, leaf, root, root_of};
-    }
-    mod pairs {
-        use protocol::pairs::{deserialize, serialize};
-    }
-    mod port {
-        use protocol::port::{
-            Alone, Answer, BlobError, Blobs, Clock, Crew, Duplex, Events, Gossip, GossipError,
-            Incoming, Log, LogError, Message, Offence, PeerEvent, Protocol, ProvideError,
-            Providers, Stream, StreamError, Streams, Topic, read_frame, write_frame,
-        };
-    }
+            is_fair, is_fair_beside, is_fair_with_first, select_executors,
+            select_executors_excluding, walk, walk_beside,
+        },
+        durability::{
+            CODE, Candidate as _, DATA_MAX, Durability as _, Group, Groups as _, KeepReply,
+            KeepRequest, KeptObject, Manifest as _, NotKept, Placement as _, Sha3, Shard,
+            TOTAL_MAX, Tolerance, UNIT_BYTES, answer_to, fill_slots, slot_of,
+        },
+        fleet::{
+            Access, Action, Command, CommandReceipt, CommandReport, CommandStatus, Control,
+            DEVICE_OWNER_RULES, DeviceCount, DeviceEnd, DeviceInfo, DeviceRecord, DeviceStatus,
+            DeviceStep, EdgeVoucher, FLEET_RULES, FleetTx, Follows, Grant, GrantChain, GrantLimits,
+            Halt, Hold, HolderProof, JournalEntry, Labels, Launch, NodeLabels, PauseCause,
+            Permission, ProvenBlock, ProvenDevice, Recorded, Revocation, Rollout, Start, Started,
+            Undo, check_absolute_path,
+            edge::{
+                DeviceCommand, DeviceMessage, Instruction, MESSAGE_BYTES as _, NextAttempt,
+                OUTPUT_BYTES, Presence, Program, Report as _, SCRIPT_BYTES, Script,
+            },
+            has_labels, is_within,
+        },
+        flow::{
+            Batch, CSV_AND_REMARKS_RULES, DEAD, DEPTH, END_VARIABLE, FlowError, FlowSpec, Format,
+            LATE, LINE_BYTES, MAX_WRITE_BYTES, MISSING_FIELDS_FILE, NAME_CHARS, OTHER_COLUMNS,
+            Offset, OrderTerms, Origin, PARTS, POSITION_BYTES, RULES_FILE, Retention, S3Address,
+            SHARDS, STAGE_INPUTS, STATE_BYTES, STATE_FILE, SinkAddress, SinkSpec, SourceAddress,
+            SourceSpec, Span, StageCode, StageInput, StageSpec, StageStep, StateFile, StepTask,
+            TRIAL, WARNING_FILE, WATERMARK_FILE, Wait, check_name as _, producer_of, side_name,
+        },
+        is_param_name, is_printable, is_variable_name,
+        json_object::{list, one, optional_list},
+        kv::{
+            Action as _, Applied, Change, Consistency, Cursor, Entries, Entry as _,
+            InvalidOperation, KV_RULES, KvTx, LEASE_MS, LedgerWrite, Limits as _, Lock,
+            MAX_CHANGES, MAX_HOLDER_BYTES, MAX_OPERATION_BYTES, Operation, Outcome as _, PAGE_KEYS,
+            Plan as _, Prefixes, Refresh, Rejection, Selection, Table, TableState, Updates, View,
+        },
+        limits::{
+            ABOUT_BYTES, ACCESS_ENTRIES, ADDED_BYTES, ADDITIONS, AFTER, ARGS, ARGS_BYTES,
+            ATTESTED_BYTES, BATCH_LEAVES, BLOB_BYTES, BLOCK_BYTES, CATALOG_RECORD_BYTES,
+            CHAIN_GRANTS, CHECKPOINT_BYTES, COMMAND_DEVICES, DEVICE_PATH_BYTES, ENTRY_VALUES,
+            EVIDENCE_BYTES, FOUND, GENESIS_BYTES, GRANT_RIGHTS, GROUPS_BYTES, INPUTS, KEEP_BYTES,
+            KEEP_SOURCES, KEPT_INVITATIONS, LABEL_BYTES, LABELS, MANIFEST_BYTES,
+            MESSAGE_BYTES as _, NAME_BYTES, NAMED, NAMED_TASKS, ORDER_GRANTS, OUTPUTS, PARAMS,
+            PARAMS_BYTES, PLACEMENT_BYTES, PROGRAM_BYTES, PROGRESS_BYTES, PROGRESS_REPLICAS,
+            RECEIPT_BYTES, RECEIPT_REPLICA_BYTES, RECEIPT_TASK_BYTES, RECORD_LINE_CHARS,
+            RECOVERY_KEYS, REPLICAS, RULINGS, SHOWN, TABLE_BYTES, TASK_INPUT_BYTES,
+            TASK_MEMORY_BYTES, TASK_OUTPUT_BYTES, TASK_WALL_MS, TASKS, TX_BYTES, VALIDATORS,
+        },
+        merkle::{Growing, GrowingTree, Inclusion, ProofError, leaf, root, root_of},
+        pairs::{deserialize, serialize},
+        port::{
+            Alone, Answer, Archive, ArchiveAddress, ArchiveError, BlobError, Blobs, Clock, Crew,
+            DeviceError, Duplex, Events, Gossip, GossipError, Hold as _, HostChange, HostContent,
+            HostDevice, HostEntry, HostView, Incoming, Log, LogError, MAX_ARCHIVED_BYTES,
+            MEMORY_ONLY_CODEC, Message, Offence, Parallel, PeerEvent, Preparation, PreparedProgram,
+            Presence as _, ProgramInfo, Protocol, ProvideError, Providers, RunOutput, RunRequest,
+            RunResult, Runtime, Sequential, Stream, StreamError, Streams, Topic, reachable,
+            read_frame, write_frame,
+        },
+        printable,
+        proofs::{
+            CatalogPath, CatalogStatement, ChallengeAnswer, ChallengePath, CheckedMembers,
+            DataCommitment, Freshness, InvalidProof, KeyPath, KeyProof, LogProof, LogRange,
+            LogReply, LogRequest, LogStatement, MAX_LOG_ENTRIES, MAX_PROOF_BYTES, NameProof,
+            PossessionProof, ProofFile, ProvenMembers, Refreshed, TablePath, TriePath,
+            state_hash::{
+                CHILDREN, branch, child_index, empty_trie, kv, leaf as _, table_bytes,
+                with_checkpoint, with_kv,
+            },
+        },
+        service::{
+            Access as _, AddressRange, Allowance, BoxProgram, CALL_SLOT, Child, Component, Cost,
+            Deployment, Expectations, FAILED_UPDATE, FIRST_NODE_PORT, Features, HostEpoch,
+            HostRefusal, IMAGE_ITEMS, Image, ImageItem, Imported, Instance, InstanceId,
+            InstancePath, ItemContent, LicenceOrder, Listener, NetworkRule, PAGE_ITEMS, ParentRun,
+            Phase, Program as _, Resources, SERVICE_RULES, SavedState, Service, ServiceRecord,
+            Settings, Slot, Status, TREE_INSTANCES, Transport, USER_IDS, WasmProgram, box_engine,
+            cgi::{Caller, Response, header_text, variables},
+            check_items, check_name as _,
+            message::{
+                Assignment, Assignments, HostCapacity, HostReply, HostRequest, MESSAGE_BYTES as _,
+                Origin as _, Poll, Relative, Report as _, ReportAck,
+            },
+        },
+        set_digest, temporary_until,
+        transient::{RENEW_MS, TRAILER_BYTES, is_transient, trailer},
+        trust::{
+            Behaviour, Grade, Incident, Judgement, Level, LevelChange, LevelReason, LevelStatus,
+            NodeAssessment, Opinion, OwnerAssessment, Reputation, Subject as _, Suspicion,
+            SuspicionPart, TRUST_RULES, Trust, WorkCount, WorkKind,
+        },
+        validators_digest,
+    };
 }
 
 mod api_names {
+    #[cfg(feature = "schema")]
+    use api::request::{AnswerSchema, RequestSchemas};
     use api::{
-        AboutInfo, ApiError, AuditCount, BackupBytes, Blocks, Cap, Chore, ChoreReport, Chores,
-        ClaimInfo, Client, ClusterApi, ClusterChange, ClusterInfo, Code, DisputeInfo, DisputeState,
-        EvidenceInfo, Factors, FinalBlock, FoundingLine, FrameError, HolderInfo, JobDetail,
-        JobEvents, JobState, JobSummary, JobTimes, JoinLine, KnownPeer, KnownTask, LineError,
-        LostRight, MemberInfo, Misfit, NodeApi, NodeInfo, NodeLoad, PinInfo, PinMode, Place,
-        PlacedTx, Placing, Progress, Quota, QuotaInfo, Received, ReplicaDetail, ReplicaState,
-        Reply, Reservation, SanctionInfo, Status, Step, Stock, StorageApi, Submission, TaskDetail,
-        TaskState, Totals, Trouble, USER_LABEL, Whereabouts, blobs_of, evidence_id,
-    };
-    mod backup {
-        use api::backup::{
+        AboutInfo, AddedTasks, ApiError, AppendedLines, ArchiveBytes, AttestedRequest, AuditCount,
+        BackupBytes, BlockSummary, Blocks, BootInfo, BootState, BootValue, Cap, CatalogStatus,
+        ChangeEvents, Changes, Chore, ChoreReport, Chores, ClaimInfo, Client, ClusterApi,
+        ClusterChange, ClusterInfo, Code, CommandChange, CommandInfo, CommandSummary,
+        CompilationInfo, CsvError, CsvRows, CsvTable, DisputeInfo, DisputeState, EntryInfo,
+        EvidenceInfo, Exclusion, ExpulsionInfo, Factors, Faults, FileEntry, FinalBlock, FlowChange,
+        FlowInfo, FlowNotice, FlowOrderInfo, FlowState, FoundingLine, FrameError, GrantInfo,
+        GrantLine, GrantStatus, GrantToken, GuestInfo, HolderInfo, HourlyLoad, Ineligible,
+        InstanceInfo, InterpreterName, InvitationInfo, InvitationState, JobDetail, JobError,
+        JobEvents, JobOrder, JobPaths, JobProgram, JobState, JobSummary, JobTimes, JoinLine,
+        KernelEngine, KeySchedule, KnownPeer, KnownTask, LICENCE_PREFIX, LedgerSync, LicenceInfo,
+        LicenceRequest, LimitsOrder, LineError, LineRange, LineTrace, LogPage, LostRight,
+        MaintenanceEvents, MaintenanceReport, MaintenanceTask, MemberInfo, Metadata, Misfit,
+        NameInfo, NamePage, NamedOwner, NextValidators, NodeApi, NodeEligibility, NodeInfo,
+        NodeLoad, NodeTask, NodeUsage, NoticeLevel, OrderedJob, OwnerKeysInfo, OwnerTrust,
+        PeerStatusInfo, PinInfo, PinMode, Place, PlacedTx, Placing, ProgramName, Progress,
+        ProtectedObjectInfo, Quota, QuotaInfo, Reach, Reachability, ReadOnlyToken, Received,
+        RecordPage, RecoveryInfo, RecoveryLine, ReplicaAgreement, ReplicaDetail, ReplicaInfo,
+        ReplicaState, ReplicaUsage, Reply, Reservation, Rights, SIGNER_PREFIX, SanctionInfo,
+        SchedulingStatus, ServiceChange, ServiceInfo, ServiceOrder, SignedRecord, SimulatedNode,
+        SimulationInfo, SinkInfo, SlotInfo, StageInfo, StateCost, Status, Step, StepDifference,
+        Stock, StorageApi, StoreStats, StoredFile, StreamInfo, StreamLines, StreamPage, Submission,
+        TaskDetail, TaskOrder, TaskResult, TaskState, Topic, Totals, TpmInfo, TracedBatch,
+        TracedStep, TracedTask, TrialComparison, Trouble, TrustChange, TrustInfo, USER_LABEL,
+        ValidatorInfo, ValidatorProposal, ValidatorsInfo, VersionStart, Whereabouts,
+        accounts::{AccountChange, AccountInfo},
+        backup::{
             Backup, BackupError, BackupHead, HEAD_BYTES, MAGIC, PIECE_BYTES, STATE_BYTES, check,
             digest_of, encode_head, read,
-        };
-    }
-    mod client {
-        use api::client::{Client, Connect};
-    }
-    mod event_line {
-        use api::event_line::{decode, encode};
-    }
-    mod frame {
-        use api::frame::{Frame, FrameError, FrameReader};
-    }
-    mod path {
-        use api::path::{
-            ANSWER_BYTES, BACKUP_PATH, BLOBS_BYTES, BLOBS_PATH, BLOCKS_PATH, BYTES, CAR,
-            CHORES_PATH, CIDS, CLUSTER_PATH, ClusterQuery, DAG_CBOR, DAMAGED, DISPUTES,
-            DISPUTES_PATH, EVIDENCE, EVIDENCE_PATH, FRAMES, FROM, HAS_PATH, HEAD_PATH,
-            INVITATIONS_PATH, InviteRequest, JOBS, JOBS_PATH, JSON, KEYS, KNOWN_PATH, LINE_BYTES,
-            METRICS, METRICS_PATH, NDJSON, NODES_PATH, PINS, PINS_PATH, PUT_PATH, PinsQuery,
-            REQUEST_BYTES, REQUEST_ID, REQUEST_ID_BYTES, SANCTIONS, SANCTIONS_PATH,
-            SECONDINGS_PATH, STATUS_PATH, STOCK_PATH, SecondRequest, TASKS, TXS_PATH, UnpinQuery,
-            WHERE_PATH,
-        };
-    }
+        },
+        blobs_of,
+        buckets::{
+            ALL_BUCKETS, ATTRIBUTES_BYTES, Attributes, BUCKET_FIELD, BucketChange, BucketError,
+            BucketInfo, DATA_BYTES, JOBS_BUCKET, KEY_BYTES, Listed, MAX_KEYS, MAX_PARTS, NewObject,
+            ObjectData, ObjectInfo, ObjectPage, WriteCondition,
+        },
+        client::{Client as _, Connect},
+        datasets::{
+            Base64, DatasetInfo, DatasetLogEntry, DatasetOffers, DatasetSettings, LeftOutSite,
+            NamedKey, Participants, RoundAnswer, SiteChoice, SiteOffer, StatisticsAnswer,
+        },
+        defaults::{LIFETIME_MS, PLACEMENT, lifetime_ms, seed, verification},
+        event_line::{decode, encode},
+        evidence_id,
+        frame::{Frame, FrameError as _, FrameReader},
+        kv::{
+            Base64 as _, CommitInfo, Consistency, DEFAULT_LEASE_MS, Guarantee, HoldInfo, HoldKind,
+            KeyInfo, KeyPage, KeyUpdates, KeyWrite, LockInfo, LostWrite, PrefixInfo, SetInfo,
+            text_or_base64,
+        },
+        path::{
+            ANSWER_BYTES, ATTESTATIONS_PATH, BACKUP_PATH, BLOBS_BYTES, BLOBS_PATH, BLOCKS_PATH,
+            BOXES_PATH, BYTES, CAR, CATALOG_PATH, CHORES_PATH, CIDS, CLUSTER_PATH, COMMANDS_PATH,
+            COMPILATIONS_PATH, ClusterQuery, DAG_CBOR, DAMAGED, DEVICES_PATH, DISPUTES,
+            DISPUTES_PATH, DOCS_PATH, ENTRIES, EVENTS_PATH, EVIDENCE, EVIDENCE_PATH,
+            EXPULSIONS_PATH, FILES_PATH, FLEET_ITEMS, FLOWS_PATH, FRAMES, FROM, GRANTS_PATH,
+            HAS_PATH, HEAD_PATH, IDEMPOTENCY_KEY_CHARS, INVITATIONS_PATH, InviteRequest, JOBS,
+            JOBS_PATH, JSON, KEYS, KEYS_PATH, KNOWN_PATH, LINE_BYTES, LINES_BYTES, METRICS,
+            METRICS_PATH, NAMES_PATH, NDJSON, NODES_PATH, OPENAPI_PATH, ORDER_BYTES, PINS,
+            PINS_PATH, PUT_PATH, PinsQuery, RECOVERIES_PATH, REQUEST_BYTES, REQUEST_ID,
+            REQUEST_ID_BYTES, RIGHTS_PATH, SANCTIONS, SANCTIONS_PATH, SECONDINGS_PATH,
+            SERVICES_PATH, SIGNERS_PATH, SIMULATION_PATH, STATUS_PATH, STOCK_PATH, STREAM_WAIT_MS,
+            SecondRequest, TAR, TASKS, TRUST_PATH, TUNNEL, TXS_PATH, UPLOADS_PATH, UnpinQuery,
+            VALIDATORS_PATH, WHERE_PATH,
+        },
+        request::{
+            AnyAnswer, AnyRequest, Attached, Caller, DagCbor, Format, HttpRequest, Json, Raw,
+            Request, RequestHandler, RequestVisitor, Scope, Text, call, call_as, call_if_supported,
+            encode_answer, escaped,
+            list::{
+                AcquireLock, AddDataset, AddEdgeDevices, AddName, AddSigner, AddTasks,
+                AgreeToRecovery, AnyRequest as _, AppendLines, AskStatistics, Attest, BuyLicence,
+                CancelJob, ChangeAccount, ChangeAllocators, ChangeBucket, ChangeCluster,
+                ChangeCommand, ChangeDataset, ChangeFlow, ChangeKey, ChangeService, ChangeSet,
+                ChangeTiers, ChangeTrust, CheckBoot, CheckGrants, CheckName, CloseJob, CommitKeys,
+                CompareTrial, CreatePrefix, ElectValidators, EndGrant, EndKeySchedule,
+                EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob, GetBlock, GetBlocks,
+                GetBoxes, GetCatalog, GetCluster, GetCommand, GetDataset, GetEvidence,
+                GetFinalBlock, GetFlow, GetHead, GetJob, GetKey, GetKeySchedule, GetLoadHistory,
+                GetMetrics, GetName, GetNodeUsage, GetObject, GetOwnerKeys, GetOwnerTrust,
+                GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights, GetService, GetServiceLog,
+                GetServiceTrust, GetSet, GetSimulation, GetStatement, GetStatus, GetStoreStats,
+                GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading, HasBlocks, Invite,
+                ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCommands,
+                ListCompilations, ListDatasetOffers, ListDatasets, ListDevices, ListDisputes,
+                ListEvidence, ListFailedTasks, ListFlowOrders, ListFlows, ListGrants, ListHolds,
+                ListInvitations, ListJobs, ListKeys, ListNodeTasks, ListNodes, ListObjects,
+                ListPins, ListPrefixes, ListPrograms, ListProtected, ListRecords, ListRecoveries,
+                ListResults, ListSanctions, ListServices, LocateContent, LocateObject, MergeRecord,
+                NameProgram, OrderCommand, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey,
+                ProveLog, ProveName, ReadStream, ReleaseLock, RemoveDataset, RemoveEdgeDevice,
+                RemoveFlow, RemoveKey, RemoveName, RemoveNode, RemovePin, RemovePrefix,
+                RemoveService, RemoveSigner, RemoveTpm, RenewLock, RepeatJob, RequestVisitor as _,
+                ResumeJob, RevokeGrant, RunRound, RunService, SearchNames, SetFaults, SetKey,
+                SetKeySchedule, SetName, StartFlow, StoreBucketDirectory, SyncCatalog, TraceLine,
+                WatchKeys, WithdrawInvitation, visit_requests as _,
+            },
+            read_json, split_attachment, unsupported, visit_requests,
+        },
+        slurm::{
+            AllocationInfo, AllocationState, AllocatorChange, AllocatorInfo, AllocatorSettings,
+            AllocatorState,
+        },
+        snapshot_record::SnapshotRecord,
+        table_of_added,
+        tiers::{
+            ContentLocation, PendingRecall, Tier, TierChange, TierInfo, TierKeyText, TierPolicy,
+            TierReport, TierShare, TiersInfo,
+        },
+    };
 }
 
 use api::{ApiError, Client, NodeApi, StorageApi, client::Connect};

@@ -8,6 +8,7 @@ use crate::test_network;
 mod background;
 mod f90a517;
 mod owners;
+mod rust_paths;
 mod shapes;
 mod v74de154;
 

@@ -1,0 +1,167 @@
+//! Compiles as long as `client` and `node` have every public path of 0.2.1. `as _` marks a name
+//! that occurs twice. `crates/api/tests/released.rs` has the paths of the value crates.
+
+#![allow(deprecated, unused_imports)]
+
+mod client_names {
+    use client::{
+        DataDir, Exit, Failure, Session,
+        buckets::SCHEME,
+        connect::{StartNode, Tcp, client, no_node_failure, running},
+        content::{
+            blocks::{ContentRoot, Take, split_stream, split_tree},
+            content_path::{ContentPath, FoundContent},
+            get,
+            list::{
+                ContentKind, ENTRIES, ListedEntry, REFUSED, content_bytes, entries, unreadable,
+                with_types,
+            },
+            maintenance::run,
+            prefetch::{PREFETCH_BLOCKS, Prefetcher},
+            put, read,
+            restore::{Observer, Restore, RestoreStats, part_path},
+            send::{SendStats, send_missing},
+            tree::{Item, ItemKind, Tree, TreeOptions},
+        },
+        data::{
+            ApiEndpoint, DataDir as _, DirOrigin, Error, LOCKED, NodeRun, Process, SECRET_BYTES,
+            Settings, named_genesis, read_genesis,
+        },
+        embargo::{OnRead, check_output, check_release, commit, prove, secret_path, write},
+        exit::{Exit as _, HELP},
+        failure::Failure as _,
+        fleet::{
+            CommandDraft, Commander, DeviceState, Family, Remaining, Selection, Share, Signer,
+            access_text, check_no_later_conflict, checked_grants, count_running_on, exit_of, find,
+            label_text, list, next, open_jobs,
+            results::{check_directory, fetch_receipt, store},
+        },
+        flow::{
+            CodeBuilder, CodeDraft, DeadLine, FlowDraft, FlowFile, FlowHandle, OpenProgram,
+            PreparedFlow, READY_MADE, StageDraft, StageProgram, StreamReader, default_output_bytes,
+            is_ready_made, is_same_but_for_release, list_if_supported, parse_format,
+            receipts::{write as _, write_with_report},
+        },
+        founding::found_alone,
+        job::{
+            argument::{Argument, variables},
+            compilation::{LINE_INTERVAL, LinePace, describe, percent, report_during},
+            content::{BlockReader, Content, ContentCids, FileStamp, compute_all_cids, open_file},
+            deadline::Deadline,
+            eligibility::{NodeSelection, check, check_selected, ineligibility},
+            engine::{EngineNeed, HEAD_BYTES},
+            fetch::{BlockSource, JobFiles, table, to_file, to_memory, together},
+            files::{PatternOptions, all, with_distinct_names, with_own_names},
+            follow::{EndReason, FollowResult, FollowedJob, Observer as _, WaitOptions, follow},
+            grid::{EACH, Grid, INDEX, split_params},
+            inputs::{Inputs, TaskDraft, single, sweep},
+            interpreter::{
+                INTERPRETERS, InstalledProgram, Installer, Interpreter, LockedDirectory,
+                MakePython, all_installed, is_published, prefers_kernels, published_name,
+                user_directory, with_install_advice,
+            },
+            job_progress::{Counts, Dispute, JobProgress, Stage, Wait, reason_text},
+            known::{
+                KnownReceipt, KnownResults, REFUSALS, ResultQuery, find as _, load_kept,
+                successful_outcome, verify_receipt_of,
+            },
+            layout::{
+                EVIDENCE, LOCK, OUTPUT_DIRS, OWN_DIR, PAGE, PAGE_BEGINNING, PARTIAL, RECEIPT,
+                RECEIPTS, ResultFile, WRITTEN, files, files_in, files_of, has_reserved_name,
+                is_page, is_reserved, job_in, known_receipt, own_paths, printed_path, was_stopped,
+            },
+            manifest::{KnownTasks, Manifest, path},
+            names::OwnerNames,
+            order::{
+                Home, JobOptions, NamedContent, Plan, network_genesis, read_program, run_of, seed,
+                verification,
+            },
+            param_warnings::{of_options, of_table},
+            path_list::ListBase,
+            pattern::{is_plain, matches},
+            private::{includes, unsalted, verification as _},
+            program::{Program, ProgramRecords},
+            receipt::check as _,
+            requirements::{Wheel, fetch},
+            reruns::Reruns,
+            results::{
+                Replacement, ResultsDir, TaskResult, check as _, check_continued,
+                check_inputs_are_elsewhere, check_no_user_files, check_output_dir, default_dir,
+                job_in as _,
+            },
+            run_history::{LastEnd, RunHistory},
+            script::{
+                Modules, Script, modules_of,
+                notebook::{Notebook, scripts_below},
+                requirements::{Wheel as _, fetch as _},
+            },
+            standing::{check_closed, table as _},
+            stored::{StoredFile, StoredInputs, find as _, split},
+            upload::{missing, store as _, store_plan},
+        },
+        kv::{HeldLock, LockOptions, Watch, list_all},
+        ledger::{describe_tx, summary},
+        local_time::format,
+        machine::{cache_dir, entropy, free_bytes, nonce, now, sync},
+        model::{
+            Model,
+            program::{LLAMA, MAX_PROGRAM_BYTES, ModelProgram, ONNX, PROGRAMS, find as _},
+            registry::{Model as _, entry, write_manifest},
+        },
+        names::{ContentName, FILE_FIELD, Located, search_all},
+        node::{
+            Confirm, NodeOptions, NodePlan, RestartedCluster, RunningView, SavedCluster,
+            SimulationOptions, ViewedNode,
+        },
+        nodes::{admitted, parties_online},
+        owner_key::{KeyChanger, MISSING_ADVICE, REPLACED_ADVICE, lock, missing as _, replaced},
+        page::{SHARED_PARTS, html, write as _},
+        period::{parse_instant, parse_month},
+        pins::load,
+        private_dir::create,
+        run::{RemainingWork, Reuse, Run, RunDraft, RunRequest},
+        service::{
+            HttpCall, Packed, Packer, call_verified,
+            celaut::{configuration, export, import},
+            find as _, read as _, read_file, runs_the_same, send, store_block, with_run_args,
+        },
+        session::{FinishedJob, Session as _},
+        stall::Stall,
+        text::{
+            COLUMNS, as_ms, closest, count_arg, duration_arg, escape, escape_controls,
+            escape_lines, format_duration, format_number, format_size, format_time, parse_count,
+            parse_duration, parse_ms, parse_size, path as _, plural, reason_text as _, shell_args,
+            shell_quote, short_id, size_arg, truncate, truncate_middle, wrap_lines, wrap_message,
+            wrap_sentences, wrap_words,
+        },
+        text_file::{
+            SAVE_AS, decode, hidden_cause, hidden_cause_at, invisible_character, read as _,
+            read_without_comments, without_byte_order_mark,
+        },
+        thread_pool::ThreadPool,
+        tls::{Authority, AuthoritySeed, CERTIFICATE_LIFETIME_MS, connector, provider},
+        training::{Approval, Approvals, CAPTURED_MESSAGES, Sandbox, Script as _, ScriptRun},
+        verify::{
+            CheckSum, Checked, CommandCheck, Difference, EvidenceCheck, Expectation, Files,
+            NetworkPins, OnProgress, ProofCheck, QuestionCheck, ReceiptCheck, ReceiptSet,
+            RecomputedAnswer, Rerun, RerunInputs, RerunOrder, RunTask, ValidCommand, ValidEvidence,
+            ValidReceipt, check as _, check_any, check_at, missing_finality,
+            query_text::{filter, statistic},
+            single_owner::{label_receipt, label_replicas},
+            statement::{Comparison, STATEMENT, StatementCheck, ValidStatement, usage_text},
+            verify_evidence, verify_receipt,
+        },
+        whole_file::{create_new, plain, read_bounded, read_end, replace, write_new, write_over},
+    };
+}
+
+mod node_names {
+    use node::{
+        Config, Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, SavedCluster,
+        check,
+        compile_ahead::{check_directory, compile, is_compiled, make_python as _},
+        compile_task, engine_fingerprint, inspect, is_permanent, limit_arenas, make_python, plan,
+        prepare_process, recover, restore, run_helper_if_asked, run_task, self_test, serve_view,
+        simulate, tls_of,
+    };
+}
