@@ -64,7 +64,7 @@ pub fn format_duration(duration: Duration) -> String {
         ms @ 1_000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),
         ms @ 120_000..7_200_000 => format!("{} min", ms / 60_000),
         ms @ 7_200_000..172_800_000 => format!("{} h", ms / 3_600_000),
-        ms => format!("{} days", ms / DAY_MS),
+        ms => format!("{} days", ms / u128::from(DAY_MS)),
     }
 }
 
@@ -99,12 +99,17 @@ pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
     if text.chars().count() <= width {
         return vec![text.to_string()];
     }
+    fill_lines(text, width, "")
+}
+
+/// Fills lines with the words of a text. All lines but the first begin with `indent`.
+fn fill_lines(text: &str, width: usize, indent: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
         let line = lines.last_mut().expect("there is a line");
         let taken = line.chars().count();
         if taken > 0 && taken + 1 + word.chars().count() > width {
-            lines.push(word.to_string());
+            lines.push(format!("{indent}{word}"));
         } else {
             if taken > 0 {
                 line.push(' ');
@@ -131,20 +136,7 @@ pub fn wrap_lines(text: &str, width: usize) -> Vec<String> {
 
 /// Wraps sentences into lines of at most 80 columns. All lines but the first are indented.
 pub fn wrap_sentences(text: &str) -> String {
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is a line");
-        let width = line.chars().count();
-        if width > 0 && width + 1 + word.chars().count() > COLUMNS {
-            lines.push(format!("  {word}"));
-        } else {
-            if width > 0 {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines.join("\n") + "\n"
+    fill_lines(text, COLUMNS, "  ").join("\n") + "\n"
 }
 
 /// Wraps the lines of a message that are longer than 80 columns. Quoted texts and commands, which

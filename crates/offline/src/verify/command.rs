@@ -5,7 +5,7 @@ use super::{
     breaks::{self, Break},
     deciding_validators, failure_json, failure_text,
     files::unknown_files,
-    item, network_lines,
+    items, network_lines,
     owners::{self, OwnerNames},
     receipt_report::path_list,
     row,
@@ -98,10 +98,7 @@ impl CommandCheck {
     }
 
     pub fn json(&self) -> Value {
-        let mut value = match &self.result {
-            Err(error) => failure_json(error),
-            Ok(valid) => valid.json(),
-        };
+        let mut value = self.result.as_ref().map_or_else(failure_json, ValidCommand::json);
         value["receipt"] = json!(self.path);
         value["exit"] = json!(self.exit().code());
         value
@@ -172,8 +169,7 @@ impl ValidCommand {
         let names =
             OwnerNames::of(&receipt.genesis, receipt.membership.as_ref(), &receipt.vouchers);
         lines.extend(report.devices.iter().map(|device| device_line(device, &names)));
-        let not_proven: String = self.not_proven().iter().map(|line| item(line)).collect();
-        lines.join("\n") + "\n\nNot proven:\n" + &not_proven
+        lines.join("\n") + "\n\nNot proven:\n" + &items(&self.not_proven())
     }
 
     fn not_proven(&self) -> Vec<&'static str> {

@@ -3,15 +3,16 @@
 use super::{
     NetworkPins,
     breaks::{self, Break},
-    deciding_validators, failure_json, failure_text, item, network_lines,
+    deciding_validators, failure_json, failure_text, items, network_lines,
     owners::{self, OwnerNames},
+    receipt_report::not_proven_by,
     rerun::Rerun,
     row,
 };
 use crate::exit::Exit;
 use identity::PublicKey;
 use protocol::{
-    Accused, Cause, Evidence, EvidenceError, EvidenceReport, JobTables, Proof, TaskIndex, Warning,
+    Accused, Cause, Evidence, EvidenceError, EvidenceReport, JobTables, Proof, TaskIndex,
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -55,10 +56,7 @@ impl EvidenceCheck {
 
     /// The result as JSON.
     pub fn json(&self) -> Value {
-        let mut value = match &self.result {
-            Err(error) => failure_json(error),
-            Ok(valid) => valid.json(),
-        };
+        let mut value = self.result.as_ref().map_or_else(failure_json, ValidEvidence::json);
         value["evidence"] = json!(self.path);
         value["exit"] = json!(self.exit().code());
         value
@@ -142,11 +140,7 @@ impl ValidEvidence {
         if let Some(rerun) = &self.rerun {
             text.push_str(&rerun.text(|node| self.node(node)));
         }
-        text.push_str("not proven:\n");
-        for line in self.not_proven() {
-            text.push_str(&item(&line));
-        }
-        text
+        text + "not proven:\n" + &items(&self.not_proven())
     }
 
     /// What an accused node did, with the task's name if the file contains it.
@@ -161,19 +155,8 @@ impl ValidEvidence {
 
     /// What readers might wrongly conclude from the evidence.
     fn not_proven(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for warning in &self.report.warnings {
-            lines.push(match warning {
-                Warning::Unpinned => "that this is the network that you mean".into(),
-                Warning::NoFaultTolerance => {
-                    "that no validator lied: with fewer than four, one liar is enough".into()
-                }
-                Warning::Recovered => breaks::NOT_PROVEN.into(),
-                Warning::Unaudited => super::receipt_report::UNAUDITED.into(),
-                Warning::BeyondVerdicts => super::receipt_report::BEYOND_VERDICTS.into(),
-                Warning::Single => "that results were compared: only one node computed them".into(),
-            });
-        }
+        let mut lines: Vec<String> =
+            self.report.warnings.iter().map(|warning| not_proven_by(warning).into()).collect();
         lines.extend((!self.evidence.vouchers.is_empty()).then(|| owners::NOT_PROVEN.into()));
         if matches!(&self.evidence.proof, Proof::Contradiction(it) if it.task().is_some()) {
             let line = "that the task has only one right result: the file does not show the job, \

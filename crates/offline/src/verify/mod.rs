@@ -68,9 +68,10 @@ fn row(label: &str, text: &str) -> String {
     format!("{label:<LABEL$}{}", lines.join(&format!("\n{:LABEL$}", "")))
 }
 
-/// An item of the list of what is not proven.
-fn item(text: &str) -> String {
-    format!("  - {}\n", text::wrap_words(text, text::COLUMNS - 4).join("\n    "))
+/// The list of what is not proven.
+fn items(texts: &[impl AsRef<str>]) -> String {
+    let wrapped = texts.iter().map(|item| text::wrap_words(item.as_ref(), text::COLUMNS - 4));
+    wrapped.map(|lines| "  - ".to_string() + &lines.join("\n    ") + "\n").collect()
 }
 
 /// The network of a receipt or of evidence, and why the reader can trust it.

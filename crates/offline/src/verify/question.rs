@@ -6,7 +6,7 @@
 use super::{
     NetworkPins,
     breaks::{self, Break},
-    failure_json, failure_text, item, network_lines,
+    failure_json, failure_text, items, network_lines,
     owners::{self, OwnerNames},
     query_text, row,
 };
@@ -280,7 +280,6 @@ impl ValidQuestion {
             lines.push(row("Table", &format!("no {file} is beside the receipt; it would be:")));
             lines.extend(table.lines().map(|line| format!("    {line}")));
         }
-        let not_proven: String = self.not_proven().into_iter().map(item).collect();
-        lines.join("\n") + "\n\nNot proven:\n" + &not_proven
+        lines.join("\n") + "\n\nNot proven:\n" + &items(&self.not_proven())
     }
 }

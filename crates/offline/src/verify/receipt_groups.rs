@@ -18,7 +18,7 @@ const SCRIPT_ENDINGS: [&str; 2] = [".py", ".js"];
 
 /// The code that a task ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-pub(super) struct Code {
+pub(super) struct TaskCode {
     program: Cid,
     /// All scripts of a language have the same program, their interpreter.
     script: Option<Cid>,
@@ -27,7 +27,7 @@ pub(super) struct Code {
 /// What must be equal for the report of one receipt to stand for another.
 #[derive(PartialEq)]
 struct GroupKey<'a> {
-    code: BTreeSet<Code>,
+    code: BTreeSet<TaskCode>,
     args: &'a [String],
     kind: Kind,
     verification: Verification,
@@ -85,7 +85,7 @@ fn key_of<'a>(part: &ReceiptPart, valid: &'a ValidReceipt) -> GroupKey<'a> {
 }
 
 /// The code of each task that a receipt contributes to the run.
-fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<Code> {
+fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<TaskCode> {
     let body = &valid.receipt.body;
     let (program, tables) = (body.order.payload.program_for(&body.table), body.tables());
     let script = |covered: &CoveredTask| {
@@ -99,11 +99,11 @@ fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<Code> {
         let mut inputs = task.inputs.iter().chain(&table.common().inputs);
         inputs.find(|input| input.name == *name).map(|input| input.cid)
     };
-    part.covered.iter().map(|covered| Code { program, script: script(covered) }).collect()
+    part.covered.iter().map(|covered| TaskCode { program, script: script(covered) }).collect()
 }
 
 impl ReceiptGroup<'_> {
-    pub(super) fn code(&self) -> &BTreeSet<Code> {
+    pub(super) fn code(&self) -> &BTreeSet<TaskCode> {
         &self.key.code
     }
 
@@ -114,7 +114,7 @@ impl ReceiptGroup<'_> {
     pub(super) fn summary(&self) -> String {
         let (tasks, level) = (text::plural(self.tasks(), "task"), self.key.verification);
         let mut lines = vec![row("--", &format!("{tasks} of {}, {level}", self.submitter_name))];
-        for Code { program, script } in self.code() {
+        for TaskCode { program, script } in self.code() {
             lines.push(row("", &format!("program {program}")));
             lines.extend(script.map(|script| row("", &format!("script {script}"))));
         }

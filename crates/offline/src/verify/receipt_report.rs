@@ -4,7 +4,7 @@
 use super::{
     Files, Rerun, ValidReceipt, agreed_steps,
     breaks::{self, Break},
-    deciding_validators, item, missing_finality, network_lines,
+    deciding_validators, items, missing_finality, network_lines,
     owners::{self, OwnerNames},
     row, single_owner, skips,
     unsuccessful_tasks::UnsuccessfulTasks,
@@ -23,10 +23,24 @@ const LISTED: usize = 20;
 /// The maximum number of task names that are listed for one node.
 const NAMED: usize = 3;
 
-pub(super) const UNAUDITED: &str =
+const UNAUDITED: &str =
     "that other owners would get the same results: the job was private, so nobody audited it";
-pub(super) const BEYOND_VERDICTS: &str = "that audits applied: the job allows its tasks more fuel, \
+const BEYOND_VERDICTS: &str = "that audits applied: the job allows its tasks more fuel, \
     memory or time than auditors and validators spend";
+
+/// What a receipt or evidence with this warning does not prove.
+pub(super) fn not_proven_by(warning: &Warning) -> &'static str {
+    match warning {
+        Warning::Unpinned => "that this is the network that you mean",
+        Warning::NoFaultTolerance => {
+            "that no validator lied: with fewer than four, one liar is enough"
+        }
+        Warning::Recovered => breaks::NOT_PROVEN,
+        Warning::Unaudited => UNAUDITED,
+        Warning::BeyondVerdicts => BEYOND_VERDICTS,
+        Warning::Single => "that results were compared: only one node computed them",
+    }
+}
 
 impl ValidReceipt {
     pub(super) fn text(&self) -> String {
@@ -63,11 +77,7 @@ impl ValidReceipt {
         if let Some(rerun) = &self.rerun {
             text.push_str(&rerun.text(|node| self.node(node)));
         }
-        text.push_str("not proven:\n");
-        for line in self.not_proven() {
-            text.push_str(&item(&line));
-        }
-        text
+        text + "not proven:\n" + &items(&self.not_proven())
     }
 
     pub(super) fn unsuccessful_tasks(&self) -> UnsuccessfulTasks {
@@ -260,15 +270,9 @@ impl ValidReceipt {
         let mut lines = Vec::new();
         for warning in &self.report.warnings {
             lines.push(match warning {
-                Warning::Unpinned => "that this is the network that you mean".into(),
-                Warning::NoFaultTolerance => {
-                    "that no validator lied: with fewer than four, one liar is enough".into()
-                }
-                Warning::Recovered => breaks::NOT_PROVEN.into(),
-                Warning::Unaudited => UNAUDITED.into(),
-                Warning::BeyondVerdicts => BEYOND_VERDICTS.into(),
                 Warning::Single if is_repeated => continue,
                 Warning::Single => "that the results are right: only one node computed them".into(),
+                other => not_proven_by(other).into(),
             });
         }
         if is_repeated {

@@ -3,7 +3,7 @@
 mod data;
 mod signed;
 
-use super::{NetworkPins, failure_json, failure_text, item, row};
+use super::{NetworkPins, failure_json, failure_text, items, row};
 use crate::{
     exit::Exit,
     failure::Failure,
@@ -159,10 +159,7 @@ impl ProofCheck {
     pub fn text(&self) -> String {
         match &self.result {
             Err(error) => failure_text(&self.path, &text::escape(&error.to_string())),
-            Ok(report) => {
-                let not_proven: String = report.not_proven.iter().copied().map(item).collect();
-                format!("{}\n\nNot proven:\n{not_proven}", report.rows.join("\n"))
-            }
+            Ok(report) => report.rows.join("\n") + "\n\nNot proven:\n" + &items(&report.not_proven),
         }
     }
 }

@@ -20,20 +20,20 @@ pub struct Comparison<'a> {
     statements: [&'a ValidStatement; 2],
     /// Both balances at the start and at the end of the time that the statements share.
     balances: Vec<(Time, [Sum; 2])>,
-    differences: Vec<Difference>,
+    differences: Vec<Discrepancy>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Cause {
+enum Mismatch {
     OnlyInFirst,
     OnlyInSecond,
     InTwoPeriods,
 }
 
 #[derive(Debug, Serialize)]
-struct Difference {
-    cause: Cause,
+struct Discrepancy {
+    cause: Mismatch,
     kind: &'static str,
     item: String,
     creditor: PublicKey,
@@ -59,9 +59,9 @@ impl<'a> Comparison<'a> {
         times.dedup();
         let owner = first.statement.head.owner;
         let balances = times.into_iter().map(|at| (at, both.map(|it| balance(it, owner, at))));
-        let mut differences = differences_of(both[0], both[1], Cause::OnlyInFirst);
-        let of_second = differences_of(both[1], both[0], Cause::OnlyInSecond);
-        differences.extend(of_second.into_iter().filter(|it| it.cause != Cause::InTwoPeriods));
+        let mut differences = differences_of(both[0], both[1], Mismatch::OnlyInFirst);
+        let of_second = differences_of(both[1], both[0], Mismatch::OnlyInSecond);
+        differences.extend(of_second.into_iter().filter(|it| it.cause != Mismatch::InTwoPeriods));
         Ok(Self { statements: [first, second], balances: balances.collect(), differences })
     }
 
@@ -130,13 +130,13 @@ impl<'a> Comparison<'a> {
     }
 }
 
-impl Difference {
+impl Discrepancy {
     fn text(&self) -> String {
         let Self { cause, kind, item, tasks, amount, .. } = self;
         let place = match cause {
-            Cause::OnlyInFirst => "only in the first",
-            Cause::OnlyInSecond => "only in the second",
-            Cause::InTwoPeriods => "counted in two periods",
+            Mismatch::OnlyInFirst => "only in the first",
+            Mismatch::OnlyInSecond => "only in the second",
+            Mismatch::InTwoPeriods => "counted in two periods",
         };
         if tasks.is_empty() {
             return format!("{place}: {amount} for {kind} {item}");
@@ -156,7 +156,7 @@ fn balance(statement: &Statement, owner: PublicKey, at: Time) -> Sum {
 }
 
 /// The lines of `one` that `other` should have and lacks, or has at a time outside their overlap.
-fn differences_of(one: &Statement, other: &Statement, if_missing: Cause) -> Vec<Difference> {
+fn differences_of(one: &Statement, other: &Statement, if_missing: Mismatch) -> Vec<Discrepancy> {
     let lines = other.postings.iter().flat_map(|it| it.lines.iter().map(|line| (line, it.time)));
     let others: BTreeMap<_, _> = lines.map(|(line, time)| (line.key, (line, time))).collect();
     let mut found = BTreeMap::new();
@@ -166,7 +166,7 @@ fn differences_of(one: &Statement, other: &Statement, if_missing: Cause) -> Vec<
         for line in &posting.lines {
             let cause = match others.get(&line.key) {
                 Some((_, at)) if !is_shared || !one.head.period.contains(*at) => {
-                    Cause::InTwoPeriods
+                    Mismatch::InTwoPeriods
                 }
                 Some((same, _)) if *same == line => continue,
                 _ if is_shared => if_missing,
@@ -181,7 +181,7 @@ fn differences_of(one: &Statement, other: &Statement, if_missing: Cause) -> Vec<
     let differences =
         found.into_iter().map(|((cause, kind, item, creditor), (mut tasks, amount))| {
             tasks.sort();
-            Difference { cause, kind, item, creditor, tasks, amount }
+            Discrepancy { cause, kind, item, creditor, tasks, amount }
         });
     differences.collect()
 }
