@@ -77,10 +77,10 @@ pub struct Run {
 
 /// The tasks of a run that have no known result.
 #[derive(Debug)]
-pub struct RemainingWork(Work);
+pub struct RemainingWork(Remainder);
 
 #[derive(Debug)]
-enum Work {
+enum Remainder {
     Nothing,
     /// A running job has the same tasks.
     Running {
@@ -141,16 +141,20 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         self,
         observer: &mut dyn Observer,
     ) -> Result<(Run, RemainingWork), Failure> {
-        let (session, rerun_of, plan) = (self.session, self.rerun_of, &self.request.plan);
-        let (digest, table, limits) = (plan.run(), plan.table.clone(), plan.limits);
+        let session = self.session;
+        let rerun_of = self.rerun_of;
+        let plan = &self.request.plan;
+        let digest = plan.run();
+        let table = plan.table.clone();
+        let limits = plan.limits;
         let (known, work) = self.divide(observer).await?;
         let job = match &work {
-            Work::Nothing => known.parts.first().map(|part| part.job),
-            Work::Running { job, .. } => Some(*job),
-            Work::Order(order) => Some(order.job.id()),
+            Remainder::Nothing => known.parts.first().map(|part| part.job),
+            Remainder::Running { job, .. } => Some(*job),
+            Remainder::Order(order) => Some(order.job.id()),
         };
         let job = job.ok_or_else(|| Failure::internal("a run without tasks"))?;
-        let waits = !matches!(work, Work::Nothing);
+        let waits = !matches!(work, Remainder::Nothing);
         if let Some(original) = rerun_of.filter(|_| waits) {
             session.reruns.remember(&job, &original)?;
         }
@@ -159,17 +163,20 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
 
     /// Divides the tasks into known ones and the rest. A running job for all tasks is preferred to
     /// known results for some of them.
-    async fn divide(self, observer: &mut dyn Observer) -> Result<(KnownResults, Work), Failure> {
+    async fn divide(
+        self,
+        observer: &mut dyn Observer,
+    ) -> Result<(KnownResults, Remainder), Failure> {
         let Self { session, request, whole, known, is_fresh, .. } = self;
         let RunRequest { plan, options, after, mut missing, refusal } = request;
         let sealed = options.placement == Placement::Sealed;
         let indexes = known.missing(plan.table.len());
         if indexes.is_empty() {
-            return Ok((known, Work::Nothing));
+            return Ok((known, Remainder::Nothing));
         }
         let asked = unsalted(&whole, &plan.table);
         if !is_fresh && let Some(job) = find_running(session, &asked, &after, observer).await? {
-            let work = Work::Running { job, table: Box::new(plan.table), sealed };
+            let work = Remainder::Running { job, table: Box::new(plan.table), sealed };
             return Ok((KnownResults::default(), work));
         }
         let part = (!known.parts.is_empty()).then(|| plan.with_tasks(&indexes));
@@ -189,7 +196,8 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
                 if !is_fresh
                     && let Some(job) = find_running(session, &job, &after, observer).await?
                 {
-                    return Ok((known, Work::Running { job, table: Box::new(part.table), sealed }));
+                    let work = Remainder::Running { job, table: Box::new(part.table), sealed };
+                    return Ok((known, work));
                 }
                 plan.move_contents_to(&mut part);
                 // The table of the remaining tasks is new, so the node lacks it.
@@ -199,7 +207,7 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         };
         match refusal {
             Some(refusal) => Err(refusal),
-            None => Ok((known, Work::Order(Box::new(NewOrder { job, plan, after, missing })))),
+            None => Ok((known, Remainder::Order(Box::new(NewOrder { job, plan, after, missing })))),
         }
     }
 }
@@ -217,13 +225,13 @@ impl Run {
 
     /// The manifest of the output directory.
     pub fn manifest(&self) -> Manifest {
-        let known = self.known.manifest_entries(|at| self.task_name(at));
+        let known = self.known.manifest_entries(|index| self.task_name(index));
         Manifest { run: self.digest, tasks: self.table.len(), known }
     }
 
     /// The known outcomes, with the names that their tasks have in this run.
     pub fn known_results(&self) -> Vec<TaskResult> {
-        self.known.results(|at| self.task_name(at))
+        self.known.results(|index| self.task_name(index))
     }
 
     /// The receipt of the run, if a single earlier job has all its results.
@@ -244,8 +252,8 @@ impl Run {
         results.write_known_receipts(parts.map(|part| (&part.job, &part.bytes)))
     }
 
-    fn task_name(&self, at: usize) -> String {
-        self.table.name(at).unwrap_or_default().into_owned()
+    fn task_name(&self, index: usize) -> String {
+        self.table.name(index).unwrap_or_default().into_owned()
     }
 }
 
@@ -262,11 +270,11 @@ impl RemainingWork {
         observer: &mut dyn Observer,
     ) -> Result<Option<FollowedJob>, Failure> {
         let followed = match self.0 {
-            Work::Nothing => return Ok(None),
-            Work::Running { job, table, sealed } => {
+            Remainder::Nothing => return Ok(None),
+            Remainder::Running { job, table, sealed } => {
                 FollowedJob { job, table: *table, sealed, events: session.node.events(job).await? }
             }
-            Work::Order(order) => {
+            Remainder::Order(order) => {
                 let NewOrder { job, plan, after, missing } = *order;
                 let followed = session.submit(job, plan, &after, missing, observer).await?;
                 observer.message(&format!("job {}", followed.job));

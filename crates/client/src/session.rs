@@ -18,7 +18,7 @@ use crate::{
         upload,
     },
 };
-use api::{Client, Code, NodeApi, Submission};
+use api::{Client, Code, NodeApi, Status, Submission};
 use futures::future::try_join;
 use objects::Cid;
 use protocol::{Job, JobId, Outcome, Placement, Report, Scheduling, TaskIndex};
@@ -64,7 +64,12 @@ impl<N: NodeApi> Session<N> {
     /// # Errors
     /// What does not match, or why the node does not answer.
     pub async fn open(node: N, data: &DataDir) -> Result<Self, Failure> {
-        let home = Home::of(data, node.status().await?)?;
+        let status = node.status().await?;
+        Self::with_status(node, data, status)
+    }
+
+    fn with_status(node: N, data: &DataDir, status: Status) -> Result<Self, Failure> {
+        let home = Home::of(data, status)?;
         Ok(Self { node, home, orders: RecentOrders::of(data), reruns: Reruns::of(data) })
     }
 
@@ -79,8 +84,7 @@ impl<N: NodeApi> Session<N> {
     ) -> Result<(Self, BTreeSet<Cid>), Failure> {
         let status = async { Ok(node.status().await?) };
         let (status, missing) = try_join(status, upload::missing(plan, &node)).await?;
-        let home = Home::of(data, status)?;
-        Ok((Self { node, home, orders: RecentOrders::of(data), reruns: Reruns::of(data) }, missing))
+        Ok((Self::with_status(node, data, status)?, missing))
     }
 
     /// The best verification that the connected owners allow, fast placement, and no requirements
@@ -121,8 +125,8 @@ impl<N: NodeApi> Session<N> {
         missing: BTreeSet<Cid>,
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
-        let (id, digest) =
-            (job.id(), duplicate_order::order_digest(&unsalted(&job, &plan.table), after));
+        let id = job.id();
+        let digest = duplicate_order::order_digest(&unsalted(&job, &plan.table), after);
         let sealed = job.placement == Placement::Sealed;
         let order = self.home.sign(job)?;
         plan.store_public_files(&self.node).await?;
@@ -184,8 +188,8 @@ impl<N: NodeApi> Session<N> {
         remove_foreign_witnesses(dir, report.network)?;
         let outcome = |task| ended.job_progress.outcome(task).cloned();
         let name = |task: TaskIndex| ended.table.name(task.0 as usize).map(Cow::into_owned);
-        let tasks = ended.job_progress.stages();
-        let tasks = tasks.filter_map(|(task, _)| Some((name(task)?, outcome(task)?))).collect();
+        let stages = ended.job_progress.stages();
+        let tasks = stages.filter_map(|(task, _)| Some((name(task)?, outcome(task)?))).collect();
         Ok(FinishedJob { job, tasks, receipt, report })
     }
 

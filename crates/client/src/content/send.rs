@@ -53,7 +53,7 @@ pub async fn send_missing<T: Send + 'static>(
                 .map_err(|_| Failure::internal("the node accepts no more data"))
         })
     });
-    let counts = Arc::new(Counts::default());
+    let counts = Arc::new(SendCounters::default());
     let result: ProducerResult<T> = Arc::default();
     let (asked_node, shared_counts) = (node.clone(), counts.clone());
     let missing = groups(blocks, producer, result.clone())
@@ -79,14 +79,14 @@ pub async fn send_missing<T: Send + 'static>(
 type ProducerResult<T> = Arc<Mutex<Option<Result<T, Failure>>>>;
 
 #[derive(Default)]
-struct Counts {
+struct SendCounters {
     blocks: AtomicU64,
     bytes: AtomicU64,
     new_blocks: AtomicU64,
     new_bytes: AtomicU64,
 }
 
-impl Counts {
+impl SendCounters {
     fn sent(&self) -> SendStats {
         let get = |count: &AtomicU64| count.load(Ordering::Relaxed);
         SendStats {
@@ -130,7 +130,7 @@ fn groups<T: Send + 'static>(
 /// The distinct blocks of a group that the node lacks.
 async fn lacking(
     node: Arc<impl NodeApi + ?Sized>,
-    counts: Arc<Counts>,
+    counts: Arc<SendCounters>,
     group: Result<Vec<Block>, ApiError>,
 ) -> Result<Vec<(Cid, Bytes)>, ApiError> {
     let mut seen = HashSet::new();

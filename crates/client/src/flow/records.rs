@@ -11,7 +11,7 @@ pub(super) struct Records {
     bytes: Vec<u8>,
     /// The length of the whole records at the start of `bytes`.
     whole: usize,
-    state: State,
+    state: CsvState,
     /// How often each of [`DELIMITERS`] has occurred while `delimiter` was unknown.
     counts: [usize; 3],
     /// The most frequent one of the first row that has any.
@@ -20,7 +20,7 @@ pub(super) struct Records {
 
 /// Where the next byte is in its record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum CsvState {
     CellStart,
     Unquoted,
     Quoted,
@@ -34,7 +34,7 @@ enum State {
 
 impl Records {
     pub(super) fn new(format: Format) -> Self {
-        let state = State::CellStart;
+        let state = CsvState::CellStart;
         Self { format, bytes: Vec::new(), whole: 0, state, counts: [0; 3], delimiter: None }
     }
 
@@ -42,9 +42,9 @@ impl Records {
     /// the node refuses it with a reason, and the rest of its line is left out. Take it before the
     /// next push, because it has no newline.
     pub(super) fn push(&mut self, mut piece: &[u8]) {
-        if self.state == State::Skipping {
+        if self.state == CsvState::Skipping {
             let Some(end) = piece.iter().position(|byte| *byte == b'\n') else { return };
-            (piece, self.state) = (&piece[end + 1..], State::CellStart);
+            (piece, self.state) = (&piece[end + 1..], CsvState::CellStart);
         }
         let last_end = match self.format {
             Format::Lines => piece.iter().rposition(|byte| *byte == b'\n'),
@@ -64,11 +64,11 @@ impl Records {
     fn cut_long_record(&mut self) {
         let is_break = |byte: &u8| self.format == Format::Csv && matches!(byte, b'\n' | b'\r');
         let Some(last) = self.bytes[self.whole..].iter().rposition(is_break) else {
-            (self.whole, self.state) = (self.bytes.len(), State::Skipping);
+            (self.whole, self.state) = (self.bytes.len(), CsvState::Skipping);
             return;
         };
         let rest = self.bytes.split_off(self.whole + last + 1);
-        (self.whole, self.state) = (self.bytes.len(), State::CellStart);
+        (self.whole, self.state) = (self.bytes.len(), CsvState::CellStart);
         self.push(&rest);
     }
 
@@ -89,22 +89,22 @@ impl Records {
         let mut last_end = None;
         for (at, byte) in piece.iter().enumerate() {
             self.state = match (self.state, byte) {
-                (State::Quoted, b'"') => State::QuoteInQuoted,
-                (State::Quoted, _) | (State::CellStart | State::QuoteInQuoted, b'"') => {
-                    State::Quoted
+                (CsvState::Quoted, b'"') => CsvState::QuoteInQuoted,
+                (CsvState::Quoted, _) | (CsvState::CellStart | CsvState::QuoteInQuoted, b'"') => {
+                    CsvState::Quoted
                 }
                 (_, b'\n') => {
                     last_end = Some(at);
                     self.delimiter = self.delimiter.or_else(|| self.most_frequent());
-                    State::CellStart
+                    CsvState::CellStart
                 }
-                (State::Comment, b'\r') => State::CellStart,
-                (State::Comment, _) => State::Comment,
-                (State::CellStart, b'#') if self.counts == [0; 3] => State::Comment,
+                (CsvState::Comment, b'\r') => CsvState::CellStart,
+                (CsvState::Comment, _) => CsvState::Comment,
+                (CsvState::CellStart, b'#') if self.counts == [0; 3] => CsvState::Comment,
                 // A byte-order mark can come before the first cell.
-                (State::CellStart, 0xef | 0xbb | 0xbf) => State::CellStart,
-                _ if self.count_delimiter(*byte) => State::CellStart,
-                _ => State::Unquoted,
+                (CsvState::CellStart, 0xef | 0xbb | 0xbf) => CsvState::CellStart,
+                _ if self.count_delimiter(*byte) => CsvState::CellStart,
+                _ => CsvState::Unquoted,
             };
         }
         last_end

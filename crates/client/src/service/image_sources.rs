@@ -58,7 +58,7 @@ pub(super) struct RunConfig {
 
 /// An index has manifests, and a manifest has the rest.
 #[derive(Deserialize)]
-struct Manifest {
+struct ImageManifest {
     manifests: Option<Vec<Descriptor>>,
     config: Option<Descriptor>,
     layers: Option<Vec<Descriptor>>,
@@ -187,7 +187,7 @@ fn add_layout(
     source: &Path,
     arch: Option<&str>,
 ) -> Result<ImageConfig, Failure> {
-    let mut manifest: Manifest = read_json(&within(dir, "index.json")?)?;
+    let mut manifest: ImageManifest = read_json(&within(dir, "index.json")?)?;
     for _ in 0..INDEXES {
         let Some(mut all) = manifest.manifests.take() else { break };
         // One image can be listed under several tags.
@@ -216,7 +216,7 @@ fn platform_of(dir: &Path, image: &Descriptor) -> Result<Platform, Failure> {
     if let Some(platform) = &image.platform {
         return Ok(platform.clone());
     }
-    let Manifest { config, .. } = read_json(&blob(dir, image)?)?;
+    let ImageManifest { config, .. } = read_json(&blob(dir, image)?)?;
     config.map_or(Ok(Platform::default()), |config| read_json(&blob(dir, &config)?))
 }
 

@@ -59,7 +59,7 @@ struct Campaign<'a, N> {
     /// One for each original.
     states: Vec<Witnessing>,
     witnesses: Witnesses,
-    owners: BTreeMap<PublicKey, Candidate<'a>>,
+    owners: BTreeMap<PublicKey, WitnessOwner<'a>>,
     files: TaskFiles,
     witnesses_path: PathBuf,
     running_path: PathBuf,
@@ -67,7 +67,7 @@ struct Campaign<'a, N> {
 
 /// An owner that may be asked.
 #[derive(Default)]
-struct Candidate<'a> {
+struct WitnessOwner<'a> {
     name: String,
     nodes: Vec<NodeInfo>,
     trouble: Option<Trouble>,
@@ -247,7 +247,7 @@ impl<N: NodeApi> Campaign<'_, N> {
             && !self.states.iter().any(Witnessing::is_refuted)
         {
             (0..self.states.len()).for_each(|original| self.plan(original));
-            if !self.owners.values().any(Candidate::is_busy) {
+            if !self.owners.values().any(WitnessOwner::is_busy) {
                 break;
             }
             self.work().await?;
@@ -371,7 +371,7 @@ impl<N: NodeApi> Campaign<'_, N> {
 
     /// Runs the queued jobs until an owner has none left, or has its first trouble.
     async fn work(&mut self) -> Result<(), Failure> {
-        let standing = |owners: &BTreeMap<PublicKey, Candidate<'_>>| -> Vec<_> {
+        let standing = |owners: &BTreeMap<PublicKey, WitnessOwner<'_>>| -> Vec<_> {
             owners.values().map(|owner| (owner.is_busy(), owner.trouble)).collect()
         };
         let before = standing(&self.owners);
@@ -518,7 +518,7 @@ impl<N: NodeApi> Campaign<'_, N> {
     }
 }
 
-impl Candidate<'_> {
+impl WitnessOwner<'_> {
     fn is_busy(&self) -> bool {
         self.running.is_some() || !self.queue.is_empty()
     }

@@ -142,11 +142,12 @@ impl Installer<'_> {
     /// Fails if new jobs would still find another program first.
     fn check_not_hidden(&self, directory: &Path) -> Result<(), Failure> {
         let before: Vec<_> =
-            self.directories.iter().take_while(|it| *it != directory).cloned().collect();
+            self.directories.iter().take_while(|earlier| *earlier != directory).cloned().collect();
         let Some(other) = self.interpreter.file_in(&before).filter(|_| self.is_current()) else {
             return Ok(());
         };
-        let (other, name) = (text::path(&other), self.version.name);
+        let other = text::path(&other);
+        let name = self.version.name;
         Err(Failure::usage(format!("{other} is a different version that you cannot replace"))
             .next(format!("ask its owner to run: polity install {name}")))
     }
@@ -160,7 +161,8 @@ impl Installer<'_> {
     ) -> Result<InstalledProgram, Failure> {
         let draft = parts.join("program");
         whole_file::write_over(&draft, program).map_err(|error| Failure::file(&draft, &error))?;
-        let (made, expected) = (cid_of(&draft)?, self.cid());
+        let made = cid_of(&draft)?;
+        let expected = self.cid();
         if made != expected {
             return Err(Failure::internal(format!(
                 "the interpreter built here has the CID {made}, but should have {expected}"
@@ -184,7 +186,8 @@ impl Installer<'_> {
         };
         let kept = path.with_file_name(format!("{name}.wasm"));
         let failed = |error: io::Error| Failure::file(path, &error);
-        let (code, kept_code) = (path.with_extension("aot"), kept.with_extension("aot"));
+        let code = path.with_extension("aot");
+        let kept_code = kept.with_extension("aot");
         if code.exists() && !kept_code.exists() {
             fs::rename(code, kept_code).map_err(failed)?;
         }
@@ -215,7 +218,8 @@ impl LockedDirectory {
             match writable.and_then(|_| check(path)) {
                 Ok(()) => return Self::lock(path),
                 Err(error) => {
-                    let (path, reason) = (text::path(path), whole_file::plain(&error));
+                    let path = text::path(path);
+                    let reason = whole_file::plain(&error);
                     message.push_str(&format!("\n  {path}: {reason}"));
                 }
             }

@@ -75,9 +75,11 @@ pub const INTERPRETERS: [Interpreter; 2] = [
 /// first, because a search by content reads them in this order.
 pub fn all_installed() -> Vec<PathBuf> {
     let directories = directories();
-    let named = INTERPRETERS.iter().filter_map(Interpreter::named_file).filter(|it| it.is_file());
-    let installed = INTERPRETERS.iter().flat_map(|it| it.all_files_in(&directories));
-    let for_models = PROGRAMS.iter().flat_map(|it| versions_in(it.name, &directories));
+    let named =
+        INTERPRETERS.iter().filter_map(Interpreter::named_file).filter(|path| path.is_file());
+    let installed =
+        INTERPRETERS.iter().flat_map(|interpreter| interpreter.all_files_in(&directories));
+    let for_models = PROGRAMS.iter().flat_map(|program| versions_in(program.name, &directories));
     let mut files: Vec<_> = named.chain(installed).chain(for_models).collect();
     files.sort_by_cached_key(|path| path.metadata().map_or(0, |about| about.len()));
     files
@@ -106,9 +108,12 @@ pub(crate) fn versions_in(program: &str, directories: &[PathBuf]) -> Vec<PathBuf
 /// Adds the command that installs an interpreter to a failure that lists its CID as missing.
 pub fn with_install_advice(failure: Failure) -> Failure {
     let mut versions = INTERPRETERS.iter().flat_map(Interpreter::versions);
-    let install = match versions.find(|it| failure.message.contains(it.cid)) {
-        Some(it) => format!("the program is an interpreter; run: polity install {}", it.name),
-        None if PROGRAMS.iter().any(|it| failure.message.contains(&it.cid().to_string())) => {
+    let mut model_programs = PROGRAMS.iter().map(|program| program.cid().to_string());
+    let install = match versions.find(|version| failure.message.contains(version.cid)) {
+        Some(version) => {
+            format!("the program is an interpreter; run: polity install {}", version.name)
+        }
+        None if model_programs.any(|cid| failure.message.contains(&cid)) => {
             "the program runs models; run: polity install models".into()
         }
         None => return failure,
@@ -188,9 +193,9 @@ impl Interpreter {
         };
         let writers = Writers::of_this_program();
         let files = directories.iter().map(|directory| self.current.file_in(directory));
-        files
-            .filter(|path| writers.check_file(path).is_ok())
-            .find(|path| path.metadata().is_ok_and(|it| it.is_file() && !is_earlier(it.len())))
+        files.filter(|path| writers.check_file(path).is_ok()).find(|path| {
+            path.metadata().is_ok_and(|file| file.is_file() && !is_earlier(file.len()))
+        })
     }
 
     /// Why the first file of this name that is not trusted serves no job.

@@ -85,7 +85,8 @@ impl EarlierRun {
             }
             let users = DirContent::of(&new)?.users;
             if !users.is_empty() {
-                let (shown, named) = (text::path(&new), names(&users));
+                let shown = text::path(&new);
+                let named = names(&users);
                 let dir = text::path(&self.requested);
                 return Err(Failure::usage(format!("{shown} has files of yours: {named}")).next(
                     format!(
@@ -231,7 +232,9 @@ fn exchange_in_steps(new: &Path, dir: &Path) -> io::Result<()> {
 /// Undoes the first step of an exchange that was interrupted after it.
 pub(super) fn undo_interrupted(requested: &Path) -> Result<(), Failure> {
     let aside = aside(requested);
-    if requested.file_name().is_none() || requested.exists() || !manifest::path(&aside).exists() {
+    let was_interrupted =
+        requested.file_name().is_some() && !requested.exists() && manifest::path(&aside).exists();
+    if !was_interrupted {
         return Ok(());
     }
     fs::rename(&aside, requested).map_err(|error| Failure::file(&aside, &error))

@@ -71,13 +71,13 @@ fn recorded(dir: &Path) -> Result<HashMap<PathBuf, Vec<Cid>>, Failure> {
 
 /// Identifies a file in its present state: every change by another program changes its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Version {
+struct FileVersion {
     inode: u64,
     size_bytes: u64,
     modified: (i64, i64),
 }
 
-impl Version {
+impl FileVersion {
     fn of(path: &Path) -> io::Result<Self> {
         let found = path.symlink_metadata()?;
         let modified = (found.mtime(), found.mtime_nsec());
@@ -86,7 +86,7 @@ impl Version {
 }
 
 /// A file, by its path below the output directory.
-type ListedFile = (PathBuf, Version);
+type ListedFile = (PathBuf, FileVersion);
 
 /// What is in an output directory. All paths are below it.
 #[derive(Debug)]
@@ -112,15 +112,17 @@ impl DirContent {
                 let found = Content::File(path.clone()).compute_cids();
                 found.is_ok_and(|found| cids.contains(&found.root.cid))
             };
-            is_about_results(below)
-                || (below == Path::new(layout::PAGE) && layout::is_page(&path))
-                || (below == Path::new(Witnesses::FILE_NAME) && read_witnesses(&path).is_some())
-                || intact.contains(&path)
-                || recorded.get(below).is_some_and(has_content)
+            let is_page = || below == Path::new(layout::PAGE) && layout::is_page(&path);
+            let is_witnesses =
+                || below == Path::new(Witnesses::FILE_NAME) && read_witnesses(&path).is_some();
+            let is_result =
+                || intact.contains(&path) || recorded.get(below).is_some_and(has_content);
+            is_about_results(below) || is_page() || is_witnesses() || is_result()
         };
         let pool: &dyn Parallel = &ThreadPool::of_this_machine();
         let decided = pool.map(&files, is_written);
-        let (mut written, mut users) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut users = Vec::new();
         for ((below, version), is_written) in files.into_iter().zip(decided) {
             match is_written {
                 true => written.push((below, version)),
@@ -140,7 +142,7 @@ impl DirContent {
         });
         for (below, version) in &self.written {
             let path = dir.join(below);
-            if Version::of(&path).is_ok_and(|now| now == *version) {
+            if FileVersion::of(&path).is_ok_and(|now| now == *version) {
                 fs::remove_file(&path)?;
             }
         }
@@ -202,7 +204,8 @@ fn is_about_results(below: &Path) -> bool {
 
 /// All files and directories at and below `dir`. Links are not followed.
 fn list(dir: &Path) -> Result<(Vec<ListedFile>, Vec<PathBuf>), Failure> {
-    let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
+    let mut files = Vec::new();
+    let mut directories = vec![PathBuf::new()];
     let mut next = 0;
     while let Some(below) = directories.get(next).cloned() {
         next += 1;
@@ -214,7 +217,7 @@ fn list(dir: &Path) -> Result<(Vec<ListedFile>, Vec<PathBuf>), Failure> {
             if entry.file_type().map_err(failed)?.is_dir() {
                 directories.push(below);
             } else {
-                files.push((below, Version::of(&entry.path()).map_err(failed)?));
+                files.push((below, FileVersion::of(&entry.path()).map_err(failed)?));
             }
         }
     }

@@ -7,7 +7,7 @@ use std::{iter::Peekable, str::Chars};
 const DECLARATION: &str = "sep=";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct CsvRecord {
     /// The line in which the record begins.
     pub(super) line: usize,
     pub(super) fields: Vec<Field>,
@@ -32,7 +32,7 @@ impl Field {
 /// # Errors
 /// A quote without an end, text after a closing quote, or a first line with two kinds of
 /// separators.
-pub(super) fn records(text: &str) -> Result<Vec<Record>, String> {
+pub(super) fn records(text: &str) -> Result<Vec<CsvRecord>, String> {
     let (separator, hint) = match declared_separator(text) {
         Some(separator) => (separator, true),
         None => (detect_separator(text)?, false),
@@ -78,7 +78,7 @@ fn record(
     chars: &mut Peekable<Chars<'_>>,
     separator: char,
     line: &mut usize,
-) -> Result<Record, String> {
+) -> Result<CsvRecord, String> {
     let begin = *line;
     let mut fields = Vec::new();
     let mut field = Field::default();
@@ -101,7 +101,7 @@ fn record(
     }
     *line += 1;
     fields.push(field.trimmed());
-    Ok(Record { line: begin, fields })
+    Ok(CsvRecord { line: begin, fields })
 }
 
 /// The text up to the closing quote.
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Vec<Vec<String>> {
-        let texts = |record: Record| record.fields.into_iter().map(|field| field.text).collect();
+        let texts = |record: CsvRecord| record.fields.into_iter().map(|field| field.text).collect();
         records(text).unwrap().into_iter().map(texts).collect()
     }
 

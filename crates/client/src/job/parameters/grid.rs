@@ -73,7 +73,8 @@ impl Grid {
         if times > 1 {
             factors.insert(0, text::format_number(times as u64));
         }
-        let (all, most) = (text::format_number(all), text::format_number(limits::TASKS.into()));
+        let all = text::format_number(all);
+        let most = text::format_number(limits::TASKS.into());
         let factors = factors.join(" × ");
         Err(Failure::usage(format!("{factors} = {all} tasks; one job can have at most {most}"))
             .next("split the sweep into several jobs"))

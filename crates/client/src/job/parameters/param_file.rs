@@ -1,7 +1,7 @@
 //! Reads the table of `--param-file`: parameter names in the first row, one task in every other
 //! row. Ambiguous content is refused with its line number.
 
-use super::csv::{self, Field, Record};
+use super::csv::{self, CsvRecord, Field};
 use crate::{failure::Failure, text, text_file};
 use protocol::{Axis, Step, is_param_name};
 use std::{
@@ -31,7 +31,7 @@ pub(super) fn read(path: &Path) -> Result<Axis, Failure> {
     })
 }
 
-fn axis(records: Vec<Record>) -> Result<Axis, TableError> {
+fn axis(records: Vec<CsvRecord>) -> Result<Axis, TableError> {
     let wrong = |reason: String| Err((reason, TABLE));
     let mut records = records.into_iter();
     let Some(first) = records.next() else { return wrong("the file is empty".into()) };
@@ -55,7 +55,7 @@ fn axis(records: Vec<Record>) -> Result<Axis, TableError> {
     }
     let mut steps = Vec::new();
     let mut lines = HashMap::new();
-    for Record { line, fields } in records {
+    for CsvRecord { line, fields } in records {
         let values = values(&columns, fields)
             .map_err(|(reason, next)| (format!("line {line}{reason}"), next))?;
         if let Some(before) = lines.insert(values.clone(), line) {

@@ -121,7 +121,8 @@ fn decimal_comma(name: &str, values: &BTreeSet<&str>) -> Option<String> {
     let is_odd =
         |value: &&&str| value.matches(',').count() == 1 && param_file::has_odd_comma(value);
     let value = values.iter().find(is_odd)?;
-    let (point, whole) = (value.replace(',', "."), value.replace(',', ""));
+    let point = value.replace(',', ".");
+    let whole = value.replace(',', "");
     Some(format!(
         "the program gets {value:?} for {name}, with the comma. If this is a number, write it as \
          {point} or {whole}"

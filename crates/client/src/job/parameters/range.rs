@@ -23,8 +23,8 @@ impl Decimal {
         };
         let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
         let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let pointless = !digits.contains('.');
-        if whole.is_empty() || !plain(whole) || !plain(part) || (part.is_empty() && !pointless) {
+        let lacks_digits = whole.is_empty() || digits.ends_with('.');
+        if lacks_digits || !plain(whole) || !plain(part) {
             return None;
         }
         if whole.len() + part.len() > DIGITS {
@@ -52,7 +52,8 @@ pub(super) fn parse(text: &str) -> Option<Result<Range, String>> {
         Some((last, step)) => (last, Some(step)),
         None => (rest, None),
     };
-    let (first, last) = (first.trim(), last.trim());
+    let first = first.trim();
+    let last = last.trim();
     if !is_like_number(first) && !is_like_number(last) {
         return None;
     }
@@ -94,17 +95,21 @@ pub(super) fn from_other_notation(text: &str) -> Option<String> {
 
 fn build(first: &str, last: &str, step: Option<&str>) -> Option<Range> {
     let width = [first, last].into_iter().map(padded_width).max().unwrap_or(0);
-    let (first, last) = (Decimal::parse(first)?, Decimal::parse(last)?);
+    let first = Decimal::parse(first)?;
+    let last = Decimal::parse(last)?;
     let step = match step {
         Some(step) => Decimal::parse(step).filter(|step| step.units > 0)?,
         None => Decimal { units: 1, scale: 0 },
     };
     let scale = first.scale.max(last.scale).max(step.scale);
-    let (first, last, step) = (first.in_scale(scale), last.in_scale(scale), step.in_scale(scale));
+    let first = first.in_scale(scale);
+    let last = last.in_scale(scale);
+    let step = step.in_scale(scale);
     let count = u64::try_from((last - first).abs() / step + 1).ok()?;
     let step = if last < first { -step } else { step };
     let width = if scale == 0 { u32::try_from(width).ok()? } else { 0 };
-    let (first, step) = (i64::try_from(first).ok()?, i64::try_from(step).ok()?);
+    let first = i64::try_from(first).ok()?;
+    let step = i64::try_from(step).ok()?;
     Some(Range { first, step, count, scale, width })
 }
 

@@ -97,7 +97,8 @@ impl FollowResult {
         });
         let Some((task, why)) = open.next() else { return Ok(()) };
         let task = self.table.name(task.0 as usize).unwrap_or_default();
-        let (tasks, all) = (1 + open.count(), text::plural(self.table.len(), "task"));
+        let tasks = 1 + open.count();
+        let all = text::plural(self.table.len(), "task");
         let message = format!("{tasks} of {all} have no result; {task}: {}", reason_text(why));
         Err(Failure::new(self.exit(), message).next(match self.job {
             Some(job) => format!("see why with: polity job explain {}", text::short_id(job)),
@@ -255,7 +256,8 @@ pub async fn follow<N: NodeApi>(
             }
             () = sleep_until(silence.map_or_else(Instant::now, |(_, at)| at)), if silence.is_some() && !done => {
                 if let Some((job, _)) = silence.take() {
-                    let (long, job) = (SILENCE.as_secs(), text::short_id(job));
+                    let long = SILENCE.as_secs();
+                    let job = text::short_id(job);
                     observer.message(&format!(
                         "no news for {long} s; see why with: polity job explain {job}"
                     ));

@@ -87,7 +87,8 @@ pub struct JobProgress {
 impl JobProgress {
     pub fn new(tasks: usize) -> Self {
         let stages = vec![Stage::default(); tasks];
-        let (outcomes, disputes) = (BTreeMap::new(), BTreeMap::new());
+        let outcomes = BTreeMap::new();
+        let disputes = BTreeMap::new();
         let counts = Counts { tasks, ..Counts::default() };
         Self { stages, outcomes, disputes, counts, finished: false }
     }
@@ -312,7 +313,8 @@ pub mod tests {
     #[test]
     fn a_task_is_returned_once_even_if_events_repeat() {
         let mut job_progress = JobProgress::new(2);
-        let (task, node) = (TaskIndex(0), PublicKey([1; 32]));
+        let task = TaskIndex(0);
+        let node = PublicKey([1; 32]);
         let events = [
             JobEvent::Started { task, attempt: Attempt(0), node },
             JobEvent::Outcome { task, node, end: End::Exit(0) },
@@ -353,7 +355,8 @@ pub mod tests {
 
     #[test]
     fn a_dispute_is_open_until_the_ruling_which_names_the_liar() {
-        let (task, liar) = (TaskIndex(0), PublicKey([7; 32]));
+        let task = TaskIndex(0);
+        let liar = PublicKey([7; 32]);
         let node = PublicKey([1; 32]);
         let mut events =
             vec![JobEvent::Outcome { task, node, end: End::Exit(0) }, JobEvent::Disputed { task }];

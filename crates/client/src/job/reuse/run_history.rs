@@ -66,13 +66,15 @@ impl PastJob {
 
     /// Whether all tasks of this job are also tasks of `whole`.
     fn is_part_of(&self, whole: &Self) -> bool {
-        let (one, other) = (self.order(), whole.order());
+        let one = self.order();
+        let other = whole.order();
         let by_name: HashMap<_, _> =
             whole.table().tasks().map(|spec| (spec.name.clone(), spec)).collect();
+        let is_same_command = (one.program, one.seed) == (other.program, other.seed)
+            && self.table().args == whole.table().args;
         // A standing order has no table of its own.
         !self.table().is_empty()
-            && (one.program, one.seed) == (other.program, other.seed)
-            && self.table().args == whole.table().args
+            && is_same_command
             && self.table().tasks().all(|spec| by_name.get(&spec.name) == Some(&spec))
     }
 }
@@ -161,7 +163,8 @@ impl RunHistory {
             });
             let tasks: Vec<_> = results.collect();
             let shows = single_owner::label_receipt(genesis, &past.report);
-            let (job, bytes) = (past.job, past.bytes.clone());
+            let job = past.job;
+            let bytes = past.bytes.clone();
             (!tasks.is_empty()).then_some(KnownReceipt { job, bytes, time: None, tasks, shows })
         };
         let mut parts: Vec<_> = self.0.iter().enumerate().filter_map(part).collect();

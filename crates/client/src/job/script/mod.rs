@@ -87,13 +87,14 @@ impl Script {
             let modules = files.iter().filter(|(name, _)| is_module(name));
             syntax::check(modules.map(|(_, file)| file.as_path()))?;
         }
-        let (options, name) = (interpreter.options, name.into());
+        let options = interpreter.options;
+        let name = name.into();
         Ok(Self { interpreter: program, options, name, files, withheld, notebook })
     }
 
     /// Whether the script is in Python, as every notebook is.
     pub fn is_python(&self) -> bool {
-        Interpreter::of(Path::new(&self.name)).is_some_and(|it| it.ending == "py")
+        Interpreter::of(Path::new(&self.name)).is_some_and(|interpreter| interpreter.ending == "py")
     }
 
     /// The script's name among the inputs.
@@ -155,7 +156,8 @@ impl Script {
             return Ok(Vec::new());
         }
         let given = inputs.contents.iter().filter_map(Content::path);
-        let is_code = |file: &&Path| file.extension().is_some_and(|it| it == "js" || it == "mjs");
+        let is_code =
+            |file: &&Path| file.extension().is_some_and(|ending| ending == "js" || ending == "mjs");
         let mut source = String::new();
         for file in self.files.values().map(PathBuf::as_path).chain(given.filter(is_code)) {
             let bytes = fs::read(file).map_err(|error| Failure::file(file, &error))?;
@@ -170,7 +172,8 @@ impl Script {
             [".", "./", "/"].iter().any(|top| source.contains(&format!("readdir(\"{top}\")")));
         let moved = inputs.places().into_iter().find_map(|place| Some((place.name, place.path?)));
         let moved = moved.filter(|_| lists_top).map(|(name, path)| {
-            let (name, path) = (text::escape(&name), text::escape(&path));
+            let name = text::escape(&name);
+            let path = text::escape(&path);
             format!("The script lists its working directory, where {name} is listed as {path}")
         });
         Ok(unread.into_iter().chain(moved).collect())

@@ -34,7 +34,8 @@ pub(super) fn of_notebook(script: &Path, code: &str) -> Result<Vec<(String, Path
     for words in code.lines().filter_map(|line| line.trim_start().strip_prefix("%run ")) {
         let name = words.split_whitespace().find(|word| *word != "-i").unwrap_or_default();
         let name = name.trim_start_matches("./");
-        let is_below = Path::new(name).components().all(|it| matches!(it, Component::Normal(_)));
+        let is_below =
+            Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
         let file = script.with_file_name(name);
         if is_below && name.ends_with(".py") && file.is_file() {
             files.push((name.into(), file));

@@ -28,7 +28,7 @@ pub(super) fn may_hold_secret(path: &str) -> bool {
 
 /// A name with underscores around and between its words.
 fn delimited(name: &str) -> String {
-    format!("_{}_", name.replace(|it: char| !it.is_ascii_alphanumeric(), "_"))
+    format!("_{}_", name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"))
 }
 
 fn list(name: &str) -> std::str::SplitWhitespace<'static> {

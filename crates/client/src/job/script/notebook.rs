@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(scripts.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
         let files = fs::read_dir(scripts.path()).unwrap();
         let made: Vec<_> =
-            files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).collect();
+            files.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
         assert_eq!(made, [notebook::Notebook::parse(PLAIN).unwrap().script()]);
     }
 }

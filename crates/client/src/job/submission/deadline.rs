@@ -62,7 +62,8 @@ fn parse_time(text: &str) -> Option<Time> {
         [hour, minute, second] => (hour, minute, second),
         _ => return None,
     };
-    let is_valid = (1970..10_000).contains(&year) && hour < 24 && minute < 60 && second < 60;
+    let is_time_of_day = hour < 24 && minute < 60 && second < 60;
+    let is_valid = (1970..10_000).contains(&year) && is_time_of_day;
     let days = is_valid.then(|| days(year, month, day))??;
     let minutes = ((days * 24 + hour) * 60 + minute).checked_add_signed(-offset_minutes)?;
     Some(Time((minutes * 60 + second) * 1_000))
@@ -98,7 +99,8 @@ fn split_zone(text: &str) -> Option<(&str, i64)> {
 
 /// Days from 1970-01-01 to a day of the Gregorian calendar. `None` if there is no such day.
 fn days(year: u64, month: u64, day: u64) -> Option<u64> {
-    let (month, day) = (u32::try_from(month).ok()?, u32::try_from(day).ok()?);
+    let month = u32::try_from(month).ok()?;
+    let day = u32::try_from(day).ok()?;
     let date = NaiveDate::from_ymd_opt(i32::try_from(year).ok()?, month, day)?;
     u64::try_from((date - NaiveDate::from_ymd_opt(1970, 1, 1)?).num_days()).ok()
 }

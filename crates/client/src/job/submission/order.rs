@@ -120,7 +120,7 @@ impl Plan {
         let NamedContent { content, cids } = program.into().into_named()?;
         let service =
             if let Content::Bytes(bytes) = &content { Service::decode(bytes).ok() } else { None };
-        let box_arch = service.and_then(|it| Some(it.as_box()?.arch.clone()));
+        let box_arch = service.and_then(|service| Some(service.as_box()?.arch.clone()));
         let engine = EngineNeed::of_content(cids.root.cid, &content);
         let engine = engine.map_err(|error| unreadable(&content, error))?;
         named.push(cids);
@@ -164,10 +164,11 @@ impl Plan {
         table.check().map_err(|e| Failure::usage(e.to_string()))?;
         let bytes = canonical::encode(&table);
         if bytes.len() > limits::TABLE_BYTES {
-            let (got, most) = (text::format_size(bytes.len() as u64), limits::TABLE_BYTES >> 20);
+            let got = text::format_size(bytes.len() as u64);
+            let most = limits::TABLE_BYTES >> 20;
             let count = table.len();
-            let (tasks, fit) =
-                (text::format_number(count as u64), count * limits::TABLE_BYTES / bytes.len());
+            let tasks = text::format_number(count as u64);
+            let fit = count * limits::TABLE_BYTES / bytes.len();
             return Err(Failure::usage(format!(
                 "the list of {tasks} tasks takes {got}; at most {most} MiB are possible"
             ))
@@ -332,7 +333,9 @@ impl Home {
             return Ok(Self { status, genesis, key, present_key: present });
         }
         let key = data.owner_key()?.ok_or_else(|| crate::owner_key::missing(data))?;
-        if key.public() != present && !data.has_node() && !data.grants()?.is_empty() {
+        let has_only_grants =
+            key.public() != present && !data.has_node() && !data.grants()?.is_empty();
+        if has_only_grants {
             return Err(Failure::usage("your grant does not allow jobs").next(
                 "ask the node's owner for a grant with --may submit. A grant with --may run \
                  allows commands to devices: polity run --all-nodes",
@@ -380,7 +383,8 @@ pub fn network_genesis(data: &DataDir, status: &Status) -> Result<Genesis, Failu
         Failure::usage(format!("{dir} belongs to no network yet"))
             .next(format!("start a node there with: polity up --data {dir} --genesis FILE"))
     })?;
-    let (network, other) = (genesis.network(), status.network);
+    let network = genesis.network();
+    let other = status.network;
     if network == other {
         return Ok(genesis);
     }

@@ -21,7 +21,8 @@ impl Plan {
                 .next("use a script or a WebAssembly program"));
         }
         let mut public = self.table.roots();
-        for item in self.contents.iter().filter(|it| !matches!(it.content, Content::Stored(_))) {
+        for item in self.contents.iter().filter(|item| !matches!(item.content, Content::Stored(_)))
+        {
             public.remove(&item.cids.root.cid);
         }
         public.extend(has_public_program.then_some(self.program));

@@ -90,7 +90,7 @@ pub struct ProgramRecords {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Record {
+struct CachedCids {
     /// Identifies the file, its version and the engine.
     key: Digest,
     cid: Cid,
@@ -126,8 +126,8 @@ impl ProgramRecords {
         if Digest::plain(bytes).as_bytes() != checksum {
             return None;
         }
-        let record: Record = canonical::decode(bytes, bytes.len()).ok()?;
-        let Record { key, cid, size_bytes, dag_size_bytes, blocks } = record;
+        let record: CachedCids = canonical::decode(bytes, bytes.len()).ok()?;
+        let CachedCids { key, cid, size_bytes, dag_size_bytes, blocks } = record;
         let root = FileRoot { cid, size_bytes, dag_size_bytes };
         (key == self.key(program, stamp).ok()?).then_some(ContentCids { root, blocks })
     }
@@ -144,7 +144,8 @@ impl ProgramRecords {
         }
         let FileRoot { cid, size_bytes, dag_size_bytes } = cids.root;
         let key = self.key(program, stamp)?;
-        let record = Record { key, cid, size_bytes, dag_size_bytes, blocks: cids.blocks.clone() };
+        let record =
+            CachedCids { key, cid, size_bytes, dag_size_bytes, blocks: cids.blocks.clone() };
         let record = canonical::encode(&record);
         RealDisk.make_dir(&self.directory)?;
         let bytes = [Digest::plain(&record).as_bytes().as_slice(), &record].concat();

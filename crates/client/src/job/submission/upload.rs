@@ -29,7 +29,8 @@ pub async fn store(contents: Vec<NamedContent>, node: &impl NodeApi) -> Result<(
     let missing = missing_of(blocks_of(&contents).collect(), node).await?;
     if !missing.is_empty() {
         let ready = VecDeque::new();
-        node.put(blocks(Upload { contents: contents.into(), open: None, ready, missing })).await?;
+        node.put(blocks(PendingBlocks { contents: contents.into(), open: None, ready, missing }))
+            .await?;
     }
     Ok(())
 }
@@ -68,7 +69,7 @@ pub(crate) fn missing_blocks(
     plan: Plan,
     missing: BTreeSet<Cid>,
 ) -> Events<Result<(Cid, Bytes), ApiError>> {
-    blocks(Upload {
+    blocks(PendingBlocks {
         contents: plan.contents.into(),
         open: None,
         ready: VecDeque::from([plan.table_block]),
@@ -76,7 +77,7 @@ pub(crate) fn missing_blocks(
     })
 }
 
-fn blocks(upload: Upload) -> Events<Result<(Cid, Bytes), ApiError>> {
+fn blocks(upload: PendingBlocks) -> Events<Result<(Cid, Bytes), ApiError>> {
     let steps = stream::unfold(Some(upload), |upload| async move {
         let upload = upload?;
         // Reading and hashing would block all other work of this thread.
@@ -94,20 +95,21 @@ fn blocks(upload: Upload) -> Events<Result<(Cid, Bytes), ApiError>> {
 }
 
 /// The blocks to send now, and the state for the next group, if anything remains.
-type Step = (Vec<(Cid, Bytes)>, Option<Upload>);
+type Step = (Vec<(Cid, Bytes)>, Option<PendingBlocks>);
 
 /// The remaining work of an upload.
-struct Upload {
+struct PendingBlocks {
     contents: VecDeque<NamedContent>,
     open: Option<(NamedContent, BlockReader)>,
     ready: VecDeque<Block>,
     missing: BTreeSet<Cid>,
 }
 
-impl Upload {
+impl PendingBlocks {
     /// The next group of missing blocks, and the remaining work, if there is any.
     fn step(mut self) -> Result<Step, ApiError> {
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
         while bytes < STEP_BYTES {
             match self.next()? {
                 Some((block, upload)) => {

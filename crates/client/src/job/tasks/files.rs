@@ -135,7 +135,8 @@ pub fn with_own_names(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Fai
 fn refuse_same_names(named: Vec<(String, PathBuf)>) -> Result<Vec<(String, PathBuf)>, Failure> {
     let Some(group) = groups_with_same_name(&named).into_iter().next() else { return Ok(named) };
     let name = &named[group[0]].0;
-    let (one, two) = (text::path(&named[group[0]].1), text::path(&named[group[1]].1));
+    let one = text::path(&named[group[0]].1);
+    let two = text::path(&named[group[1]].1);
     Err(Failure::usage(format!("two input files have the name {name}: {one} and {two}"))
         .next("a task also finds each file by its name alone; rename one of them, or give their directories"))
 }
@@ -197,7 +198,8 @@ fn check_name(name: &str, path: &Path) -> Result<(), Failure> {
         return Err(invalid_name(path));
     }
     if name.len() > limits::NAME_BYTES {
-        let (shown, most) = (text::path(path), limits::NAME_BYTES);
+        let shown = text::path(path);
+        let most = limits::NAME_BYTES;
         return Err(Failure::usage(format!("{shown}: a name can have at most {most} bytes")));
     }
     if layout::is_reserved(name) {
@@ -313,7 +315,8 @@ pub mod tests {
     fn lists_have_paths_in_lines_or_before_zero_bytes() {
         let dir = dir_with(&["a.csv", "b c.csv"]);
         let path = |name: &str| dir.path().join(name).to_str().unwrap().to_string();
-        let (a, b) = (path("a.csv"), path("b c.csv"));
+        let a = path("a.csv");
+        let b = path("b c.csv");
         let write = |text: String| fs::write(dir.path().join("list.txt"), text).unwrap();
         write(format!("{b}\r\n\n{a}\n"));
         assert_eq!(found(&dir, &["@list.txt"]).unwrap(), ["b c.csv", "a.csv"]);

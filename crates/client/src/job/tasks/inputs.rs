@@ -59,7 +59,8 @@ pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<In
     let mut inputs = Inputs { each: true, ..Inputs::default() };
     for (at, (name, path)) in files.into_iter().enumerate() {
         inputs.contents.push(Content::File(path));
-        let (stdin, params) = (None, Case::new());
+        let stdin = None;
+        let params = Case::new();
         inputs.tasks.push(TaskDraft {
             name: name.clone(),
             inputs: vec![(name, at)],
@@ -78,7 +79,8 @@ pub fn single(paths: &[PathBuf]) -> Result<Inputs, Failure> {
     let mut files = files::with_own_names(files)?;
     files.sort();
     if files.len() > limits::INPUTS {
-        let (got, most) = (files.len(), limits::INPUTS);
+        let got = files.len();
+        let most = limits::INPUTS;
         return Err(Failure::usage(format!("{got} input files; one task can have at most {most}")));
     }
     let name = match files.as_slice() {
@@ -206,8 +208,8 @@ pub(super) fn check_count(count: usize) -> Result<(), Failure> {
     if count <= limits::TASKS as usize {
         return Ok(());
     }
-    let (got, most) =
-        (text::format_number(count as u64), text::format_number(limits::TASKS.into()));
+    let got = text::format_number(count as u64);
+    let most = text::format_number(limits::TASKS.into());
     Err(Failure::usage(format!("{got} files; one job can have at most {most} tasks"))
         .next("split the sweep into several jobs"))
 }

@@ -86,7 +86,8 @@ impl ListBase {
                 if (one.dev(), one.ino()) != (two.dev(), two.ino()) =>
             {
                 let whole = std::path::absolute(&first).unwrap_or(first);
-                let (one, two) = (text::path(&whole), text::path(&path));
+                let one = text::path(&whole);
+                let two = text::path(&path);
                 Err(Failure::usage(format!(
                     "the path can mean two different files: {one} and {two}"
                 ))

@@ -15,7 +15,7 @@ const UNTRUSTED_BYTES: usize = 1024;
 
 /// One component of a pattern.
 #[derive(Debug)]
-enum Component {
+enum Segment {
     Name(String),
     /// All names that match.
     Glob(Vec<Token>),
@@ -28,12 +28,12 @@ enum Token {
     Literal(char),
     AnyChar,
     AnyText,
-    Set { not: bool, of: Vec<Member> },
+    Set { not: bool, of: Vec<SetMember> },
 }
 
 /// An element of a bracket expression.
 #[derive(Debug)]
-enum Member {
+enum SetMember {
     Range(char, char),
     Class(IsMember),
 }
@@ -69,10 +69,8 @@ pub fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failur
         None => PathBuf::new(),
     };
     let parts = pattern.split('/').filter(|part| !part.is_empty() && *part != ".");
-    let mut parts: Vec<_> = parts.map(Component::of).collect();
-    parts.dedup_by(|one, other| {
-        matches!((one, other), (Component::Recursive, Component::Recursive))
-    });
+    let mut parts: Vec<_> = parts.map(Segment::of).collect();
+    parts.dedup_by(|one, other| matches!((one, other), (Segment::Recursive, Segment::Recursive)));
     let mut found = Vec::new();
     expand(start, &parts, &mut found)?;
     if pattern.ends_with('/') {
@@ -106,7 +104,7 @@ pub fn first_visible(
         let (part, rest) = match parts.split_first() {
             None if is_wanted(&at) => return Some(at),
             None => continue,
-            Some((Component::Name(name), rest)) => {
+            Some((Segment::Name(name), rest)) => {
                 open.extend((!is_hidden(name)).then(|| (at.join(name), rest)));
                 continue;
             }
@@ -121,15 +119,15 @@ pub fn first_visible(
             let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
             match part {
                 _ if is_hidden(&name) => {}
-                Component::Glob(tokens) if is_match(tokens, &name) => {
+                Segment::Glob(tokens) if is_match(tokens, &name) => {
                     open.push((at.join(name), rest))
                 }
-                Component::Recursive if is_dir => open.push((at.join(name), parts)),
-                Component::Recursive if rest.is_empty() => open.push((at.join(name), rest)),
+                Segment::Recursive if is_dir => open.push((at.join(name), parts)),
+                Segment::Recursive if rest.is_empty() => open.push((at.join(name), rest)),
                 _ => {}
             }
         }
-        if matches!(part, Component::Recursive) && !rest.is_empty() {
+        if matches!(part, Segment::Recursive) && !rest.is_empty() {
             open.push((at, rest));
         }
     }
@@ -137,16 +135,16 @@ pub fn first_visible(
 }
 
 /// A pattern for relative paths that are not on a disk.
-pub(super) struct PathPattern(Vec<Component>);
+pub(super) struct PathPattern(Vec<Segment>);
 
 impl PathPattern {
     pub(super) fn new(pattern: &str) -> Self {
-        Self(pattern.split('/').map(Component::of).collect())
+        Self(pattern.split('/').map(Segment::of).collect())
     }
 
     /// Whether it matches nothing in a subdirectory.
     pub(super) fn is_flat(&self) -> bool {
-        matches!(self.0[..], [Component::Name(_) | Component::Glob(_)])
+        matches!(self.0[..], [Segment::Name(_) | Segment::Glob(_)])
     }
 
     pub(super) fn matches(&self, path: &str) -> bool {
@@ -154,34 +152,34 @@ impl PathPattern {
     }
 }
 
-fn matches_names(parts: &[Component], names: &[&str]) -> bool {
+fn matches_names(parts: &[Segment], names: &[&str]) -> bool {
     let ([part, rest @ ..], [name, below @ ..]) = (parts, names) else {
         return parts.is_empty() && names.is_empty();
     };
     match part {
-        Component::Name(own) => own == name && matches_names(rest, below),
-        Component::Glob(tokens) => is_match(tokens, name) && matches_names(rest, below),
-        Component::Recursive if rest.is_empty() => !names.iter().any(|name| is_hidden(name)),
-        Component::Recursive => {
+        Segment::Name(own) => own == name && matches_names(rest, below),
+        Segment::Glob(tokens) => is_match(tokens, name) && matches_names(rest, below),
+        Segment::Recursive if rest.is_empty() => !names.iter().any(|name| is_hidden(name)),
+        Segment::Recursive => {
             matches_names(rest, names) || (!is_hidden(name) && matches_names(parts, below))
         }
     }
 }
 
-fn expand(at: PathBuf, parts: &[Component], found: &mut Vec<PathBuf>) -> Result<(), Failure> {
+fn expand(at: PathBuf, parts: &[Segment], found: &mut Vec<PathBuf>) -> Result<(), Failure> {
     let Some((part, rest)) = parts.split_first() else {
         found.push(at);
         return Ok(());
     };
     match part {
-        Component::Name(name) => {
+        Segment::Name(name) => {
             let path = at.join(name);
             match path.symlink_metadata() {
                 Ok(_) => expand(path, rest, found),
                 Err(_) => Ok(()),
             }
         }
-        Component::Glob(tokens) => {
+        Segment::Glob(tokens) => {
             for name in entry_names(&at)? {
                 if is_match(tokens, &name.to_string_lossy()) {
                     expand(at.join(name), rest, found)?;
@@ -189,7 +187,7 @@ fn expand(at: PathBuf, parts: &[Component], found: &mut Vec<PathBuf>) -> Result<
             }
             Ok(())
         }
-        Component::Recursive => expand_recursive(at, rest, &mut Vec::new(), found),
+        Segment::Recursive => expand_recursive(at, rest, &mut Vec::new(), found),
     }
 }
 
@@ -197,7 +195,7 @@ fn expand(at: PathBuf, parts: &[Component], found: &mut Vec<PathBuf>) -> Result<
 /// the way here: a link back to one of them is not followed.
 fn expand_recursive(
     at: PathBuf,
-    rest: &[Component],
+    rest: &[Segment],
     above: &mut Vec<(u64, u64)>,
     found: &mut Vec<PathBuf>,
 ) -> Result<(), Failure> {
@@ -252,7 +250,8 @@ fn is_match(tokens: &[Token], name: &str) -> bool {
         return false;
     }
     let name: Vec<char> = name.chars().collect();
-    let (mut token, mut at) = (0, 0);
+    let mut token = 0;
+    let mut at = 0;
     // Where to continue if the last `*` matches one more character.
     let mut star = None;
     while let Some(c) = name.get(at) {
@@ -272,13 +271,14 @@ fn is_match(tokens: &[Token], name: &str) -> bool {
     tokens[token..].iter().all(|token| matches!(token, Token::AnyText))
 }
 
-impl Component {
+impl Segment {
     fn of(text: &str) -> Self {
         if text == "**" {
             return Self::Recursive;
         }
         let chars: Vec<char> = text.chars().collect();
-        let (mut tokens, mut at) = (Vec::new(), 0);
+        let mut tokens = Vec::new();
+        let mut at = 0;
         while let Some(c) = chars.get(at) {
             let (token, read) = match c {
                 '*' => (Token::AnyText, 1),
@@ -316,7 +316,8 @@ fn unescape(chars: &[char]) -> (char, usize) {
 fn parse_bracket(chars: &[char]) -> Option<(Token, usize)> {
     let not = matches!(chars.first(), Some('!' | '^'));
     let start = usize::from(not);
-    let (mut of, mut at) = (Vec::new(), start);
+    let mut of = Vec::new();
+    let mut at = start;
     loop {
         let rest = chars.get(at..).filter(|rest| !rest.is_empty())?;
         // A bracket in the first position is a literal character.
@@ -325,7 +326,7 @@ fn parse_bracket(chars: &[char]) -> Option<(Token, usize)> {
         }
         let next = |name: &str| name.chars().eq(rest.iter().copied().take(name.len()));
         if let Some((name, class)) = CLASSES.iter().find(|(name, _)| next(name)) {
-            of.push(Member::Class(*class));
+            of.push(SetMember::Class(*class));
             at += name.len();
             continue;
         }
@@ -339,7 +340,7 @@ fn parse_bracket(chars: &[char]) -> Option<(Token, usize)> {
             }
             _ => first,
         };
-        of.push(Member::Range(first, last));
+        of.push(SetMember::Range(first, last));
     }
 }
 
@@ -349,9 +350,9 @@ impl Token {
             Self::Literal(one) => *one == c,
             Self::AnyChar | Self::AnyText => true,
             Self::Set { not, of } => {
-                let is_in = |member: &Member| match member {
-                    Member::Range(first, last) => (*first..=*last).contains(&c),
-                    Member::Class(class) => class(c),
+                let is_in = |member: &SetMember| match member {
+                    SetMember::Range(first, last) => (*first..=*last).contains(&c),
+                    SetMember::Class(class) => class(c),
                 };
                 of.iter().any(is_in) != *not
             }

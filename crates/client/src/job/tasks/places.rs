@@ -44,7 +44,8 @@ impl Inputs {
             } else {
                 return None;
             };
-            let (path, name) = (text::escape(path), text::escape(name));
+            let path = text::escape(path);
+            let name = text::escape(name);
             Some(format!(
                 "The script finds {path} as /in/{name}, because {reason}. To use the same path \
                  in both places, rename {}",

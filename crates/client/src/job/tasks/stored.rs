@@ -142,7 +142,8 @@ impl Matches<'_> {
         if let Some(size_bytes) = top.node.as_ref().and_then(list::content_bytes) {
             return self.offer("", top.cid, size_bytes);
         }
-        let (mut pending, mut count) = (vec![(String::new(), top.cid)], 0);
+        let mut pending = vec![(String::new(), top.cid)];
+        let mut count = 0;
         while let Some((above, cid)) = pending.pop() {
             let (entries, refused) = list::entries(&mut prefetcher, cid).await?;
             refused.into_iter().next().map_or(Ok(()), |error| Err(list::unreadable(error)))?;
@@ -175,8 +176,8 @@ impl StoredInputs {
     pub fn add_tasks_to(&self, inputs: &mut Inputs) -> Result<(), Failure> {
         let mut seen = HashSet::new();
         let each: Vec<_> =
-            self.each.iter().filter(|it| seen.insert(it.address.as_os_str())).collect();
-        let named = files::name_addresses(each.iter().map(|it| it.address.clone()).collect())?;
+            self.each.iter().filter(|file| seen.insert(file.address.as_os_str())).collect();
+        let named = files::name_addresses(each.iter().map(|file| file.address.clone()).collect())?;
         for ((name, _), file) in named.into_iter().zip(each) {
             let own = vec![(name.clone(), inputs.contents.len())];
             inputs.tasks.push(TaskDraft { name, inputs: own, stdin: None, params: Case::new() });

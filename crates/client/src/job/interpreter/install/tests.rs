@@ -35,7 +35,7 @@ impl Machine {
     }
 
     fn installer(&self, name: &str) -> Installer<'_> {
-        let version = self.interpreter.versions().find(|it| it.name == name).unwrap();
+        let version = self.interpreter.versions().find(|version| version.name == name).unwrap();
         let directories = vec![self.at("beside"), self.at("user")];
         Installer { interpreter: &self.interpreter, version, directories }
     }
