@@ -3,15 +3,17 @@
 use super::{Node, buy::licensed_name, change, get};
 use crate::{
     context::Context,
+    options::addresses::listen_address,
     terminal::{interruption::Interruption, out::Out},
 };
-use api::{ServiceChange, ServiceInfo};
+use api::{NodeApi, ServiceChange, ServiceInfo};
 use client::{exit::Exit, failure::Failure, text, whole_file};
-use futures::stream::FuturesUnordered;
+use futures::{StreamExt, stream::FuturesUnordered};
 use protocol::service::Listener;
 use serde_json::json;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
+use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// Open connections of `open`. Further ones wait.
 const CONNECTIONS: usize = 128;

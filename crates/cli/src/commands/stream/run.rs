@@ -25,7 +25,7 @@ use protocol::flow::{FlowSpec, SinkAddress};
 use serde_json::json;
 use std::{
     future::pending,
-    io::{self, IsTerminal},
+    io::{self, BufRead, IsTerminal},
     path::{Path, PathBuf},
 };
 
