@@ -88,7 +88,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
 /// Why commands use this node, in words.
 fn origin_text(data: &DataDir) -> &'static str {
     match data.origin() {
-        DirOrigin::Named => "the one that was named",
+        DirOrigin::Named => "the one you specified",
         DirOrigin::Own => "your own",
         DirOrigin::Embedded => "in the background, started by commands",
     }
@@ -144,12 +144,12 @@ fn ledger_text(status: &Status, stall: Option<Stall>) -> String {
     let mut text = format!("block {}, {since} ago", text::format_number(status.height.0));
     let behind = status.blocks_behind();
     if status.ledger_recovery.is_some() {
-        text.push_str("\nwaits for a recovery; see: polity validator recover");
+        text.push_str("\nwaiting for a recovery; see: polity validator recover");
     } else if behind > 0 {
         let blocks = text::plural(behind as usize, "block");
         text.push_str(&match status.is_stuck() {
             true => format!(
-                "\n{blocks} behind other nodes, and none arrives; see why with: polity doctor"
+                "\n{blocks} behind other nodes, and not catching up; see why with: polity doctor"
             ),
             false => format!("\n{blocks} behind other nodes, and fetching them"),
         });
@@ -235,7 +235,7 @@ mod tests {
         let text = ledger_text(&status, None);
         assert!(
             text.ends_with(
-                "357 blocks behind other nodes, and none arrives; see why with: polity doctor"
+                "357 blocks behind other nodes, and not catching up; see why with: polity doctor"
             ),
             "{text}"
         );

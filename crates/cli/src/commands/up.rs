@@ -166,8 +166,8 @@ fn left_behind_note(background: &DataDir) -> Option<String> {
     let dir = text::shell_quote(&background.root().to_string_lossy());
     Some(format!(
         "From now on, commands use this node. Your earlier jobs, models and files stay with the \
-         node in the background. To reach them, start it unless it still runs, and name it:\n  \
-         polity --data {dir} up\n  polity --data {dir} job list"
+         node in the background. To reach them, start that node if it has stopped, and use \
+         --data:\n  polity --data {dir} up\n  polity --data {dir} job list"
     ))
 }
 
@@ -254,9 +254,9 @@ fn check_network(args: &Args, join: Option<&JoinLine>, data: &DataDir) -> Result
         (Some(_), _) | (None, Some(_)) => Ok(()),
         (None, None) => {
             let dir = text::path(data.root());
-            Err(Failure::usage(format!("{dir} belongs to no network yet")).next(
+            Err(Failure::usage(format!("{dir} does not belong to a network yet")).next(
                 "if you founded a network, run: polity up --genesis FILE; to join one, ask a \
-                 member for a line of 'polity invite', then run: polity up --join -",
+                 member for a join line from 'polity invite', then run: polity up --join -",
             ))
         }
     }
@@ -276,7 +276,7 @@ fn read_join(text: &str) -> Result<JoinLine, Failure> {
                 "a terminal cuts a line after 4,095 characters: save the line in a file, and run: \
                  polity up --join @FILE"
             }
-            _ => "ask a member for a line of: polity invite",
+            _ => "ask a member for the output of: polity invite",
         };
         Failure::usage(error.to_string()).next(next)
     })

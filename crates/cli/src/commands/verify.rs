@@ -255,7 +255,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
 
 fn verify_proof(args: &Args, pins: &NetworkPins, out: Out) -> Result<Exit, Failure> {
     if args.rerun || args.with_page || args.outputs.is_some() {
-        return Err(Failure::usage("--rerun, --outputs and --with-page are not for proofs")
+        return Err(Failure::usage("--rerun, --outputs and --with-page do not apply to proofs")
             .next("leave out the option"));
     }
     let checked = match &args.released {

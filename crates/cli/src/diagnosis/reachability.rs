@@ -34,7 +34,7 @@ pub(crate) fn of(status: &Status) -> Option<Reached> {
     Some(Reached::No(
         format!("{behind}, so nodes behind other routers cannot reach it; {reason}."),
         format!(
-            "let the router forward UDP port {port} to this machine, and start the node with: \
+            "set the router to forward UDP port {port} to this machine, and start the node with: \
              polity up --announce /{kind}/{router}/udp/{port}/quic-v1"
         ),
     ))
@@ -47,7 +47,7 @@ fn without_router(reachability: &Reachability, port: &str) -> Option<Reached> {
     }
     let reason = refusal(reachability)?;
     Some(Reached::No(
-        format!("A firewall may keep others from this node, and it has no relay; {reason}."),
+        format!("A firewall may block connections to this node, and it has no relay; {reason}."),
         format!(
             "open port {port} (UDP and TCP) in the firewall, or ask the owner of that member to \
              check [network.relay] in config.toml"
@@ -58,7 +58,7 @@ fn without_router(reachability: &Reachability, port: &str) -> Option<Reached> {
 /// Names a member that refuses to be a relay, with its reason.
 fn refusal(reachability: &Reachability) -> Option<String> {
     let (member, reason) = reachability.refused.iter().next()?;
-    Some(format!("…{} does not help: {reason}", member.short()))
+    Some(format!("…{} refuses to relay: {reason}", member.short()))
 }
 
 /// The UDP port on which the node listens.
@@ -81,7 +81,7 @@ mod tests {
         let Some(Reached::No(message, next)) = without_router(&reachability, "4871") else {
             panic!("no warning");
         };
-        assert!(message.contains("does not help: it has no room"), "{message}");
+        assert!(message.contains("refuses to relay: it has no room"), "{message}");
         assert!(next.contains("port 4871"), "{next}");
         reachability.relays.push(PublicKey([2; 32]));
         assert!(without_router(&reachability, "4871").is_none());

@@ -69,7 +69,7 @@ pub(super) fn state_text(info: &CommandInfo) -> String {
             format!("The command expired at {}.", text::format_time(expires))
         }
         _ if status.is_settled() => "The command has ended.".into(),
-        Some(Halt::Paused(PauseCause::Requested)) => paused("somebody asked for that"),
+        Some(Halt::Paused(PauseCause::Requested)) => paused("somebody requested it"),
         Some(Halt::Paused(PauseCause::Failures)) => paused("too many devices failed"),
         Some(Halt::Paused(PauseCause::Overdue)) => paused("too many devices failed or vanished"),
         Some(Halt::Paused(PauseCause::Untested)) => paused("no device has begun it"),

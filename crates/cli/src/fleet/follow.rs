@@ -78,7 +78,7 @@ pub(crate) async fn follow(
     }
     let mut advice = explain::advice(&info);
     if !incomplete.is_empty() || !info.status.is_settled() {
-        advice.push(format!("Fetch what comes later with: {again}"));
+        advice.push(format!("Fetch later results with: {again}"));
     }
     advice.iter().for_each(|line| out.print_message(context.advice(line)));
     Ok(match fleet::exit_of(&info) {
@@ -126,7 +126,7 @@ impl<'a> ProgressView<'a> {
             {
                 let other = text::short_id(other);
                 lines.push(self.out.advice(&format!(
-                    "devices finish an earlier command first: polity job explain {other}"
+                    "devices must finish an earlier command first: polity job explain {other}"
                 )));
             }
         }

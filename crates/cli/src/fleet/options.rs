@@ -114,7 +114,9 @@ pub(super) fn check_supported(
     ];
     match given.iter().chain(more).find(|(_, is_given)| *is_given) {
         None => Ok(()),
-        Some((option, _)) => Err(Failure::usage(format!("a command to devices takes no {option}"))
-            .next("leave it out: it is for jobs without --all-nodes")),
+        Some((option, _)) => {
+            Err(Failure::usage(format!("a command to devices does not support {option}"))
+                .next("leave it out: it is for jobs without --all-nodes"))
+        }
     }
 }

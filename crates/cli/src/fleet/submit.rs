@@ -131,7 +131,7 @@ fn headline(command: &Command) -> String {
     let devices = text::plural(command.devices.len(), "device");
     match command.wave_count() {
         1 if command.pause_on.is_some() && command.devices.len() > 1 => {
-            format!("{devices}, which all begin at once: --pause-on needs --wave to spare any")
+            format!("{devices}, which all begin at once: --pause-on needs --wave to hold any back")
         }
         1 => devices,
         waves if command.pause_on.is_none() => {
@@ -165,6 +165,6 @@ fn print_dry_run(
     };
     let rows: Vec<_> = devices.iter().map(row).collect();
     context.out.data(&whole, || out::table(&["DEVICE", "WAVE", "STATE", "LABELS"], &rows))?;
-    context.out.print_message("No command was given: this was a dry run.");
+    context.out.print_message("No command was sent: this was a dry run.");
     Ok(Exit::Success)
 }

@@ -19,7 +19,7 @@ pub(crate) async fn usage(node: &impl NodeApi) -> Result<GuestInfo, Failure> {
 /// Tells a guest what its grant has left after a job.
 pub(crate) async fn print_usage(node: &impl NodeApi, out: Out) {
     const USED_UP: &str =
-        "is used up, so no further task runs. Ask the owner of the node for a new grant.";
+        "is used up, so no more tasks will run. Ask the owner of the node for a new grant.";
     out.print_message(match usage(node).await {
         Ok(GuestInfo { storage_left_bytes: 0, .. }) => {
             format!("The storage of your grant {USED_UP}")
@@ -31,6 +31,6 @@ pub(crate) async fn print_usage(node: &impl NodeApi, out: Out) {
             format!("Your grant has spent {spent}, and has {left} left.")
         }
         Ok(GuestInfo { spent, .. }) => format!("Your grant has spent {spent}."),
-        Err(failure) => format!("Your budget is not shown: {}.", text::escape(&failure.message)),
+        Err(failure) => format!("Could not fetch your budget: {}.", text::escape(&failure.message)),
     });
 }

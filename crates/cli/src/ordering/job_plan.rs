@@ -45,7 +45,7 @@ pub(crate) fn plan_of(
     if let Some(requirements) = &tasks.requirements {
         let python = script.as_ref().filter(|script| script.is_python());
         let python = python
-            .ok_or_else(|| Failure::usage("--requirements names packages for a Python script"))?;
+            .ok_or_else(|| Failure::usage("--requirements works only with a Python script"))?;
         let wheels = requirements::fetch(requirements, &python.interpreter)?;
         Script::add_packages(&mut inputs, wheels);
     }
@@ -109,8 +109,8 @@ fn renamed_text(renamed: &[(&Path, &str)]) -> Option<String> {
     let path = text::path(path);
     let name = text::escape(name);
     Some(format!(
-        "{files} of --each have the same name as another one, so the job names them with their \
-         directories: {path} is {name}"
+        "{files} of --each have duplicate names, so the job adds their directories: {path} is \
+         {name}"
     ))
 }
 
@@ -133,10 +133,12 @@ fn advice_for(path: &Path) -> &'static str {
         Some("txt" | "json" | "yaml" | "yml") => {
             "if this is a job file that --save wrote, its name must end in .toml"
         }
-        Some("wasm") => "compile the program for WASI, such as with: rustc --target wasm32-wasip1",
+        Some("wasm") => {
+            "compile the program for WASI, for example with: rustc --target wasm32-wasip1"
+        }
         _ => {
-            "the names of scripts end in .py or .js, and those of notebooks in .ipynb; compile another \
-             program for WASI, such as with: rustc --target wasm32-wasip1"
+            "scripts must end in .py or .js, and notebooks in .ipynb; compile other programs for \
+             WASI, for example with: rustc --target wasm32-wasip1"
         }
     }
 }

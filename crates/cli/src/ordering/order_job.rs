@@ -375,9 +375,10 @@ async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<
     let has_others = me.distinct != protocol::Distinct::Nodes
         && nodes.iter().any(|info| info.owner == me.owner && info.node != me.node);
     match api::request::call(node, api::request::list::GetBoxes {}).await {
-        Err(error) if !has_others => {
-            Err(Failure::new(Exit::Refused, format!("your node runs no boxes: {}", error.message)))
-        }
+        Err(error) if !has_others => Err(Failure::new(
+            Exit::Refused,
+            format!("your node cannot run boxes: {}", error.message),
+        )),
         _ => Ok(()),
     }
 }

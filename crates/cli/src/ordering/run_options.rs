@@ -191,7 +191,7 @@ impl TaskOptions {
             let input_reads_stdin = self.input.iter().any(|path| path == stdin);
             if input_reads_stdin && self.each.iter().any(|pattern| pattern == "-") {
                 return Err(Failure::usage("--each - and --input - both read stdin")
-                    .next("write the list of files to a file, and name that: --each @LIST"));
+                    .next("write the list of files to a file, and use: --each @LIST"));
             }
             let mut local = self.each.clone();
             local.retain(|pattern| !self.names.contains(&pattern.into()));
@@ -234,7 +234,8 @@ impl TaskOptions {
                     beside
                 } else {
                     return Err(Failure::usage(
-                        "the paths in its lists start in two different directories",
+                        "the paths in the lists of --each are relative to two different \
+                         directories",
                     )
                     .next("write absolute paths into the lists"));
                 }
@@ -262,10 +263,8 @@ impl TaskOptions {
         // The added part of the path must not contain characters that patterns interpret.
         let way = seen.strip_suffix(pattern.trim_start_matches("./")).unwrap_or_default();
         if !pattern::is_plain(way) {
-            return Err(Failure::usage(format!(
-                "{way}: this path has characters that patterns use"
-            ))
-            .next("save the job file in the directory of the data"));
+            return Err(Failure::usage(format!("{way}: this path contains wildcard characters"))
+                .next("save the job file in the directory of the data"));
         }
         Ok(seen)
     }

@@ -79,7 +79,7 @@ fn an_executor_that_is_busy_with_other_jobs_is_named() {
     until_explained(&nodes[0], first, &["No answer yet from …"], "");
     let second = Order::of(NOTHING, "2of2").submit(&nodes[0]);
     let facts =
-        ["none can take a task of it now. Busy with as many tasks as they may", "(owner owner 2)"];
+        ["none can take its tasks now. Busy with their maximum number of tasks", "(owner owner 2)"];
     until_explained(&nodes[0], second, &facts, "");
 }
 
@@ -103,11 +103,13 @@ fn an_order_for_another_engine_names_the_engine_and_the_nodes_that_have_it() {
     let nodes = start_two(dir.path(), fast_blocks(), [RETRY_LATE, RETRY_SOON]);
     let order = || Order { engine: Digest([9; 32]), ..Order::of(NOTHING, "2of2") };
     let job = order().submit(&nodes[0]);
-    let facts =
-        ["another version of Polity's engine (…", "Of 1 other node whose version is known, 0 can"];
+    let facts = [
+        "a different version of Polity's engine (…",
+        "Of 1 other node whose version is known, 0 can",
+    ];
     until_explained(&nodes[0], job, &facts, "submit it again with this version");
     let final_facts =
-        ["it has another version of the engine than the job needs", "too few nodes could run it"];
+        ["the job needs a different version of the engine", "too few nodes could run it"];
     let job = order().submit(&nodes[1]);
     until_explained(&nodes[1], job, &final_facts, "polity doctor");
 }

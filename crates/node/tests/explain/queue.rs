@@ -77,7 +77,7 @@ fn cordoned_nodes_are_named_with_the_reason(nodes: &[Node]) {
         nodes[0].polity(&["node", "cordon", &key, "--reason", "new disk"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
-    let facts = ["Of 2 nodes, none can take a task of it now.", "Cordoned (new disk): "];
+    let facts = ["Of 2 nodes, none can take its tasks now.", "Cordoned (new disk): "];
     until_explained(&nodes[0], job, &facts, "polity node uncordon");
     nodes[0].polity(&["node", "uncordon", &key(&nodes[1])]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
@@ -89,7 +89,7 @@ fn a_node_gets_no_task_during_its_maintenance_window(nodes: &[Node]) {
         nodes[0].polity(&["node", "window", &key, "--for", "1h"]).ok();
     }
     let job = Order::of(NOTHING, "single").submit(&nodes[0]);
-    let facts = ["none can take a task of it now.", "In maintenance now, or soon"];
+    let facts = ["none can take its tasks now.", "In maintenance now, or soon"];
     until_explained(&nodes[0], job, &facts, "");
     nodes[0].polity(&["node", "window", &key(&nodes[0]), "--none"]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
@@ -117,7 +117,7 @@ fn a_submitter_at_its_replica_quota_is_told_so() {
     let nodes = start_two(dir.path(), fast_blocks(), ["[work.quota]\nreplicas = 1\n"; 2]);
     let order = Order { tasks: 20, ..Order::of(&counting(3_000), "single") };
     let job = order.submit(&nodes[0]);
-    let facts = ["Its owner has 1 replica", "may have 1"];
+    let facts = ["Its owner has 1 replica", "a limit of 1"];
     until_explained(&nodes[0], job, &facts, "polity job cancel JOB");
 }
 
@@ -140,7 +140,7 @@ fn an_owner_is_told_its_own_quota_and_refused_beyond_it() {
     assert!(set.ok().err.contains("owner 1 (…"));
     let order = Order { tasks: 20, ..Order::of(&counting(3_000), "single") };
     let job = order.submit(&nodes[0]);
-    until_explained(&nodes[0], job, &["Its owner has 1 replica", "may have 1"], "");
+    until_explained(&nodes[0], job, &["Its owner has 1 replica", "a limit of 1"], "");
     let shown = nodes[0].polity(&["cluster", "quota"]).ok().out;
     assert!(shown.contains("1 of 1") && shown.contains("its own"), "{shown}");
     fs::write(dir.path().join("nothing.wasm"), wat::parse_str(NOTHING).unwrap()).unwrap();
@@ -168,7 +168,7 @@ fn reserved_cores_are_not_used_until_the_reservation_ends(nodes: &[Node]) {
     assert!(shown.contains("nightly") && shown.contains("4,096 cores"), "{shown}");
     let job =
         order_with(NodeRequirements { cpus: 1, ..NodeRequirements::default() }).submit(&nodes[0]);
-    until_explained(&nodes[0], job, &["Of 2 nodes, none can take a task of it now."], "");
+    until_explained(&nodes[0], job, &["Of 2 nodes, none can take its tasks now."], "");
     nodes[0].polity(&["cluster", "reserve", "nightly", "--none"]).ok();
     until_explained(&nodes[0], job, &["Finished: 1 of 1 task final"], "");
     let gone = nodes[0].polity(&["cluster", "reserve", "nightly", "--none"]);

@@ -86,7 +86,7 @@ fn bad_commands_are_refused_with_the_reason_before_anything_runs() {
         (&["--label", "site=even", "--label", "site=odd"], 125, "two values"),
         (&["--node", "zzzzzz"], 125, "no device begins or ends"),
         (&["--wave", "0"], 125, "a number of devices from 1 on"),
-        (&["--verify", "2of3"], 125, "takes no --verify"),
+        (&["--verify", "2of3"], 125, "does not support --verify"),
         (&["--read", "etc/../x"], 125, "not a plain absolute path"),
         (&["--read", "/var"], 121, "/var"),
         (&["--device-env", "HOME"], 121, "HOME"),

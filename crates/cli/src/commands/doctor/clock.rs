@@ -28,7 +28,7 @@ fn compare_with_founding(genesis: Option<&Genesis>, now: Time) -> Check {
     let Some((genesis, early_ms)) = early.filter(|(_, early_ms)| *early_ms > DRIFT_MS) else {
         return Check::good(
             "clock",
-            format!("{message}; no node runs that could compare it with others."),
+            format!("{message}; no node is running to compare it with others."),
         );
     };
     let by = text::format_duration(Duration::from_millis(early_ms));
@@ -50,8 +50,8 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
         Some(ClockProblem::Block(ahead_ms)) => {
             let off = direction(ahead_ms);
             let message = format!(
-                "The last block is {off} it: jobs that end before the block's time count as \
-                 expired."
+                "The last block is {off} this clock: jobs that end before the block's time count \
+                 as expired."
             );
             return Check::bad("clock", message).next(UNCLEAR_CLOCK);
         }
@@ -72,8 +72,8 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
     match compared {
         0 if ahead_ms > DRIFT_MS => {
             let by = text::format_duration(Duration::from_millis(ahead_ms));
-            let message =
-                "No other node to compare with; when the last block was made, it was ahead by";
+            let message = "No other node to compare with; when the last block was made, this \
+                clock was ahead by";
             Check::good("clock", format!("{message} {by} at least."))
         }
         0 => {

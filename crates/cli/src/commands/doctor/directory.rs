@@ -23,7 +23,7 @@ const USE_OWNER: &str = "run the command as the user who runs the node";
 pub(super) fn access_denied(data: &DataDir) -> Option<Check> {
     let metadata = fs::metadata(data.root().join("."));
     metadata.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied).then(|| {
-        let message = format!("You may not read {}.", text::path(data.root()));
+        let message = format!("You do not have permission to read {}.", text::path(data.root()));
         Check::bad("directory", message).next(USE_OWNER)
     })
 }
@@ -68,10 +68,11 @@ fn genesis(data: &DataDir, which: &str) -> Check {
             Check::good("directory", format!("{shown} ({which}) belongs to network {network}."))
         }
         Ok(None) => {
-            Check::warn("directory", format!("{shown} ({which}) belongs to no network yet.")).next(
-                "if you founded a network, run: polity up --genesis FILE; to join one, run: \
+            Check::warn("directory", format!("{shown} ({which}) does not belong to a network yet."))
+                .next(
+                    "if you founded a network, run: polity up --genesis FILE; to join one, run: \
                  polity up --join -",
-            )
+                )
         }
         Err(error) => {
             Check { next: error.advice(), ..Check::bad("directory", format!("{error}.")) }
@@ -112,7 +113,7 @@ fn keys(root: &Path, user: u32) -> Check {
     }
     if !foreign.is_empty() {
         let files = foreign.join(" ");
-        return Check::bad("keys", format!("They belong to another user: {files}."))
+        return Check::bad("keys", format!("These secret files belong to another user: {files}."))
             .next(USE_OWNER);
     }
     match found {
@@ -129,7 +130,7 @@ pub(super) fn locks(facts: &NodeFacts<'_>) -> Check {
         (false, None) => Check::good("locks", "No process uses the directory: a node can start."),
         (false, Some(pid)) => Check::warn(
             "locks",
-            format!("The node (pid {pid}) runs, but does not use the directory."),
+            format!("The node (pid {pid}) is running, but has not locked the directory."),
         )
         .next("wait a moment: it is starting or stopping"),
         (true, Some(pid)) => {

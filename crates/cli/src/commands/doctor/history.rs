@@ -54,7 +54,10 @@ pub(super) async fn checks(node: &impl NodeApi, now: Time) -> Vec<Check> {
         Ok(hours) => compare(&hours, now),
         Err(error) if matches!(error.code, Code::Unsupported | Code::NotFound) => Vec::new(),
         Err(error) => {
-            vec![Check::warn("history", format!("It cannot be read: {}.", error.message))]
+            vec![Check::warn(
+                "history",
+                format!("The load history cannot be read: {}.", error.message),
+            )]
         }
     }
 }

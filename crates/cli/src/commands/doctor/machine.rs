@@ -49,7 +49,7 @@ fn processor() -> Check {
 
 fn memory() -> Check {
     let Ok(meminfo) = fs::read_to_string("/proc/meminfo") else {
-        return Check::warn("memory", "This system does not report how much there is.");
+        return Check::warn("memory", "This system does not report how much memory it has.");
     };
     let of = |name: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
@@ -57,7 +57,7 @@ fn memory() -> Check {
         Some(kib * 1024)
     };
     let (Some(total), Some(available)) = (of("MemTotal:"), of("MemAvailable:")) else {
-        return Check::warn("memory", "This system does not report how much there is.");
+        return Check::warn("memory", "This system does not report how much memory it has.");
     };
     let message =
         format!("{} of {} available.", text::format_size(available), text::format_size(total));
@@ -107,8 +107,8 @@ pub(super) fn open_files(facts: &NodeFacts<'_>) -> Check {
         return Check::good("files", format!("{whose} may open any number of files."));
     };
     let message = format!("{whose} may open {limit} files.");
-    let next =
-        "raise the limit before the start: ulimit -n 4096, or LimitNOFILE=4096 in a systemd unit";
+    let next = "raise the limit before starting the node: ulimit -n 4096, or LimitNOFILE=4096 in \
+        a systemd unit";
     match limit {
         0..MIN_FILES => Check::bad("files", message).next(next),
         MIN_FILES..FILES => Check::warn("files", message).next(next),

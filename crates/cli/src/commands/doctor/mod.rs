@@ -190,12 +190,12 @@ async fn ask(data: &DataDir, pid: Option<i32>) -> (Check, Option<NodeAnswers>) {
             (Check { next: failure.next, ..check }, None)
         }
         Ok(Err(failure)) => {
-            let message = format!("It runs, but does not answer: {}.", failure.message);
+            let message = format!("The node is running, but does not answer: {}.", failure.message);
             let next = failure.next.unwrap_or_else(|| "read its log, and restart it".into());
             (Check::bad("node", message).next(next), None)
         }
         Err(_) => {
-            let message = "It runs, but does not answer within 10 s.";
+            let message = "The node is running, but did not answer within 10 s.";
             (Check::bad("node", message).next("read its log, and restart it"), None)
         }
     }

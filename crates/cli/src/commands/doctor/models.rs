@@ -21,7 +21,7 @@ fn problem(program: ModelProgram, launch: &dyn Launch) -> Option<String> {
     let problem = match (program.find(), launch.is_compiled_ahead(program.cid())) {
         (None, _) => "is missing or outdated".into(),
         (_, Err(error)) => format!("cannot be checked: {error:#}"),
-        (_, Ok(false)) => "is not compiled, so new nodes and reruns wait for that".into(),
+        (_, Ok(false)) => "is not compiled, so new nodes and reruns must compile it first".into(),
         (_, Ok(true)) => return None,
     };
     Some(format!("The program {} {problem}.", program.name))

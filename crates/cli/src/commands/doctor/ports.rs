@@ -40,7 +40,7 @@ pub(super) fn checks(facts: &NodeFacts<'_>) -> Vec<Check> {
         return if offline {
             vec![Check::good(
                 "ports",
-                "The node listens on no port, so other nodes cannot connect to it.",
+                "The node is not listening on any port, so other nodes cannot connect to it.",
             )]
         } else {
             Vec::new()
@@ -60,7 +60,7 @@ fn check(facts: &NodeFacts<'_>, transport: PortProtocol, addr: SocketAddr) -> Ch
     match bind(transport, SocketAddr::new(any, port)) {
         Ok(()) if runs => Check::warn(
             "ports",
-            format!("The node runs, but nothing listens on {protocol} port {port}."),
+            format!("The node is running, but nothing is listening on {protocol} port {port}."),
         )
         .next("read its log, and restart it"),
         Ok(()) => Check::good("ports", format!("{protocol} port {port} is free for the node.")),
@@ -85,7 +85,7 @@ fn check(facts: &NodeFacts<'_>, transport: PortProtocol, addr: SocketAddr) -> Ch
                     format!("A process listens on {protocol} port {port}, most likely the node."),
                 ),
                 (None, _) => {
-                    let message = format!("A process of another user uses {protocol} port {port}.");
+                    let message = format!("Another user's process uses {protocol} port {port}.");
                     Check::bad("ports", message)
                         .next("stop it, or choose another port: polity key show --listen PORT")
                 }

@@ -28,7 +28,7 @@ pub(super) fn check(launch: &dyn Launch) -> Option<Check> {
         (Ok(None), _) => format!("{path} is not the interpreter of this version of Polity."),
         (_, Err(error)) => format!("The compiled interpreter cannot be checked: {error:#}."),
         (_, Ok(false)) => {
-            "The interpreter is not compiled: new nodes and reruns wait for minutes.".into()
+            "The interpreter is not compiled: new nodes and reruns will take minutes longer.".into()
         }
         (_, Ok(true)) => {
             let note = passed_over.map(|note| format!(" {note}")).unwrap_or_default();

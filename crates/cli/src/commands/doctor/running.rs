@@ -42,8 +42,9 @@ fn admission(node: &NodeAnswers) -> Check {
             .next(exclusion.advice());
     }
     if !status.admitted {
-        return Check::bad("admission", "This node is not a member of the network.")
-            .next("ask a member for a line of 'polity invite', then run: polity up --join -");
+        return Check::bad("admission", "This node is not a member of the network.").next(
+            "ask a member for a join line from 'polity invite', then run: polity up --join -",
+        );
     }
     let own = node.nodes.iter().find(|info| info.node == status.node);
     let Some(until) = own.and_then(|info| info.barred_until) else {
@@ -106,8 +107,9 @@ fn cordoned(node: &NodeAnswers) -> Option<Check> {
 
 /// Checks whether the cluster of the owner has a leader and all its voters.
 fn cluster(cluster: &ClusterInfo) -> Option<Check> {
-    const START_THEM: &str = "start the others with 'polity up'; if they run and have new addresses, tell one where \
-         another is: polity up --bootstrap ADDRESS (from 'polity node describe')";
+    const START_THEM: &str = "start the others with 'polity up'; if they are running at new \
+        addresses, give one the address of another: polity up --bootstrap ADDRESS (from 'polity \
+        node describe')";
     if let Some(why) = cluster.left_behind.as_ref().or(cluster.problems.first()) {
         return Some(Check::bad("cluster", format!("{}.", capitalized(why))));
     }
@@ -120,7 +122,7 @@ fn cluster(cluster: &ClusterInfo) -> Option<Check> {
     Some(match cluster.leader {
         None => Check::bad(
             "cluster",
-            format!("Jobs wait, because none of your machines leads the others. {message}"),
+            format!("Jobs are waiting, because your cluster has no leader. {message}"),
         )
         .next(START_THEM),
         Some(_) if connected < all => Check::warn("cluster", message).next(START_THEM),
@@ -128,7 +130,7 @@ fn cluster(cluster: &ClusterInfo) -> Option<Check> {
             let machines = text::plural(cluster.members.len(), "machine");
             Check::good(
                 "cluster",
-                format!("Your {machines} act as one; …{} leads.", leader.short()),
+                format!("Your {machines} form one cluster; …{} is the leader.", leader.short()),
             )
         }
     })
@@ -139,7 +141,7 @@ fn versions(node: &NodeAnswers) -> Check {
     let (status, mine) = (&node.status, env!("CARGO_PKG_VERSION"));
     if status.version != mine {
         let running = &status.version;
-        let message = format!("The node has version {running}, and this command {mine}.");
+        let message = format!("The node has version {running}, but this command has {mine}.");
         return Check::warn("versions", message).next("restart the node: polity up");
     }
     let reporting: Vec<_> =
@@ -187,7 +189,7 @@ fn peers(node: &NodeAnswers) -> Check {
     if !disconnected.is_empty() {
         message.push_str(&format!(" Not connected: {}.", listed(&disconnected)));
     }
-    let next = "see whether their nodes run and can be reached: polity node list";
+    let next = "see whether their nodes are running and reachable: polity node list";
     match connected.len() {
         0 | 1 => Check::bad("peers", format!("{message} Results cannot be compared.")).next(next),
         2 => Check::warn("peers", message).next(next),
@@ -206,7 +208,7 @@ fn router(node: &NodeAnswers) -> Option<Check> {
 /// Checks whether enough validators are connected to make blocks.
 fn validators(node: &NodeAnswers) -> Check {
     if let Some(id) = node.status.ledger_recovery {
-        let message = format!("The ledger on this node waits for the recovery {id}.");
+        let message = format!("The ledger on this node is waiting for the recovery {id}.");
         return Check::bad("validators", message).next("see who agrees: polity validator recover");
     }
     let all = node.status.validators as usize;
@@ -243,7 +245,7 @@ fn validators(node: &NodeAnswers) -> Check {
         return Check::bad("validators", format!("{message} The ledger has stalled.")).next(next);
     }
     if node.status.ledger_is_stalled() && !node.status.is_stuck() {
-        message.push_str(" Enough validators are connected, but no new block arrives.");
+        message.push_str(" Enough validators are connected, but no new blocks are arriving.");
         return Check::warn("validators", message).next(next);
     }
     if seen < all || !behind.is_empty() {
@@ -265,7 +267,7 @@ fn ledger(node: &NodeAnswers) -> Check {
     if status.is_stuck() {
         let waiting = text::format_duration(Duration::from_millis(status.sync.waiting_ms));
         let message = format!(
-            "The last block here, {}, is {behind} behind other nodes, and none arrived for \
+            "The last block here, {}, is {behind} behind other nodes, and none has arrived for \
              {waiting}.",
             status.height
         );
@@ -296,7 +298,7 @@ fn ledger(node: &NodeAnswers) -> Check {
             "ledger",
             format!("{message} A transaction is waiting for the next one."),
         )
-        .next("if this lasts, run on the machines of the validators: polity doctor");
+        .next("if this continues, run on the machines of the validators: polity doctor");
     }
     if status.block_is_late() {
         return Check::warn("ledger", format!("{message} This node has only just started."))

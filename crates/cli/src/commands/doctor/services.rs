@@ -14,9 +14,9 @@ use client::text;
 pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
     // Most nodes never get a box, so none of this is a fault.
     let boxes = match call(node, GetBoxes {}).await {
-        Ok(false) => Some("Boxes have no limits of memory, processor and processes here.".into()),
+        Ok(false) => Some("Boxes have no memory, CPU or process limits on this machine.".into()),
         Err(error) if error.code == Code::Refused => {
-            Some(format!("This node runs no boxes: {}.", error.message))
+            Some(format!("This node cannot run boxes: {}.", error.message))
         }
         Ok(true) | Err(_) => None,
     };

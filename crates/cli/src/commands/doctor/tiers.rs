@@ -37,7 +37,7 @@ fn check_tiers(info: &TiersInfo) -> Vec<Check> {
     }
     if checks.is_empty() {
         let count = text::plural(info.tiers.len(), "tier");
-        checks.push(Check::good("tiers", format!("The node knows of no problem with {count}.")));
+        checks.push(Check::good("tiers", format!("No known problems with {count}.")));
     }
     checks
 }
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn failures_and_damage_are_reported_for_nodes_with_tiers() {
         assert!(check_tiers(&TiersInfo::default()).is_empty());
-        assert_eq!(texts(0, None), ["The node knows of no problem with 1 tier."]);
+        assert_eq!(texts(0, None), ["No known problems with 1 tier."]);
         assert_eq!(texts(0, Some("timeout")), ["The cold tier has a problem: timeout."]);
         assert_eq!(texts(0, Some("the cold tier failed: timeout")), texts(0, Some("timeout")));
         assert_eq!(texts(2, None), ["The cold tier has 2 lost or damaged bundles."]);

@@ -15,7 +15,8 @@ pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
     let mut checks: Vec<_> = info.warnings.iter().map(warn).collect();
     let suspects = info.owners.iter().filter(|it| it.status.level >= Level::Observed);
     if let Some(own) = suspects.clone().find(|it| it.is_own) {
-        let text = format!("Your own machines are observed: {}.", trust::reason(&own.status));
+        let text =
+            format!("Your own machines are under observation: {}.", trust::reason(&own.status));
         checks.push(
             Check::warn("trust", text).next(format!("polity trust describe {}", own.owner.short())),
         );

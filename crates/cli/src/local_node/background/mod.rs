@@ -43,7 +43,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
         Some((api, run)) => {
             if !is_idle(data) {
                 print_message(&format!(
-                    "The node in the background has version {}, and this command {VERSION}. To \
+                    "The node in the background has version {}, but this command has {VERSION}. To \
                      update the node, wait until its jobs have ended, or run: polity down \
                      --force",
                     run.version
@@ -67,7 +67,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
     ));
     let api = running(data)?.map(|(api, _)| api);
     api.ok_or_else(|| {
-        Failure::internal("the node in the background stopped right after its start")
+        Failure::internal("the node in the background stopped right after it started")
             .next(format!("read its log: {}", text::path(&data.log())))
     })
 }

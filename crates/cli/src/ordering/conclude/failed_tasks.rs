@@ -53,7 +53,7 @@ pub(super) async fn print(
                 out.print_message(advice::for_data_dir(run.data, &text));
             }
             Ok(None) => {}
-            Err(failure) => out.print_message(format!("The reason is not known now: {failure}")),
+            Err(failure) => out.print_message(format!("Could not find out why: {failure}")),
         }
         out.print_message(format!("See why with:\n  {explain}"));
     } else if !failed.is_empty() && run.table.len() > 1 {
@@ -165,7 +165,7 @@ fn suggestions(run: &RunContext<'_>, job: JobId, ends: &BTreeSet<End>) -> Vec<St
         if ends.contains(&End::OutOfFuel) {
             advice.push(format!("Out of fuel: {FIRST_SEE_WHETHER_IT_ENDS}."));
         }
-        advice.push(format!("To run what failed again with a higher limit, run:\n  {command}"));
+        advice.push(format!("To retry the failed tasks with a higher limit, run:\n  {command}"));
     }
     let reads_a_file = run.table.rows().iter().all(|task| task.inputs.len() == 1);
     if ends.contains(&End::Trap(Trap::Unreachable)) && run.table.args.is_empty() && reads_a_file {

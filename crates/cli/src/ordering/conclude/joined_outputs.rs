@@ -61,7 +61,7 @@ pub(super) fn join(
     }
     if followed_result.why != EndReason::Done {
         out.print_message(
-            "--collect has written nothing yet. The same command does so when the job ends.",
+            "--collect has written nothing yet. Run the same command again to collect the outputs.",
         );
         return Ok((all.into(), all_there));
     }

@@ -22,7 +22,10 @@ pub(super) async fn report(node: &impl NodeApi, job: Option<JobId>, data: &DataD
     while let Ok(found) = find_cause(node, job).await {
         if let Some(Explanation { text, next }) = found {
             let next = next.map(|next| format!("\n  > {next}")).unwrap_or_default();
-            out.interject(&advice::for_data_dir(data, &format!("The job waits. {text}{next}")));
+            out.interject(&advice::for_data_dir(
+                data,
+                &format!("The job is waiting. {text}{next}"),
+            ));
             return;
         }
         sleep(CHECK_INTERVAL).await;

@@ -212,7 +212,7 @@ pub(crate) fn path_text(path: &Path, dir: &Path) -> Result<String, Failure> {
 /// Like [`path_text`], for a path that may stand for stdin.
 pub(crate) fn file_path_text(path: &Path, dir: &Path) -> Result<String, Failure> {
     if path == Path::new("-") {
-        return Err(Failure::usage("a job file cannot contain what comes on stdin")
+        return Err(Failure::usage("a job file cannot store input from stdin")
             .next("write it to a file, and name that file"));
     }
     path_text(path, dir)

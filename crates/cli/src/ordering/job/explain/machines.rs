@@ -22,8 +22,8 @@ impl JobFacts<'_> {
         let having = others.iter().filter(|about| about.engine == wanted).count();
         Some(
             Explanation::new(format!(
-                "The job needs another version of Polity's engine (…{}) than this node has (…{}). \
-                 Of {} whose version is known, {having} can run it.",
+                "The job needs a different version of Polity's engine (…{}) than this node has \
+                 (…{}). Of {} whose version is known, {having} can run it.",
                 text::short_id(wanted),
                 text::short_id(own),
                 text::plural(others.len(), "other node"),
@@ -65,7 +65,7 @@ impl JobFacts<'_> {
         let about = self.info(node)?.about.as_ref()?;
         if about.engine != self.detail.order.payload.engine && !self.uses_kernels() {
             let version = &about.version;
-            return Some(format!("it has version {version} and another engine"));
+            return Some(format!("it has version {version} and a different engine"));
         }
         let off = about.ahead_ms.unsigned_abs() > DRIFT_MS + about.within_ms;
         off.then(|| format!("its clock is {} this one", direction(about.ahead_ms)))

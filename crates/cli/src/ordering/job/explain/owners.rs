@@ -184,9 +184,7 @@ impl JobFacts<'_> {
             NoResult::LowPrice => "its price is higher than the job's".into(),
             NoResult::NoCredit => "your credit with its owner is used up".into(),
             NoResult::Refused => "it refused the job".into(),
-            NoResult::OtherEngine => {
-                "it has another version of the engine than the job needs".into()
-            }
+            NoResult::OtherEngine => "the job needs a different version of the engine".into(),
         }
     }
 

@@ -89,7 +89,7 @@ impl JobFacts<'_> {
         let allowed = text::format_number(cap.allowed);
         Some(
             Explanation::new(format!(
-                "Its owner has {replicas} running and may have {allowed}, so more start when \
+                "Its owner has {replicas} running and a limit of {allowed}, so more start when \
                  others end."
             ))
             .next("wait, or cancel a job that you do not need: polity job cancel JOB"),
@@ -135,9 +135,9 @@ impl JobFacts<'_> {
         let eligible = places.len() - reasons.values().map(Vec::len).sum::<usize>();
         let nodes = text::plural(places.len(), "node");
         let mut text = match eligible {
-            0 => format!("Of {nodes}, none can take a task of it now."),
-            1 => format!("Of {nodes}, 1 can take tasks of it now."),
-            eligible => format!("Of {nodes}, {eligible} can take tasks of it now."),
+            0 => format!("Of {nodes}, none can take its tasks now."),
+            1 => format!("Of {nodes}, 1 can take its tasks now."),
+            eligible => format!("Of {nodes}, {eligible} can take its tasks now."),
         };
         let mut reasons: Vec<_> = reasons.into_iter().collect();
         reasons.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
@@ -174,16 +174,16 @@ impl JobFacts<'_> {
             Ineligible::Offline => "not connected".into(),
             Ineligible::Returning => "disconnected a moment ago, and expected back".into(),
             Ineligible::Silent => "stopped answering".into(),
-            Ineligible::Busy => "busy with as many tasks as they may have".into(),
+            Ineligible::Busy => "busy with their maximum number of tasks".into(),
             Ineligible::NotDrawn => "joined after the nodes were chosen".into(),
             Ineligible::Barred => "sanctioned".into(),
             Ineligible::Accused => "contradicted themselves in this job".into(),
             Ineligible::Cordoned { reason } => format!("cordoned ({reason})"),
             Ineligible::Window => "in maintenance now, or soon".into(),
             Ineligible::Temporary => {
-                "on Slurm, and too close to their end or closed to such a job".into()
+                "on Slurm, and too close to their time limit or closed to this kind of job".into()
             }
-            Ineligible::Unknown => "have not reported what they have".into(),
+            Ineligible::Unknown => "have not reported their resources".into(),
             Ineligible::Label { name } => match needs.labels.get(name) {
                 Some(value) => format!("without the label {name}={value}"),
                 None => format!("without the label {name}"),
@@ -286,7 +286,7 @@ pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<Str
         }
         Ineligible::Cordoned { .. } => format!("polity node uncordon {first}"),
         Ineligible::Unknown => {
-            format!("see what is known of it with: polity node describe {first}")
+            format!("see its details with: polity node describe {first}")
         }
         Ineligible::Label { name } => {
             format!("give a node this label in its config.toml: labels = {{ {name} = \"…\" }}")

@@ -165,7 +165,7 @@ fn a_node_behind_a_router_that_nobody_helps_is_told_to_forward_a_port() {
     let next = "polity up --announce /ip4/198.51.100.7/udp/4871/quic-v1";
     check(&explain(&status), &facts, Some(next));
     status.reachability.refused.insert(key(3), "it has no room".into());
-    check(&explain(&status), &["does not help: it has no room."], Some(next));
+    check(&explain(&status), &["refuses to relay: it has no room."], Some(next));
     // With a relay the reason is elsewhere.
     status.reachability.relays = vec![key(2)];
     check(&explain(&status), &[], Some("polity up"));
@@ -269,7 +269,7 @@ fn a_queued_job_says_how_many_jobs_come_first() {
 fn the_limit_of_a_submitter_is_explained() {
     let mut detail = queued(Vec::new());
     detail.placing.capped = Some(ReplicaUsage { replicas: 65_536, allowed: 65_536 });
-    let facts = ["has 65,536 replicas running and may have 65,536"];
+    let facts = ["has 65,536 replicas running and a limit of 65,536"];
     check(&explain_task(&detail, &nodes()), &facts, Some("polity job cancel JOB"));
 }
 
@@ -304,13 +304,13 @@ fn ineligible_nodes_are_listed_with_reason_and_suggestion() {
         ),
         (Ineligible::Far, "Take longer than 20 ms to answer: …", Some("lower the requirements")),
         (Ineligible::Class, "May not see internal data: …", Some("--owner NAME")),
-        (Ineligible::Unknown, "Have not reported what they have: …", Some("polity node describe")),
+        (Ineligible::Unknown, "Have not reported their resources: …", Some("polity node describe")),
         (Ineligible::Blocked, "Of owners that you blocked: …", Some("polity trust unblock")),
         (Ineligible::Trust, "Trusted too little: …", Some("polity trust set")),
         (Ineligible::Boot, "--measured-boot needs: …", Some("polity trust boot list")),
         (Ineligible::Offline, "Not connected: …", Some("polity up")),
         (Ineligible::Silent, "Stopped answering: …", Some("polity doctor")),
-        (Ineligible::Busy, "Busy with as many tasks as they may have: …", None),
+        (Ineligible::Busy, "Busy with their maximum number of tasks: …", None),
     ] {
         let mut detail =
             queued(vec![scored(1, 700), ineligible(2, misfit.clone()), ineligible(3, misfit)]);
@@ -318,7 +318,7 @@ fn ineligible_nodes_are_listed_with_reason_and_suggestion() {
         needs.labels.insert("zone".into(), "north".into());
         (needs.cpus, needs.gpus, needs.disk_bytes) = (8, 2, 1 << 30);
         (needs.near_ms, needs.class) = (Some(20), protocol::Class::Internal);
-        let facts = ["Of 3 nodes, 1 can take tasks of it now.", fact, "(owner owner 2)"];
+        let facts = ["Of 3 nodes, 1 can take its tasks now.", fact, "(owner owner 2)"];
         check(&explain_task(&detail, &nodes()), &facts, next);
         detail.order.payload.verification.k = 1;
         assert_eq!(explain_task(&detail, &nodes()).next, None, "one is enough");
@@ -363,7 +363,7 @@ fn missing_results_are_explained_with_suggestions() {
         (NoResult::BadProgram, "it cannot run this kind of program", Some("wasm32-wasip1")),
         (
             NoResult::OtherEngine,
-            "another version of the engine than the job needs",
+            "the job needs a different version of the engine",
             Some("polity doctor"),
         ),
         (NoResult::WallTime, "it took longer than 10 min", Some("--wall")),
@@ -541,7 +541,7 @@ fn wrong_clocks_and_other_engines_are_reported() {
     let refuse = |n| Skip { node: key(n), reason: SkipReason::Refused };
     detail.tasks[0].skipped = vec![refuse(3), refuse(4)];
     detail.tasks[0].replicas = (1..=2).map(|n| replica(n, ReplicaState::Committed)).collect();
-    let odd = ["its clock is 2 h ahead of this one", "has version 0.2.0 and another engine"];
+    let odd = ["its clock is 2 h ahead of this one", "has version 0.2.0 and a different engine"];
     check(&explain_task(&detail, &nodes), &odd, None);
     // The clock of this machine is wrong.
     let nodes = [own, about(2, 5, 7_200_000), about(3, 5, 7_200_100), about(4, 5, 0)];
@@ -551,7 +551,7 @@ fn wrong_clocks_and_other_engines_are_reported() {
     let order = Job { engine: Digest([9; 32]), ..detail.order.payload.clone() };
     detail.order = Signed::new(order, NetworkId(Digest([2; 32])), &SecretKey::from_seed([1; 32]));
     let engine =
-        ["another version of Polity's engine", "Of 3 other nodes whose version is known, 0"];
+        ["a different version of Polity's engine", "Of 3 other nodes whose version is known, 0"];
     check(&job(&detail, &nodes), &engine, Some("polity run"));
 }
 
