@@ -1,6 +1,7 @@
 //! Tests of the project rules (ARCHITECTURE.md, "Rules"): which crate may depend on which, which
 //! crate owns which library, and the form of every file. Each failure says what to do.
 
+mod cli_floors;
 mod crates;
 mod dependencies;
 #[path = "../../src/features/tree.rs"]
