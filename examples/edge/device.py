@@ -1,4 +1,7 @@
-"""An edge device for Linux: runs the Python scripts that its node relays. See docs/reference/edge.md."""
+"""An edge device for Linux: runs the Python scripts that its node relays.
+
+See docs/reference/edge.md.
+"""
 
 import argparse
 import ctypes

@@ -29,7 +29,7 @@ if [ ! -e "$POLITY_DATA/api.token" ]; then
     invitation=/run/invitations/$POD_NAME
     if [ ! -s "$invitation" ]; then
         echo "error: the Secret polity-invitations has no invitation for $POD_NAME" >&2
-        echo "  add a line of 'polity invite --mine' under the key $POD_NAME" >&2
+        echo "  add a line from 'polity invite --mine' under the key $POD_NAME" >&2
         exit 125
     fi
     set -- "$@" --join "@$invitation"

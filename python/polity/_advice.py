@@ -1,6 +1,7 @@
 """Advice for a script that failed.
 
-`polity run` gives the same advice, in origin.rs and missing_module.rs of crates/cli/src/job.
+`polity run` gives the same advice, in origin.rs and missing_module.rs of
+crates/cli/src/ordering/job.
 """
 
 from __future__ import annotations

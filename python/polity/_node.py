@@ -69,7 +69,7 @@ def failure(done: subprocess.CompletedProcess[str]) -> str:
 
 
 def data_directory(network: str | None = None) -> Path:
-    """The directory of the node: see `DataDir::select` in crates/client/src/data."""
+    """The directory of the node: see `DataDir::select` in crates/data-dir/src/data."""
     named = os.environ.get("POLITY_DATA")
     if named and network is None:
         return Path(named)

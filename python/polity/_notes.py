@@ -1,6 +1,6 @@
 """Gathers the notes that tasks print for their user: lines on stderr that begin with `polity: `.
 
-`polity run` does the same, in crates/cli/src/job/task_notes.rs.
+`polity run` does the same, in crates/cli/src/ordering/job/task_notes.rs.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Compares what tasks missed with the user's files and parameters.
 
 The interpreter ends a task's stderr with a report, which any program can forge. `polity run` reads
-it in the same way, in crates/cli/src/job/task_reports.rs.
+it in the same way, in crates/cli/src/ordering/job/task_reports.rs.
 """
 
 from __future__ import annotations

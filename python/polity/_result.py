@@ -30,8 +30,8 @@ _REASONS = {
     "expired": "the job ran out of time",
     "no_candidates": "too few nodes could run it",
     "cancelled": "it was cancelled",
-    "refused_by_ledger": "the ledger refused the result, or the job ran out of time before",
-    "poison": "every node that tried it failed, so no further node was asked",
+    "refused_by_ledger": "the ledger refused the result, or the job ran out of time first",
+    "poison": "every node that tried it failed, so no other node was asked",
     "over_budget": "the job reached its budget",
     "after": "a job that it waited for did not succeed",
 }

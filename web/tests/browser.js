@@ -60,7 +60,7 @@ export async function start() {
   };
 
   /**
-   * Starts nginx, which serves a view below /polity/ as docs/guides/web.md says, and returns that URL.
+   * Starts nginx, which serves a view below /polity/ as docs/guides/web.md says. Returns that URL.
    * /kept/ and /named/ are misconfigured: one keeps its prefix, and the other sends a foreign `Host`.
    */
   const behindNginx = async (origin) => {

@@ -134,7 +134,7 @@ mod tests {
             match source.strip_prefix("target/release/") {
                 Some(packed) => built.retain(|name| name != packed),
                 None => {
-                    let path = node().join(source.trim_end_matches("*.md"));
+                    let path = node().join(source.trim_end_matches("*.md").trim_end_matches('*'));
                     assert!(path.exists(), "{source} does not exist");
                 }
             }

@@ -141,23 +141,25 @@ pub fn no_node_failure(data: &DataDir) -> Failure {
         return failure(what).next(WAIT);
     }
     match data.origin() {
-        DirOrigin::Named if !data.root().is_dir() => {
-            failure(format!("no node runs in {dir}: there is no such directory")).next(format!(
-                "check the name; to create it, run 'polity up --data {dir}' with --genesis or \
+        DirOrigin::Named if !data.root().is_dir() => failure(format!(
+            "no node is running in {dir}: there is no such directory"
+        ))
+        .next(format!(
+            "check the name; to create it, run 'polity up --data {dir}' with --genesis or \
                  --join"
-            ))
-        }
-        DirOrigin::Named if data.genesis().is_ok_and(|genesis| genesis.is_none()) => {
-            failure(format!("no node runs in {dir}: it belongs to no network yet")).next(format!(
-                "if you founded a network, run: polity up --data {dir} --genesis FILE; if you \
-                 have a line of 'polity invite', pass it to: polity up --data {dir} --join -"
-            ))
-        }
-        DirOrigin::Named => failure(format!("no node runs in {dir}"))
+        )),
+        DirOrigin::Named if data.genesis().is_ok_and(|genesis| genesis.is_none()) => failure(
+            format!("no node is running in {dir}: it is not part of a network yet"),
+        )
+        .next(format!(
+            "if you founded a network, run: polity up --data {dir} --genesis FILE; if you \
+                 have a join line from 'polity invite', pass it to: polity up --data {dir} --join -"
+        )),
+        DirOrigin::Named => failure(format!("no node is running in {dir}"))
             .next(format!("start it with: polity up --data {dir}")),
         DirOrigin::Own => failure(format!("your own node, in {dir}, is not running"))
             .next("start it with: polity up"),
-        DirOrigin::Embedded => failure("no node runs in the background".into())
+        DirOrigin::Embedded => failure("no node is running in the background".into())
             .next("the next 'polity run' starts one"),
     }
 }
@@ -176,7 +178,7 @@ mod tests {
         assert!(failure.message.ends_with("there is no such directory"), "{failure}");
         data.create().unwrap();
         let failure = no_node_failure(&data);
-        assert!(failure.message.ends_with("it belongs to no network yet"), "{failure}");
+        assert!(failure.message.ends_with("it is not part of a network yet"), "{failure}");
         assert!(failure.next.unwrap().contains("--join -"));
 
         // The test process holds the lock, like a node that waits for other validators.

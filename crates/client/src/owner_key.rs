@@ -67,7 +67,7 @@ impl<'a, N: RequestHandler + ?Sized> KeyChanger<'a, N> {
         if status.ledger_recovery.is_some() {
             return Err(Failure::new(
                 Exit::Refused,
-                "the ledger on this node waits for a recovery",
+                "the ledger on this node is waiting for a recovery",
             )
             .next("settle that first: polity validator recover"));
         }

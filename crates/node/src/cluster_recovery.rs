@@ -137,7 +137,7 @@ impl StoppedNode {
     fn of(data: &DataDir) -> anyhow::Result<Self> {
         let root = data.root().to_path_buf();
         let (Some(genesis), Some(key)) = (data.genesis()?, data.node_key()?) else {
-            bail!("{} belongs to no network: no node ever ran there", root.display());
+            bail!("{} is not part of a network: no node ever ran there", root.display());
         };
         let labels = Config::load(&root)?.labels;
         Ok(Self { root, me: key.public(), genesis, labels, now: SystemClock::default().now() })

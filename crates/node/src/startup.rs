@@ -106,7 +106,7 @@ fn genesis(options: &NodeOptions) -> anyhow::Result<Genesis> {
     };
     given.with_context(|| {
         format!(
-            "{} belongs to no network yet; start with --genesis FILE (a founder) or --join - \
+            "{} is not part of a network yet; start with --genesis FILE (a founder) or --join - \
              (someone who was invited, with the line on stdin)",
             options.data.root().display()
         )

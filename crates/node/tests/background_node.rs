@@ -427,7 +427,8 @@ fn no_background_node_starts_in_place_of_a_named_or_own_node() {
     let exported = machine.sweep("exported").env("POLITY_DATA", &data).output().unwrap();
     for result in [CommandOutput::from(named), CommandOutput::from(exported)] {
         assert_eq!(result.code, Some(122), "{result:?}");
-        let where_it_is = format!("no node runs in {}: there is no such directory", data.display());
+        let where_it_is =
+            format!("no node is running in {}: there is no such directory", data.display());
         assert!(result.err.contains(&where_it_is), "{}", result.err);
         let way_out = format!("polity up --data {}", data.display());
         assert!(result.err.contains(&way_out), "{}", result.err);

@@ -147,7 +147,7 @@ fn a_member_needs_no_new_invitation_after_losing_its_ledger_or_after_the_expiry(
         assert!(!back.is_over(), "{}", back.log());
         back.log().contains("this node is a member of the network").then_some(())
     });
-    assert!(!back.log().contains("ask a member for a line"), "{}", back.log());
+    assert!(!back.log().contains("ask a member for a join line"), "{}", back.log());
     back.ready(1);
 
     // A container restarts with the same command line, long after the invitation has expired.
@@ -162,7 +162,7 @@ fn a_member_needs_no_new_invitation_after_losing_its_ledger_or_after_the_expiry(
     let mut stranger = Node::up(&new_machine(dir, "stranger"), &args, None);
     until("the node to report that it is not admitted", || {
         assert!(!stranger.is_over(), "{}", stranger.log());
-        stranger.log().contains("ask a member for a line").then_some(())
+        stranger.log().contains("ask a member for a join line").then_some(())
     });
 }
 

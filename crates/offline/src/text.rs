@@ -292,10 +292,10 @@ pub fn reason_text(why: &NotAgreed) -> &'static str {
         NotAgreed::NoCandidates => "not agreed: too few nodes could run it",
         NotAgreed::Cancelled => "cancelled",
         NotAgreed::RefusedByLedger => {
-            "not agreed: the ledger refused the result, or the job ran out of time before"
+            "not agreed: the ledger refused the result, or the job ran out of time first"
         }
         NotAgreed::Poison => {
-            "not agreed: every node that tried the task failed, so no further node was asked"
+            "not agreed: every node that tried the task failed, so no other node was asked"
         }
         NotAgreed::OverBudget => "stopped: the job has reached its budget",
         NotAgreed::After(_) => "not run: a job that it waited for did not succeed",

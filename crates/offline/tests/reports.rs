@@ -58,7 +58,7 @@ fn the_older_form_verifies_and_says_what_it_cannot_prove() {
     }
     let steps = check(proven::vouched_steps());
     assert_eq!((steps.exit().code(), steps.caveats().len()), (0, 1));
-    assert!(words(&steps).contains("?? agreed: 2 further tasks"), "{}", steps.text());
+    assert!(words(&steps).contains("?? agreed: 2 more tasks"), "{}", steps.text());
 }
 
 #[test]

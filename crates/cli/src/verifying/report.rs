@@ -9,7 +9,8 @@ pub(crate) fn print_headline(exit: Exit, caveats: &[String], out: Out) {
         Exit::Success if caveats.is_empty() => out.paint(Tone::Good, "OK"),
         Exit::Success => format!("{}, but {}", out.paint(Tone::Warn, "OK"), caveats.join("; ")),
         Exit::Unpinned => {
-            "The checks succeeded, but the network is unknown. Name it with --genesis HASH".into()
+            "The checks succeeded, but you must name the network that you trust: --genesis HASH"
+                .into()
         }
         Exit::NotComparable => {
             "The checks succeeded, but the tasks that ran again cannot be compared".into()

@@ -86,15 +86,15 @@ impl Ledger {
         let owner = self.owner_ever(node)?;
         let party = roster.party(&owner);
         let mut barred = roster.owners().filter(|(_, record)| record.barred.is_some());
-        let is_party_barred = barred.any(|(other, _)| roster.party(other) == party);
-        let is_barred = is_party_barred && !roster.is_spared(&owner);
+        let is_barred =
+            !roster.is_spared(&owner) && barred.any(|(other, _)| roster.party(other) == party);
         let is_recent = |removed: Time| {
             order.payload.issued <= removed && time <= removed.after_ms(REMOVAL_GRACE_MS)
         };
-        let has_just_left = self.removed_at(node).is_some_and(is_recent);
+        let has_just_left = || self.removed_at(node).is_some_and(is_recent);
         // Slurm workers leave all the time, and a submitter can admit any key as its own node.
         let is_own_node = owner == Job::submitter(order);
-        let is_member = roster.node(node).is_some() || is_own_node || has_just_left;
+        let is_member = roster.node(node).is_some() || is_own_node || has_just_left();
         if is_barred || roster.is_expelled(&owner) || !is_member {
             return Err(Refusal::Excluded(*node));
         }

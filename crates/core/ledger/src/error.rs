@@ -46,7 +46,7 @@ pub enum Refusal {
     #[error("the invitation has already been used; ask for another one")]
     Spent,
     /// This polity has one owner and admits no other.
-    #[error("this network is for a single owner; found one for several owners with: polity found")]
+    #[error("this network is for a single owner; create one for several owners with: polity found")]
     OneOwner,
     /// The transaction has expired.
     #[error("expired at {expires}, the block's time is {time}")]

@@ -288,7 +288,7 @@ pub async fn log_whether_admitted(chain: &Chain, streams: &dyn Streams, node: Pu
                 }
                 if has_all_blocks(chain, streams).await && !chain.admits(&node) {
                     tracing::warn!(
-                        "this node is not a member of the network; ask a member for a line of \
+                        "this node is not a member of the network; ask a member for a join line from \
                          'polity invite', then run: polity up --join -"
                     );
                     return;

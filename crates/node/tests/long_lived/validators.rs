@@ -69,7 +69,7 @@ fn two_of_four_validators_recover_the_ledger_and_every_member_agrees_by_hand() {
     assert!(!is_validator(&nodes[2]), "its owner has not agreed yet");
     let is_named = || nodes[1].polity(&["doctor", "--json"]).out.contains("not voting: owner 5");
     until("the others to name it", || is_named().then_some(()));
-    assert_refused(nodes[2].polity(&["key", "rotate"]), "waits for a recovery");
+    assert_refused(nodes[2].polity(&["key", "rotate"]), "is waiting for a recovery");
     agree(&nodes[2]);
     run(&nodes[0], "after").ok();
     assert!(!verify(dir.path(), "before").contains("BREAK"));

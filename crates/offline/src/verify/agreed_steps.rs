@@ -11,7 +11,7 @@ pub(super) fn lines(valid: &ValidReceipt) -> Vec<String> {
     let Some(least) = covered().map(|task| task.executors.len()).min() else {
         return Vec::new();
     };
-    let (all, nodes) = (plural(covered().count(), "further task"), plural(least, "node"));
+    let (all, nodes) = (plural(covered().count(), "more task"), plural(least, "node"));
     let label = if has_unproven_signers(valid) { "??" } else { "OK" };
     let mut lines = vec![row(label, &format!("agreed: {all}, each signed by {nodes} or more"))];
     let owners = covered().flat_map(|task| &task.executors).map(|(_, owner)| *owner);

@@ -111,7 +111,7 @@ impl fmt::Display for NoResult {
             Self::WallTime => "it took longer than its wall time",
             Self::Cancelled => "the node was told to stop",
             Self::MissingObject => "the program or an input could not be fetched",
-            Self::BadProgram => "this file is not a runnable program",
+            Self::BadProgram => "the job's program cannot be run",
             Self::HostFailure => "the machine is out of disk space, or its store failed",
             Self::Busy => "the node is too busy",
             Self::Refused => "the order is not accepted",

@@ -36,7 +36,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let data = context.data()?;
     let node = connect::node(&data)?;
     let genesis = data.genesis()?;
-    let genesis = genesis.ok_or_else(|| Failure::usage("this directory belongs to no network"))?;
+    let genesis =
+        genesis.ok_or_else(|| Failure::usage("this directory is not part of a network"))?;
     let path = &args.out;
     let failed = |error: io::Error| Failure::file(path, &error);
     if path.try_exists().map_err(failed)? {

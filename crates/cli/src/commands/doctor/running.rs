@@ -108,7 +108,7 @@ fn cordoned(node: &NodeAnswers) -> Option<Check> {
 /// Checks whether the cluster of the owner has a leader and all its voters.
 fn cluster(cluster: &ClusterInfo) -> Option<Check> {
     const START_THEM: &str = "start the others with 'polity up'; if they are running at new \
-        addresses, give one the address of another: polity up --bootstrap ADDRESS (from 'polity \
+        addresses, give one node another's address: polity up --bootstrap ADDRESS (from 'polity \
         node describe')";
     if let Some(why) = cluster.left_behind.as_ref().or(cluster.problems.first()) {
         return Some(Check::bad("cluster", format!("{}.", capitalized(why))));

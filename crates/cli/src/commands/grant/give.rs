@@ -59,7 +59,7 @@ pub(super) struct Args {
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.data()?;
     let genesis = data.genesis()?.ok_or_else(|| {
-        Failure::usage(format!("{} belongs to no network yet", text::path(data.root())))
+        Failure::usage(format!("{} is not part of a network yet", text::path(data.root())))
             .next("start a node there, or accept a grant with: polity grant accept FILE")
     })?;
     let (key, parent, issued) = (own_key(&data)?, parent(&args, &data)?, machine::now());

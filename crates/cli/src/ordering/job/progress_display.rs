@@ -181,7 +181,7 @@ impl Observer for ProgressDisplay<'_> {
                 let task = name(task);
                 let node = node.short();
                 self.remark(format!(
-                    "node …{node} stopped answering; others take over its tasks, such as {task}"
+                    "node …{node} gave no result in time; others get its tasks, such as {task}"
                 ));
             }
             JobEvent::Skipped { node, reason: SkipReason::Refused, .. }

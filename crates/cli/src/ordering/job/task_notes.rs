@@ -63,8 +63,8 @@ impl TaskNotes {
         let kind = kind_of(&text);
         let kinds: BTreeSet<_> = self.shown.iter().map(|note| &note.kind).collect();
         let alike = self.shown.iter().filter(|note| note.kind == kind).count();
-        let is_one_kind_too_many = alike == 0 && kinds.len() == KINDS;
-        if alike == OF_ONE_KIND || is_one_kind_too_many {
+        let exceeds_max_kinds = alike == 0 && kinds.len() == KINDS;
+        if alike == OF_ONE_KIND || exceeds_max_kinds {
             return None;
         }
         self.shown.push(Note { text, kind, first_task: task.into(), tasks: 0 });

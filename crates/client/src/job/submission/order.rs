@@ -358,7 +358,9 @@ impl Home {
                 Exit::Refused,
                 "this node is not a member of the network yet",
             )
-            .next("ask a member for a line of 'polity invite', then run: polity up --join -"));
+            .next(
+                "ask a member for a join line from 'polity invite', then run: polity up --join -",
+            ));
         }
         Ok(Self { status, genesis, key, present_key: present })
     }
@@ -380,7 +382,7 @@ impl Home {
 pub fn network_genesis(data: &DataDir, status: &Status) -> Result<Genesis, Failure> {
     let dir = text::path(data.root());
     let genesis = data.genesis()?.ok_or_else(|| {
-        Failure::usage(format!("{dir} belongs to no network yet"))
+        Failure::usage(format!("{dir} is not part of a network yet"))
             .next(format!("start a node there with: polity up --data {dir} --genesis FILE"))
     })?;
     let network = genesis.network();

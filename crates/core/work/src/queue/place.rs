@@ -366,8 +366,8 @@ impl Work {
             && attempts.skips.values().any(|reason| *reason == SkipReason::NoResult);
         // Nor must a job that the suitable nodes decline wait for the unsuitable ones.
         let is_declined = attempts.rounds >= rounds
-            && attempts.replicas.iter().any(|skip| {
-                matches!(skip.no_result, Some(NoResult::LowPrice | NoResult::NoCredit))
+            && attempts.replicas.iter().any(|replica| {
+                matches!(replica.no_result, Some(NoResult::LowPrice | NoResult::NoCredit))
             });
         let is_unsuitable = |node| {
             let unmet = self.unmet_requirement(record, &node);

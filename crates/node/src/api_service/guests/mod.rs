@@ -85,7 +85,7 @@ impl Guests {
 }
 
 /// Refuses whatever it does not implement, and ignores the callers that its methods get.
-pub(super) struct GuestView {
+pub(crate) struct GuestView {
     /// Has all rights of the owner.
     router: Router,
     guest: Guest,

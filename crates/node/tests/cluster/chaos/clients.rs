@@ -111,7 +111,7 @@ impl RegisterClients {
         let reason = format!("{REASON}{value}");
         let invoked = self.event();
         let output = machine.ask(&["node", "cordon", &self.node, "--reason", &reason]);
-        if output.err.contains("no node runs") {
+        if output.err.contains("no node is running") {
             return None;
         }
         let returned = (output.code == Some(0)).then(|| self.event());
