@@ -60,7 +60,7 @@ const EXTENSION: Included = Included {
     ..STAGES
 };
 
-/// The program inside `verify.html`. `crates/core/execution/tests/verifier.rs` says when it is out of date.
+/// The program inside `verify.html`. The test `verifier` of `execution` says when it is out of date.
 pub(crate) const VERIFIER: Included = Included {
     command: "verifier",
     directory: "crates",

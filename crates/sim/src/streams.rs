@@ -97,7 +97,7 @@ impl Mesh {
         Arc::new(MeshNode { me: key, mesh: self.clone() })
     }
 
-    /// Removes a node that has stopped. It can join again with [`Self::node`].
+    /// Removes a node. It can join again with [`Self::node`].
     pub fn remove(&self, key: PublicKey) {
         let mut state = self.state();
         state.nodes.remove(&key);

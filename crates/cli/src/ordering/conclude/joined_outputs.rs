@@ -102,7 +102,7 @@ pub(super) fn join(
         let others: String =
             others.map(|(what, names)| format!("; {what}: {}", task_list(names))).collect();
         out.print_message(format!(
-            "{}: {count} of {of} collected{others}",
+            "Collected {} from {count} of {of}{others}",
             text::escape(&one.to_arg())
         ));
         if let (Some(file), Some(previous)) = (one.file(), &previous) {

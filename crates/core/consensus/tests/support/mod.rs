@@ -90,8 +90,8 @@ impl Network {
     /// Stops one validator with a shutdown.
     pub async fn stop(&mut self, index: usize) {
         let handle = self.handles[index].take().expect("it runs");
-        handle.shutdown().await.expect("it had not failed");
         self.mesh.remove(self.keys[index].public());
+        handle.shutdown().await.expect("it had not failed");
     }
 
     pub fn submit(&self, index: usize, number: u64) -> Digest {
