@@ -33,8 +33,8 @@ The command prints a link that lets one browser in with all your rights, and
 opens it. Enter prints another link. Ctrl-C ends the view, but not your node.
 
 Others sign in with a token from 'polity grant token', or with a read-only link
-that the view creates for you. Beyond loopback the view uses TLS; docs/guides/web.md
-explains how to make a browser trust it.
+that the view creates for you. Beyond loopback the view uses TLS;
+docs/guides/web.md explains how to make a browser trust it.
 
 Examples:
   polity web

@@ -21,7 +21,8 @@ use std::path::Path;
 const AFTER_APPROVE: &str = "\
 Read a script before you approve it: it sees every row, and decides which
 numbers enter the total. The node keeps a copy, so a changed script needs a new
-approval. Training adds no noise and spends no budget; see docs/guides/federated.md.
+approval. Training adds no noise and spends no budget; see
+docs/guides/federated.md.
 
 Examples:
   polity dataset approve patients train.py
