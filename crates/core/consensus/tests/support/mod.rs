@@ -87,11 +87,16 @@ impl Network {
         Ok(())
     }
 
-    /// Stops one validator with a shutdown.
+    /// Shuts one validator down while it cannot reach the others.
     pub async fn stop(&mut self, index: usize) {
         let handle = self.handles[index].take().expect("it runs");
-        self.mesh.remove(self.keys[index].public());
+        let stopped = self.keys[index].public();
+        let others = self.keys.iter().map(|key| key.public()).filter(|key| *key != stopped);
+        let others: Vec<_> = others.collect();
+        others.iter().for_each(|other| self.mesh.cut(stopped, *other));
         handle.shutdown().await.expect("it had not failed");
+        others.iter().for_each(|other| self.mesh.heal(stopped, *other));
+        self.mesh.remove(stopped);
     }
 
     pub fn submit(&self, index: usize, number: u64) -> Digest {
