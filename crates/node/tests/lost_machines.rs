@@ -126,7 +126,7 @@ fn an_invited_owner_returns_with_an_invitation_that_stays_valid_for_others() {
     // Now the invitation is used, and the node must not try again.
     let output = polity(dir, &["up", "--data", "late", "--join", "@line.txt", "--listen", "0"]);
     assert_eq!(output.code, Some(125), "{}", output.err);
-    assert!(output.err.contains("spent"), "{}", output.err);
+    assert!(output.err.contains("already been used"), "{}", output.err);
 }
 
 #[test]

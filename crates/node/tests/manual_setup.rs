@@ -94,7 +94,7 @@ fn two_owners_found_a_network_a_third_joins_and_receipts_verify_offline() {
     let again =
         Node::up(&dir.join("four"), &["--join", &at, "--name", "Four", "--listen", &port], None);
     let result = again.expect_start_failure();
-    assert!(result.contains("spent"), "{result}");
+    assert!(result.contains("already been used"), "{result}");
 
     for node in [one, two, three, second_machine] {
         fs::remove_dir_all(node.stop()).unwrap();
