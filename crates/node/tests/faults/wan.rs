@@ -70,7 +70,9 @@ impl Wan {
     #[track_caller]
     fn run_on_others(&self, job: &str) {
         let owners: Vec<_> = (2..=self.nodes.len()).map(|n| format!("--owner=owner {n}")).collect();
-        let mut args = vec!["run", "--verify", "2of3", "--timeout", "4m"];
+        // The expiry only ends a job that hangs. A long replica needs over a minute of a slow core,
+        // and yields it to the other tests.
+        let mut args = vec!["run", "--verify", "2of3", "--timeout", "12m"];
         args.extend(job.split(' ').chain(owners.iter().map(String::as_str)));
         self.nodes[0].polity(&args).ok();
     }
