@@ -21,6 +21,7 @@ mod idle;
 mod json_client;
 mod junk;
 mod kv;
+mod large;
 mod ledger;
 mod licensed_call;
 pub(crate) mod local_network;
@@ -56,6 +57,7 @@ mod web;
 use anyhow::{Context as _, bail, ensure};
 use bench_env::BenchEnv;
 use figure::Figure;
+use large::LargeParts;
 use std::{path::PathBuf, time::Instant};
 use wan::WanOptions;
 use xtask_lib::{debug_build, project::Project, steps::Steps};
@@ -63,12 +65,13 @@ use xtask_lib::{debug_build, project::Project, steps::Steps};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 32] = [
+const BENCHES: [(&str, Bench); 33] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("wan", wan::run),
     ("warm", warm::run),
     ("sweep", sweep::run),
+    ("large", large::run),
     ("ledger", ledger::run),
     ("verdict", verdict::run),
     ("epochs", epochs::run),
@@ -98,7 +101,8 @@ const BENCHES: [(&str, Bench); 32] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 19] = [
+const ONLY_IF_NAMED: [&str; 20] = [
+    "large",
     "web",
     "build",
     "programs",
@@ -129,7 +133,10 @@ struct Options {
     build: bool,
     debug: bool,
     dir: PathBuf,
+    /// The program to measure instead of the release build.
+    polity: Option<PathBuf>,
     wan: WanOptions,
+    large: LargeParts,
 }
 
 impl Options {
@@ -143,7 +150,9 @@ impl Options {
             build: true,
             debug: false,
             dir,
+            polity: None,
             wan: WanOptions::default(),
+            large: LargeParts::default(),
         };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
@@ -170,6 +179,15 @@ impl Options {
                     let program = args.next().context("--old needs a program")?;
                     options.wan.old_polity = Some(program.into());
                 }
+                "--polity" => {
+                    let program = args.next().context("--polity needs a program")?;
+                    options.polity = Some(std::fs::canonicalize(program).context(program.clone())?);
+                    options.build = false;
+                }
+                part if part.starts_with("large/") => {
+                    options.large.select(part.trim_start_matches("large/"))?;
+                    options.names.push("large".into());
+                }
                 row if row.starts_with("wan/") => {
                     options.wan.select(row.trim_start_matches("wan/"))?;
                     options.names.push("wan".into());
@@ -181,8 +199,8 @@ impl Options {
                     let names = BENCHES.map(|(name, _)| name).join(", ");
                     bail!(
                         "{other} is not a bench; benches: {names}; options: --quick, --debug, \
-                         --no-build, --summary, --nodes N, --dir DIR; for wan or wan/ROW: --seed N, \
-                         --minutes N, --old FILE"
+                         --no-build, --summary, --nodes N, --dir DIR, --polity FILE; for wan or \
+                         wan/ROW: --seed N, --minutes N, --old FILE"
                     )
                 }
             }
@@ -233,7 +251,11 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         }
     }
     let new_env = if options.debug { BenchEnv::debug } else { BenchEnv::new };
-    let mut env = new_env(project, &options.dir, options.quick)?;
+    let mut env = match options.polity.clone() {
+        Some(polity) => BenchEnv::with_binary(polity, project, &options.dir, options.quick)?,
+        None => new_env(project, &options.dir, options.quick)?,
+    };
+    env.large = options.large.clone();
     (env.summary, env.nodes) = (options.summary, options.nodes);
     env.wan = options.wan.clone();
     let origin = machine::origin(&project.root)?;
@@ -255,10 +277,12 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         };
         eprintln!("{name} took {} s", start.elapsed().as_secs());
         let lacks_rows = name == "wan" && !options.wan.rows.is_empty();
-        if options.quick || options.debug || options.nodes.is_some() || lacks_rows {
+        let is_resized = options.nodes.is_some() || options.large.have_custom_sizes();
+        if options.quick || options.debug || is_resized || lacks_rows {
             continue;
         }
-        let is_part = options.summary && summary::BENCHES.contains(&(name, summary::Loads::Fewer));
+        let is_part = (name == "large" && !options.large.are_all())
+            || (options.summary && summary::BENCHES.contains(&(name, summary::Loads::Fewer)));
         let order = BENCHES.map(|(name, _)| name);
         let run = table::BenchRun { bench: name, is_part, machine: &machine, figures: &figures };
         table::update(&project.root.join("bench/README.md"), |old| {
@@ -291,6 +315,15 @@ mod tests {
         assert!(some.includes("sweep") && !some.includes("warm") && !some.build && some.quick);
         assert_eq!(some.dir.to_string_lossy(), "/d");
         assert!(parse("cold").is_err() && parse("--dir").is_err());
+    }
+
+    #[test]
+    fn parts_of_large_are_chosen_with_or_without_a_size() {
+        let sized = parse("large/tasks=100").expect("the options are valid");
+        assert!(sized.includes("large") && sized.large.have_custom_sizes());
+        let part = parse("large/tasks").expect("the options are valid").large;
+        assert!(!part.are_all() && !part.have_custom_sizes());
+        assert!(parse("large/other").is_err() && parse("large/tasks=many").is_err());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The environment that all benches share: the programs under test, temporary directories, and the
 //! number of repetitions.
 
-use super::wan::WanOptions;
+use super::{large::LargeParts, wan::WanOptions};
 use anyhow::{Context as _, ensure};
 use links::Namespace;
 use std::{
@@ -36,6 +36,7 @@ pub(crate) struct BenchEnv {
     /// The size of the large network in `scale` and `crowd`, if the user chose one.
     pub(crate) nodes: Option<usize>,
     pub(super) wan: WanOptions,
+    pub(super) large: LargeParts,
     /// The latest sweep with a final receipt, which the bench `receipt` measures.
     pub(crate) sweep_result: RefCell<Option<SweepResult>>,
     /// Ports that no further node gets.
@@ -92,6 +93,7 @@ impl BenchEnv {
             summary: false,
             nodes: None,
             wan: WanOptions::default(),
+            large: LargeParts::default(),
             sweep_result: RefCell::new(None),
             used_ports: RefCell::default(),
             dir,
