@@ -57,7 +57,9 @@ impl Model {
     pub async fn at(api: Arc<impl NodeApi>, root: Cid, name: &str) -> Result<Self, Failure> {
         let invalid = |cause: &str| invalid(name, cause);
         let mut prefetcher = Prefetcher::new(api);
-        let node = Node::parse_lenient(root, prefetcher.next(root, &[]).await?);
+        let unavailable = |failure| unavailable(name, failure);
+        let block = prefetcher.next(root, &[]).await.map_err(unavailable)?;
+        let node = Node::parse_lenient(root, block);
         if !matches!(node, Ok((Node::Directory(_), _))) {
             return Err(invalid(&format!("it is not a directory with a {MANIFEST_FILE}")));
         }
@@ -72,11 +74,12 @@ impl Model {
             (ContentKind::File, Ok(cid)) => Ok((entry.name, cid, entry.bytes)),
             _ => Err(invalid(&format!("{} is not a file", entry.name))),
         };
-        let listed = list::with_types(&mut prefetcher, entries).await?;
+        let listed = list::with_types(&mut prefetcher, entries).await.map_err(unavailable)?;
         let files = listed.into_iter().map(file).collect::<Result<Vec<_>, _>>()?;
         let found = files.iter().find(|(name, ..)| name == MANIFEST_FILE);
         let (_, cid, _) = found.ok_or_else(|| invalid(&format!("it has no {MANIFEST_FILE}")))?;
-        let json = content::read(&mut prefetcher, *cid, MAX_MANIFEST_BYTES).await?;
+        let json = content::read(&mut prefetcher, *cid, MAX_MANIFEST_BYTES).await;
+        let json = json.map_err(unavailable)?;
         let manifest = parse(&json).map_err(|cause| invalid(&cause))?;
         let checked = check_files(&manifest.files, &files).and(check_sizes(&manifest.files));
         checked.map_err(|cause| invalid(&cause))?;
@@ -135,6 +138,16 @@ pub fn write_manifest(manifest: &mut Manifest, directory: &Path) -> Result<(), F
     })?;
     let json = serde_json::to_vec(manifest).map_err(Failure::internal)?;
     fs::write(directory.join(MANIFEST_FILE), json).map_err(failed)
+}
+
+/// Names the model whose content could not be fetched. The name of another owner's model begins
+/// with that owner.
+pub fn unavailable(name: &str, mut failure: Failure) -> Failure {
+    if failure.exit != Exit::Unverified {
+        return failure;
+    }
+    failure.message = format!("the model {name} cannot be fetched: {}", failure.message);
+    failure.next("check that its owner's node is online: polity node list")
 }
 
 fn invalid(name: &str, cause: &str) -> Failure {

@@ -62,7 +62,10 @@ pub async fn fetch_model(
     let on_progress =
         |bytes, _| if bytes > max_bytes { too_large.notify_one() } else { on_progress(bytes) };
     tokio::select! {
-        fetched = maintenance::run(node, fetch, on_progress) => fetched.map(drop),
+        fetched = maintenance::run(node, fetch, on_progress) => {
+            let name = model.reference();
+            fetched.map(drop).map_err(|cause| client::model::registry::unavailable(&name, cause))
+        }
         () = too_large.notified() => {
             let message = format!("{} is larger than its manifest says", model.reference());
             Err(Failure::new(Exit::Unverified, message).next("ask its owner to add it again"))
