@@ -75,6 +75,7 @@ def test_an_answer_reruns_with_other_kernels_and_for_a_stranger(node, tmp_path):
     assert "Paris" in done.stdout
     assert "executors see" in done.stderr
     assert "SmolLM2" in run("job", "describe").stdout
+    assert "smol" in run("job", "list").stdout
     run("verify", out, "--rerun", env={**os.environ, "POLITY_KERNELS": "scalar"})
 
     stranger = {**os.environ, "XDG_DATA_HOME": str(tmp_path), "POLITY_KERNEL_THREADS": "1"}

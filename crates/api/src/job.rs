@@ -97,7 +97,8 @@ pub struct JobSummary {
 pub struct JobProgram {
     pub job: JobId,
     pub program: Cid,
-    /// The name of its script, file, interpreter or flow, if the node knows one. It proves nothing.
+    /// The name of its script, model, file, interpreter or flow, if the node knows one. It proves
+    /// nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }

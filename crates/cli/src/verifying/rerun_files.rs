@@ -7,26 +7,20 @@ use crate::{
 use client::{
     exit::Exit,
     failure::Failure,
-    job::{fetch, layout::OWN_DIR},
+    job::fetch,
     machine,
+    model::saved_inputs::{manifest_of, saved_files},
     verify::{Checked, RerunInputs},
 };
-use model_format::{ITEMS_DIR, MANIFEST_FILE, MAX_FILE_BYTES, MODEL_DIR, OPTIONS_FILE};
+use model_format::MAX_FILE_BYTES;
 use objects::Codec;
 use protocol::TaskTable;
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, fs, path::Path};
 use tempfile::TempDir;
 
-const FILES_AT_ONCE: usize = 256;
+pub(crate) use client::model::saved_inputs::saved_in;
 
-/// Where a directory of results has the options, the typed prompts and the model's manifest.
-pub(crate) fn saved_in(results: &Path) -> PathBuf {
-    results.join(OWN_DIR).join("inputs")
-}
+const FILES_AT_ONCE: usize = 256;
 
 /// Does nothing unless the table is that of a model's job.
 pub(crate) async fn save(
@@ -40,13 +34,11 @@ pub(crate) async fn save(
     if dir.exists() {
         fs::remove_dir_all(&dir).map_err(failed)?;
     }
-    if !runs_model(table) {
+    if manifest_of(table).is_none() {
         return Ok(());
     }
     fs::create_dir(&dir).map_err(failed)?;
-    let files: Vec<_> =
-        table.inputs().filter_map(|it| Some((saved_name(&it.name)?, it.cid))).collect();
-    for files in files.chunks(FILES_AT_ONCE) {
+    for files in saved_files(table).chunks(FILES_AT_ONCE) {
         let single_blocks =
             files.iter().map(|(_, cid)| *cid).filter(|cid| cid.codec() == Codec::Raw);
         let blocks = fetch::together(node, single_blocks.collect()).await;
@@ -60,24 +52,6 @@ pub(crate) async fn save(
     Ok(())
 }
 
-/// `None` for the weights and the user's own files. `--prompt` names its items `prompt-N`, and
-/// the server and the Python package name theirs `input-N`.
-fn saved_name(input: &str) -> Option<&str> {
-    if input.split_once('/') == Some((MODEL_DIR, MANIFEST_FILE)) {
-        return Some(MANIFEST_FILE);
-    }
-    let Some((ITEMS_DIR, item)) = input.split_once('/') else {
-        return (input == OPTIONS_FILE).then_some(input);
-    };
-    let stem = item.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    ["prompt", "prompt-", "input-"].contains(&stem).then_some(item)
-}
-
-fn runs_model(table: &TaskTable) -> bool {
-    let has = |name: &str| table.common().inputs.iter().any(|input| input.name == name);
-    has(OPTIONS_FILE) && has(&format!("{MODEL_DIR}/{MANIFEST_FILE}"))
-}
-
 /// Adds the files of a model's job that `inputs` lacks, as temporary copies from the user's node.
 /// If that fails, the rerun lists the missing files.
 pub(crate) fn complete(
@@ -85,7 +59,7 @@ pub(crate) fn complete(
     inputs: &mut RerunInputs,
     context: &Context<'_>,
 ) -> Result<Option<TempDir>, Failure> {
-    let tables = checked.tables().into_iter().filter(|table| runs_model(table));
+    let tables = checked.tables().into_iter().filter(|table| manifest_of(table).is_some());
     // The node would tell its peers the CIDs of private inputs.
     let public = |table: &TaskTable| {
         table.private().map_or_else(|| table.roots(), |terms| &table.roots() & &terms.public)

@@ -2,5 +2,6 @@
 
 pub mod program;
 pub mod registry;
+pub mod saved_inputs;
 
 pub use registry::Model;

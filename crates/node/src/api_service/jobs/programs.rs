@@ -9,15 +9,19 @@ use api::{
     ApiError, JobProgram,
     request::{
         call, call_as,
-        list::{GetCommand, ListCommands, ListPrograms, NameProgram},
+        list::{GetCommand, ListCommands, ListPrograms, NameProgram, SearchNames},
     },
 };
-use client::{job::interpreter::published_name, model::program::PROGRAMS};
+use client::{
+    job::interpreter::published_name,
+    model::{program::PROGRAMS, saved_inputs::manifest_of},
+};
 use concurrency::{block_in_place, try_blocking};
 use disk::{Disk, RealDisk};
 use futures::FutureExt;
+use model_format::MANIFEST_FILE;
 use node_core::{Call, RoutesTo};
-use objects::{Cid, FileWalker};
+use objects::{Cid, FileWalker, Node};
 use protocol::{JobId, Receipt, TaskTable, fleet::Launch, limits, port::Blobs, printable};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -151,7 +155,29 @@ impl ApiService {
         Ok(listed)
     }
 
-    /// The program of a job, and the name of its script. `None` if the source cannot be read now.
+    /// The name of a job's script, or the name that its model has in the catalog.
+    async fn title_of(&self, table: &TaskTable, request: &Call<'_>) -> Option<String> {
+        let Some(manifest) = manifest_of(table) else { return script_of(table) };
+        let query = "type=model".into();
+        let search = SearchNames { query, limit: Some(u32::MAX), ..SearchNames::default() };
+        let mut models = call(request.node, search).await.ok()?.entries;
+        // Anybody can give the same files another name, so the owner's names come first.
+        let owner = self.home().chain.ledger().roster().owner_of(&self.me());
+        models.sort_by_key(|model| (Some(model.owner) != owner, model.time));
+        let store = self.home().store.with_access(Access::HotOnly);
+        for model in models {
+            let Some(root) = model.cid else { continue };
+            let Ok(Some(block)) = store.get(root).await else { continue };
+            if let Ok(Node::Directory(files)) = Node::parse(root, block)
+                && files.iter().any(|file| file.name == MANIFEST_FILE && file.cid == manifest)
+            {
+                return Some(model.reference);
+            }
+        }
+        None
+    }
+
+    /// The program of a job, and its title. `None` if the source cannot be read now.
     async fn read_program(
         &self,
         job: JobId,
@@ -163,11 +189,11 @@ impl ApiService {
         match source {
             Source::Order { program, table } => {
                 let table = TaskTable::decode(&store.get(table).await.ok()??).ok()?;
-                Some((program, script_of(&table)))
+                Some((program, self.title_of(&table, request).await))
             }
             Source::PrivateTable(table) => {
                 let table = timeout(READING_TIME, self.table(job, table)).await.ok()?.ok()?;
-                Some((table.private()?.program, script_of(&table)))
+                Some((table.private()?.program, self.title_of(&table, request).await))
             }
             Source::Receipt(root) => {
                 let mut walker = FileWalker::new(root, limits::RECEIPT_BYTES as u64);
@@ -177,7 +203,8 @@ impl ApiService {
                     bytes.extend_from_slice(&walker.give(cid, block).ok()?);
                 }
                 let receipt = try_blocking(move || Receipt::decode(&bytes)).await.ok()?.ok()?;
-                Some((receipt.body.order.payload.program, script_of(&receipt.body.table)))
+                let title = self.title_of(&receipt.body.table, request).await;
+                Some((receipt.body.order.payload.program, title))
             }
             Source::Command => {
                 let describe = GetCommand { job, after: None, wait_ms: None };
@@ -223,7 +250,7 @@ fn flows_of(work: &Work) -> BTreeMap<JobId, String> {
 }
 
 /// An interpreter gets its options, and then the name of a script that is among the inputs.
-fn script_of(table: &TaskTable) -> Option<String> {
+pub(super) fn script_of(table: &TaskTable) -> Option<String> {
     let first = table.args.iter().find(|arg| !arg.starts_with('-'))?;
     let name = first.strip_prefix("/in/").unwrap_or(first);
     let is_script = SCRIPT_ENDINGS.iter().any(|ending| name.ends_with(ending))

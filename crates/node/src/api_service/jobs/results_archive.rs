@@ -6,12 +6,13 @@ use api::{ApiError, ArchiveBytes};
 use bytes::Bytes;
 use client::{
     job::layout::{self, ResultFile},
+    model::saved_inputs::{saved_files, saved_in},
     text,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use node_core::{errors::internal, private::PrivateStore};
 use objects::{Cid, Codec, FileWalker};
-use protocol::{JobId, Receipt, Time};
+use protocol::{JobId, Receipt, TaskTable, Time, port::Blobs};
 use std::{
     future::ready,
     io,
@@ -43,7 +44,8 @@ pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<Archive
     let archive =
         Arc::new(ResultsArchive { service, private, directory, finished: summary.finished });
 
-    let files = layout::files_in(&receipt.body);
+    let mut files = layout::files_in(&receipt.body);
+    files.extend(archive.model_inputs(&receipt.body.table).await?);
     let has_page = files.iter().any(|file| file.path.starts_with(layout::PAGE));
     let page = (!has_page).then(|| (layout::PAGE, Bytes::from(client::page::html())));
     let mut first = Vec::new();
@@ -61,6 +63,21 @@ pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<Archive
 }
 
 impl ResultsArchive {
+    /// The prompts and options of a model's job, unless garbage collection has freed them.
+    async fn model_inputs(&self, table: &TaskTable) -> Result<Vec<ResultFile>, ApiError> {
+        let inputs = saved_files(table);
+        let cids: Vec<_> = inputs.iter().map(|(_, cid)| *cid).collect();
+        let stored = self.service.home().store.has(cids).await.map_err(internal)?;
+        let mut files = Vec::new();
+        for ((name, cid), is_stored) in inputs.into_iter().zip(stored) {
+            if is_stored || self.private.is_some() {
+                let path = saved_in(Path::new("")).join(name);
+                files.push(ResultFile { path, cid, former_path: None });
+            }
+        }
+        Ok(files)
+    }
+
     /// The header, the content and the padding of one file.
     async fn entry(self: Arc<Self>, file: ResultFile) -> Result<ArchiveBytes, ApiError> {
         // The first block has the size.
