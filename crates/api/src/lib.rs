@@ -62,6 +62,7 @@ pub mod tiers;
 mod trust;
 mod validators;
 mod verify_text;
+pub mod view;
 
 pub use boot::{BootInfo, BootState, BootValue, TpmInfo};
 pub use catalog::{

@@ -328,6 +328,22 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "GET /v1/jobs/CID/failures?from=5",
             "",
         ),
+        (
+            api::request::list::GetTaskDefinition { job: JobId(cid()), task: TaskIndex(5) }
+                .into_any(),
+            "GET /v1/jobs/CID/definition?task=5",
+            "",
+        ),
+        (
+            api::request::list::GetTimeline { job: JobId(cid()) }.into_any(),
+            "GET /v1/jobs/CID/timeline",
+            "",
+        ),
+        (
+            api::request::list::GetLastHour { since: protocol::Time(7) }.into_any(),
+            "GET /v1/status/last-hour?since=7",
+            "",
+        ),
         (ListPrograms {}.into_any(), "GET /v1/programs", ""),
         (
             NameProgram { program: cid(), name: "a.wasm".into() }.into_any(),
@@ -506,7 +522,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 157);
+    assert_eq!(decoder.types, 160);
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod config;
 mod executors;
 mod idle;
 mod known_addresses;
+mod last_hour;
 mod load_history;
 mod local_task;
 mod maintenance;

@@ -149,6 +149,11 @@ impl Node {
         tasks.spawn("the reports of downloads", reporting);
         let link_meter = LinkMeter::new(objects.streams.clone());
         tasks.spawn("the measurement of links", link_meter.clone().serve(&home.chain)?);
+        let last_hour = Arc::default();
+        tasks.spawn(
+            "the last hour",
+            crate::last_hour::record(Arc::clone(&last_hour), context.clone()),
+        );
         let load_history = LoadHistory::open(context.data.root());
         tasks.spawn(
             "the load history",
@@ -173,6 +178,7 @@ impl Node {
             peer_info,
             own_profiles,
             load_history,
+            last_hour,
             download_queries: Default::default(),
             link_meter,
             reserve_bytes: config.storage.reserve_bytes,

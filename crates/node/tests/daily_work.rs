@@ -8,7 +8,8 @@ use crate::{
 use api::{
     Code,
     request::list::{
-        EndGrant, GetNodeUsage, GrantReading, ListFailedTasks, ListGrants, ListNodeTasks,
+        EndGrant, GetNodeUsage, GetTaskDefinition, GetTimeline, GrantReading, ListFailedTasks,
+        ListGrants, ListNodeTasks,
     },
 };
 use identity::PublicKey;
@@ -61,6 +62,14 @@ fn results_come_as_one_file_that_verifies(node: &Node, client: &ApiClient, dir: 
     assert!(listed.contains("copy.wasm") && listed.contains("3/3"), "{listed}");
     assert_eq!(node.run("job list --json").ok().json()[0]["program_name"], "copy.wasm");
 
+    let definition = |task| client.call(GetTaskDefinition { job, task: TaskIndex(task) });
+    assert_eq!(definition(2).unwrap().arguments, ["2.txt"]);
+    assert_eq!(definition(2).unwrap().inputs[0].path, "2.txt");
+    assert_eq!(definition(3).unwrap_err().code, Code::NotFound);
+    let spans = client.call(GetTimeline { job }).unwrap().unwrap().tasks;
+    assert_eq!(spans.len(), 3);
+    assert!(spans.iter().all(|span| span.agreed >= Some(span.began) && span.nodes.len() == 1));
+
     let archive = client.results_archive(job).unwrap();
     tar::Archive::new(archive.as_slice()).unpack(dir.join("unpacked")).unwrap();
     let results = format!("unpacked/job-{}", client::text::short_id(job));
@@ -91,6 +100,8 @@ fn a_node_shows_its_tasks(node: &Node, client: &ApiClient, dir: &Path) {
     assert_eq!(client.results_archive(task.job).unwrap_err().code, Code::NotFinished);
     let failed = client.call(ListFailedTasks { job: task.job, from: TaskIndex(0) }).unwrap();
     assert!(failed.is_empty(), "{failed:?}");
+    let spans = client.call(GetTimeline { job: task.job }).unwrap().unwrap().tasks;
+    assert_eq!((spans[0].agreed, &spans[0].nodes), (None, &vec![me]));
     node.run("job cancel last").ok();
 }
 

@@ -26,6 +26,8 @@ const GUEST_REQUESTS: &[&str] = &[
     list::GetJob::NAME,
     list::ListResults::NAME,
     list::ListFailedTasks::NAME,
+    list::GetTaskDefinition::NAME,
+    list::GetTimeline::NAME,
     list::ListPrograms::NAME,
     list::GetReceipt::NAME,
     list::ListCompilations::NAME,

@@ -131,6 +131,15 @@ requests! {
     ListFailedTasks { job: JobId, #[serde(default)] from: TaskIndex }
         -> Vec<crate::TaskDetail> as Json, Read, "GET", JOBS_PATH "/{job}/failures";
 
+    /// Gives the script, the arguments, the environment and the inputs of one task.
+    GetTaskDefinition { job: JobId, #[serde(default)] task: TaskIndex }
+        -> crate::view::TaskDefinition as Json, Read, "GET", JOBS_PATH "/{job}/definition";
+
+    /// Tells when and where the tasks of a job ran. The answer is `null` for a finished job whose
+    /// times this machine does not have.
+    GetTimeline { job: JobId }
+        -> Option<crate::view::Timeline> as Json, Read, "GET", JOBS_PATH "/{job}/timeline";
+
     /// Lists the programs of the jobs and commands that the caller can list. A job is missing while
     /// this machine has neither its task table nor its receipt, or has not read them yet.
     ListPrograms {} -> Vec<crate::JobProgram> as Json, Read, "GET", "/v1/programs" "";
@@ -734,6 +743,11 @@ requests! {
     /// Lists this node's load, speed and traffic for each hour of the last four weeks, the oldest
     /// first.
     GetLoadHistory {} -> Vec<crate::HourlyLoad> as Json, Read, "GET", STATUS_PATH "/history";
+
+    /// Gives the load of the queue, and the nodes that came and went, in the last hour. It leaves
+    /// out what is older than `since`.
+    GetLastHour { #[serde(default)] since: Time }
+        -> crate::view::LastHour as Json, Read, "GET", STATUS_PATH "/last-hour";
 
     /// Lists all owners with the level and the trust that this node's owner gives them.
     GetTrust {} -> TrustInfo as Json, Read, "GET", TRUST_PATH "";

@@ -18,7 +18,7 @@ pub(crate) use members::revocations::RevocationQuota;
 pub(crate) use router::Router;
 pub(crate) use status::overview::admitted_nodes;
 
-use crate::{load_history::LoadHistory, maintenance::Maintenance};
+use crate::{last_hour::HourLog, load_history::LoadHistory, maintenance::Maintenance};
 use api::{ApiError, Code};
 use identity::PublicKey;
 use node_core::{
@@ -37,6 +37,7 @@ pub(crate) struct ApiService {
     /// What this node measured about itself.
     pub(crate) own_profiles: OwnProfiles,
     pub(crate) load_history: LoadHistory,
+    pub(crate) last_hour: Arc<std::sync::Mutex<HourLog>>,
     pub(crate) download_queries: StatusQueries,
     pub(crate) link_meter: Arc<LinkMeter>,
     /// Free space that the store leaves for the journals, in bytes.

@@ -8,6 +8,7 @@ use crate::{
         not_admitted,
     },
     changes::of_watch,
+    last_hour::HourLog,
 };
 use api::{
     ApiError, BlockSummary, ClusterChange, ClusterInfo, Code, Faults, JobDetail, JobEvents,
@@ -17,15 +18,20 @@ use api::{
 use bytes::Bytes;
 use identity::PublicKey;
 use node_core::errors::{refused, unknown_job};
-use protocol::{Height, JobId, TaskIndex, port::Events, trust::Opinion};
+use protocol::{
+    Height, JobId, TaskIndex,
+    port::{Events, Presence},
+    trust::Opinion,
+};
 use sim::world::{EndlessWorld, NodeFaults};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 use work::Input;
 
 pub(super) struct SimulatedHome {
     pub(super) world: EndlessWorld,
     pub(super) opinions: Vec<Opinion>,
+    pub(super) last_hour: HourLog,
     job_logs: JobLogs,
     height: watch::Sender<Height>,
     applied_inputs: watch::Sender<u64>,
@@ -37,6 +43,7 @@ impl SimulatedHome {
         let mut home = Self {
             world,
             opinions: Vec::new(),
+            last_hour: HourLog::default(),
             job_logs: JobLogs::default(),
             height: watch::Sender::new(Height(0)),
             applied_inputs: watch::Sender::default(),
@@ -57,6 +64,13 @@ impl SimulatedHome {
         publish(&self.height, world.ledger().tip().height);
         publish(&self.applied_inputs, world.applied_inputs());
         publish(&self.faults, world.faults().map(|(_, faults)| faults).collect());
+
+        let connected: BTreeSet<PublicKey> = world.connected_nodes().collect();
+        let nodes = world.ledger().roster().nodes().map(|(node, _)| {
+            (*node, if connected.contains(node) { Presence::Online } else { Presence::Offline })
+        });
+        let last_block = world.ledger().tip().time;
+        self.last_hour.add(world.now(), &world.work().totals(), last_block, nodes.collect());
     }
 
     pub(super) fn changes(&self) -> Vec<Events<Topic>> {

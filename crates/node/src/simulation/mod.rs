@@ -16,11 +16,11 @@ use api::{
     request::{
         AnyAnswer, AnyRequest, Caller, Request, RequestHandler,
         list::{
-            CancelJob, ChangeCluster, ChangeTrust, GetCluster, GetHead, GetJob, GetOwnerTrust,
-            GetReceipt, GetRights, GetSimulation, GetStatus, GetTrust, ListBlocks, ListCommands,
-            ListCompilations, ListDisputes, ListDownloads, ListEvidence, ListFlows, ListJobs,
-            ListNodes, ListPins, ListSanctions, ListServices, PauseJob, RepeatJob, ResumeJob,
-            SetFaults,
+            CancelJob, ChangeCluster, ChangeTrust, GetCluster, GetHead, GetJob, GetLastHour,
+            GetOwnerTrust, GetReceipt, GetRights, GetSimulation, GetStatus, GetTrust, ListBlocks,
+            ListCommands, ListCompilations, ListDisputes, ListDownloads, ListEvidence, ListFlows,
+            ListJobs, ListNodes, ListPins, ListSanctions, ListServices, PauseJob, RepeatJob,
+            ResumeJob, SetFaults,
         },
     },
 };
@@ -120,6 +120,9 @@ impl RequestHandler for SimulatedApi {
         use AnyRequest as Any;
         match request {
             Any::GetStatus(_) => self.read::<GetStatus>(SimulatedHome::status),
+            Any::GetLastHour(GetLastHour { since }) => {
+                self.read::<GetLastHour>(move |home| home.last_hour.since(since))
+            }
             Any::ListNodes(_) => self.read::<ListNodes>(SimulatedHome::nodes),
             Any::GetCluster(_) => self.read::<GetCluster>(SimulatedHome::cluster),
             Any::ChangeCluster(ChangeCluster { change }) => {

@@ -112,6 +112,7 @@ pub(super) fn create_home(
         cluster,
         workers,
         known,
+        timelines: home::Timelines::new(startup.options.data.root().join("timelines")),
         accounting: parts.accounting.clone(),
     }))
 }

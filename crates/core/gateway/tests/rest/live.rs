@@ -12,6 +12,7 @@ use api::{
             SetFaults,
         },
     },
+    view,
 };
 use identity::{Digest, PublicKey};
 use protocol::{Height, Placement, Time, Verification};
@@ -69,6 +70,22 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::ListFailedTasks(ListFailedTasks { from, .. }) => {
             ListFailedTasks::reply(ready(Ok(crate::fake::detail(from).tasks)))
         }
+        Any::GetTaskDefinition(_) => {
+            let file =
+                view::TaskFile { path: "fit.py".into(), cid: crate::fake::job().0, size_bytes: 9 };
+            let definition = view::TaskDefinition { script: Some(file), ..Default::default() };
+            api::request::list::GetTaskDefinition::reply(ready(Ok(definition)))
+        }
+        Any::GetTimeline(_) => {
+            let task = protocol::TaskIndex(3);
+            let span = view::TaskSpan { task, began: Time(1), agreed: None, nodes: vec![node] };
+            let timeline = view::Timeline { step: 1, tasks: vec![span] };
+            api::request::list::GetTimeline::reply(ready(Ok(Some(timeline))))
+        }
+        Any::GetLastHour(_) => api::request::list::GetLastHour::reply(ready(Ok(view::LastHour {
+            samples: vec![view::LoadSample::default()],
+            presence: vec![view::PresenceChange { time: Time(1), node, online: false }],
+        }))),
         Any::ListPrograms(_) => {
             let (job, name) = (crate::fake::job(), Some("fit.py".into()));
             ListPrograms::reply(ready(Ok(vec![api::JobProgram { job, program: job.0, name }])))

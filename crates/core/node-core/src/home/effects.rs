@@ -70,6 +70,7 @@ impl EffectRunner {
                 Effect::Dispute(dispute) => self.spawn(|home| home.file_dispute(dispute)),
                 Effect::Accuse(found, job) => self.spawn(|home| home.accuse(found, job)),
                 Effect::Finished { job } => {
+                    self.keep_timeline(job);
                     if let Some(guard) = self.receipts_in_progress.begin(job) {
                         self.spawn(|home| home.write_receipt(job, guard));
                     }
@@ -92,10 +93,24 @@ impl EffectRunner {
     fn publish(&mut self, index: u64, job: JobId, event: JobEvent) {
         self.home.metrics.count_event(&event);
         self.home.changes.on_event(&event);
+        // Only the leader gets `Effect::Finished`.
+        if matches!(event, JobEvent::Final { .. } | JobEvent::Unsettled { .. } | JobEvent::Closed) {
+            self.keep_timeline(job);
+        }
         if let JobEvent::Finished { receipt, .. } = event {
             self.spawn(|home| home.import_results(job, receipt));
         }
         self.events.publish(&self.home.job_events, index, job, event);
+    }
+
+    fn keep_timeline(&mut self, job: JobId) {
+        if self.home.capture_timeline(job) {
+            let timelines = self.home.timelines.clone();
+            self.tasks.spawn_blocking(move || {
+                timelines.save(job);
+                Ok(())
+            });
+        }
     }
 
     fn spawn<T>(&mut self, task: impl FnOnce(Home) -> T)

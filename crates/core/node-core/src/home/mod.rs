@@ -33,6 +33,7 @@ pub mod result_cache;
 mod task_table;
 #[cfg(test)]
 mod tests;
+mod timelines;
 mod wide_area;
 mod worker_messages;
 mod workers;
@@ -43,6 +44,7 @@ pub(crate) use job_errors::JobErrors;
 pub use mirror::other_voters;
 pub use result_cache::ResultCache;
 pub use task_table::table_block;
+pub use timelines::Timelines;
 pub use workers::{HomeFaultInjection, HonestHome, Workers};
 
 use crate::{
@@ -85,6 +87,7 @@ pub struct Parts {
     pub cluster: Cluster<Work>,
     pub workers: Workers,
     pub known: ResultCache,
+    pub timelines: Timelines,
     pub accounting: Accounting,
 }
 
@@ -106,6 +109,7 @@ pub struct Home {
     metrics: Arc<Metrics>,
     workers: Workers,
     known: Arc<ResultCache>,
+    timelines: Arc<Timelines>,
     job_events: Arc<JobEventBus>,
     changes: Arc<Changes>,
     job_errors: Arc<JobErrors>,
@@ -226,6 +230,7 @@ impl Home {
             metrics: Arc::default(),
             workers: parts.workers,
             known: Arc::new(parts.known),
+            timelines: Arc::new(parts.timelines),
             job_events: Arc::default(),
             changes: Arc::default(),
             job_errors: Arc::default(),

@@ -101,6 +101,7 @@ async fn world(input_bytes: usize) -> World {
             preparing_jobs: PreparingJobs::default(),
         },
         known: Arc::new(ResultCache::new(Arc::new(MemoryLog::new()), Default::default())),
+        timelines: Arc::new(super::Timelines::new(dir.path().join("timelines"))),
         job_events: Arc::default(),
         changes: Arc::default(),
         job_errors: Arc::default(),

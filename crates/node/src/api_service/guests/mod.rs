@@ -129,6 +129,8 @@ impl GuestView {
             AnyRequest::GetJob(list::GetJob { job, .. })
             | AnyRequest::ListResults(list::ListResults { job, .. })
             | AnyRequest::ListFailedTasks(list::ListFailedTasks { job, .. })
+            | AnyRequest::GetTaskDefinition(list::GetTaskDefinition { job, .. })
+            | AnyRequest::GetTimeline(list::GetTimeline { job })
             | AnyRequest::GetReceipt(list::GetReceipt { job })
             | AnyRequest::ListCompilations(list::ListCompilations { job: Some(job) })
             | AnyRequest::ListDownloads(list::ListDownloads { job })

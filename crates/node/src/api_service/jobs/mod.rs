@@ -2,6 +2,7 @@
 
 pub(crate) mod add_tasks;
 pub(crate) mod compilations;
+pub(crate) mod definition;
 pub(crate) mod downloads;
 pub(crate) mod finished_job;
 pub(crate) mod interpreters;
@@ -25,6 +26,7 @@ use node_core::RoutesTo;
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     add_tasks::routes(routes);
     compilations::routes(routes);
+    definition::routes(routes);
     downloads::routes(routes);
     order_job::routes(routes);
     private_jobs::routes(routes);

@@ -1,4 +1,5 @@
-//! Answers the requests that only a live view sends: news of changes, and tokens for readers.
+//! Answers the requests that only a live view sends: news of changes, the last hour, and tokens
+//! for readers.
 
 use crate::{
     api_service::{ApiService, jobs::order_job::random_nonce},
@@ -6,8 +7,9 @@ use crate::{
 };
 use api::{
     ApiError, ChangeEvents, Code, GrantToken, ReadOnlyToken, Topic,
-    request::list::{GetSimulation, GrantReading, SetFaults},
+    request::list::{GetLastHour, GetSimulation, GrantReading, SetFaults},
 };
+use concurrency::lock;
 use futures::StreamExt;
 use identity::{SecretKey, Signed};
 use node_core::{RoutesTo, errors::internal};
@@ -20,6 +22,7 @@ const READING_MS: u64 = 7 * DAY_MS;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on_sync(|api, GrantReading {}, _| api.grant_reading());
+    routes.on_sync(|api, GetLastHour { since }, _| Ok(lock(&api.last_hour).since(since)));
     routes.on_sync(|_, GetSimulation {}, _| Ok(None));
     routes.on_sync(|_, _: SetFaults, _| {
         Err(ApiError::new(Code::NotFound, "this network is not simulated"))
