@@ -1,7 +1,7 @@
 //! Reads the content of a file in order, block by block.
 
 use super::{MAX_DEPTH, Node};
-use crate::{Cid, Error, LinkCid};
+use crate::{Cid, Codec, Error, LinkCid};
 use bytes::{Bytes, BytesMut};
 use std::ops::Range;
 
@@ -79,6 +79,17 @@ impl FileWalker {
             return Err(Error::NotWanted(cid));
         }
         cid.check(&bytes)?;
+        self.give_unchecked(cid, bytes)
+    }
+
+    /// As [`Self::give`], for a block that the caller has checked against its CID.
+    ///
+    /// # Errors
+    /// As [`Self::give`].
+    pub fn give_unchecked(&mut self, cid: Cid, bytes: Bytes) -> Result<Bytes, Error> {
+        if self.wanted() != Some(cid) {
+            return Err(Error::NotWanted(cid));
+        }
         let first = self.read(cid, bytes)?;
         if self.pending.last().is_none_or(|next| !next.cid.is_inline()) {
             return Ok(first);
@@ -88,6 +99,26 @@ impl FileWalker {
             content.extend_from_slice(&self.read(part.cid, part.bytes)?);
         }
         Ok(content.freeze())
+    }
+
+    /// Passes the raw leaves that are wanted next, and returns them with the sizes that their parents
+    /// state. The caller must check these sizes.
+    ///
+    /// # Errors
+    /// As [`Self::give`], for parts that are in their own CIDs.
+    pub fn skip_leaves(&mut self) -> Result<Vec<(Cid, u64)>, Error> {
+        let mut leaves = Vec::new();
+        while let Some(next) = self.pending.last() {
+            if let Some(part) = next.cid.inline() {
+                self.read(part.cid, part.bytes)?;
+                continue;
+            }
+            let raw = self.wanted().filter(|cid| cid.codec() == Codec::Raw);
+            let Some(leaf) = raw.zip(next.size_bytes) else { break };
+            leaves.push(leaf);
+            self.pending.pop();
+        }
+        Ok(leaves)
     }
 
     /// Reads the last pending block, and returns the content in it.
