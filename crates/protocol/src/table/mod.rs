@@ -3,13 +3,14 @@
 
 mod common;
 mod grid;
+mod seed;
 
 pub use common::{Common, InputPlace, is_variable_name};
 pub use grid::{Axis, Case, Range, Step, case_at, case_name, combinations};
 
 use crate::{Error, TaskIndex, limits};
 use common::InputPaths;
-use identity::{Digest, canonical};
+use identity::canonical;
 use objects::Cid;
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeSet};
@@ -57,6 +58,8 @@ pub struct TaskTable {
     axes: Vec<Axis>,
     #[serde(default, skip_serializing_if = "Common::is_empty")]
     common: Common,
+    #[serde(skip)]
+    encoded_inputs: seed::EncodedInputs,
 }
 
 impl TaskTable {
@@ -67,13 +70,19 @@ impl TaskTable {
 
     /// A table in which every row with every combination of the axes is a task.
     pub fn grid(args: Vec<String>, rows: Vec<TaskSpec>, axes: Vec<Axis>) -> Self {
-        Self { args, tasks: rows, axes, common: Common::default() }
+        Self {
+            args,
+            tasks: rows,
+            axes,
+            common: Common::default(),
+            encoded_inputs: Default::default(),
+        }
     }
 
     /// The same table, whose tasks have `common` in common.
     #[must_use]
     pub fn with_common(self, common: Common) -> Self {
-        Self { common, ..self }
+        Self { common, encoded_inputs: Default::default(), ..self }
     }
 
     /// A table of only these tasks. `indexes` are indexes into this table.
@@ -104,7 +113,7 @@ impl TaskTable {
     }
 
     /// The task at an index without the common files.
-    fn row_of(&self, at: usize) -> Option<Cow<'_, TaskSpec>> {
+    pub fn row_of(&self, at: usize) -> Option<Cow<'_, TaskSpec>> {
         if self.axes.is_empty() {
             return self.tasks.get(at).map(Cow::Borrowed);
         }
@@ -259,15 +268,6 @@ impl TaskTable {
     pub fn not_filled(&self) -> BTreeSet<String> {
         self.unknown_placeholders()
     }
-
-    /// The seed of a task's random numbers. It depends on the job's seed and on everything that the
-    /// program is given. So the same case gives the same result at every index of every sweep.
-    /// [`Common::places`] does not count, so a command has the same seeds in every engine.
-    pub fn seed_of(&self, seed: &Digest, task: &TaskSpec) -> Digest {
-        let files: Vec<_> = task.inputs.iter().map(|input| (&input.name, &input.cid)).collect();
-        let given = (self.args_of(task), self.env_of(task), files, &task.stdin);
-        Digest::of("polity task seed", &[seed.as_bytes(), &canonical::encode(&given)])
-    }
 }
 
 impl TaskSpec {
@@ -351,6 +351,7 @@ pub(crate) fn check_file_name(name: &str) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use identity::Digest;
     use objects::Codec;
 
     fn task(params: &[(&str, &str)]) -> TaskSpec {
