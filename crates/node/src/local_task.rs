@@ -80,6 +80,7 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         args: order.args,
         inputs: order.inputs,
         stdin: order.stdin,
+        stored: None,
         env: order.env,
         seed: order.seed,
         limits: order.limits,

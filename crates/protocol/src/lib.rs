@@ -99,6 +99,7 @@ pub use jobs::progress::{
     ReplicaState, Totals,
 };
 pub use jobs::scheduling::{Class, NodeRequirements, Priority, Scheduling, check_labels};
+pub use jobs::size_caps::{LARGE_FILE_RULES, SizeCaps};
 pub use machine::Machine;
 pub use members::admission::{
     Admission, Consent, Endorsement, Invitation, InvitationKind, Removal, Voucher, Withdrawal,

@@ -66,7 +66,13 @@ pub const PARAMS: usize = 256;
 pub const PARAMS_BYTES: usize = 64 << 10;
 /// Input files of one task.
 pub const INPUTS: usize = 16_384;
-/// Bytes of all input files of one task.
+/// All input files of one task, and so each of them; also its stdin. See [`crate::SizeCaps`].
+pub const LARGE_INPUT_BYTES: u64 = 64 << 30;
+/// Output that a job may allow each task from [`crate::LARGE_FILE_RULES`] on.
+pub const LARGE_OUTPUT_BYTES: u64 = 16 << 30;
+/// An input file that nodes hold in memory.
+pub const FILE_BYTES: u64 = 1 << 30;
+/// All input files of one task that nodes hold in memory.
 pub const TASK_INPUT_BYTES: u64 = 7 << 30;
 /// Bytes of a file name.
 pub const NAME_BYTES: usize = 255;

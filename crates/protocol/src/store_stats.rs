@@ -1,6 +1,6 @@
 //! How much a store of content holds, and how much space is left.
 
-use crate::Time;
+use crate::{Time, port::BlobError};
 use serde::{Deserialize, Serialize};
 
 /// Statistics of a store.
@@ -34,6 +34,21 @@ pub struct StoreStats {
 }
 
 impl StoreStats {
+    /// Checks that the quota and the disk have room for this much more.
+    ///
+    /// # Errors
+    /// [`BlobError::Quota`] or [`BlobError::Full`].
+    pub fn check_room(&self, new_bytes: u64) -> Result<(), BlobError> {
+        let Self { bytes: used_bytes, quota_bytes, free_bytes, reserve_bytes, .. } = *self;
+        if quota_bytes > 0 && used_bytes.saturating_add(new_bytes) > quota_bytes {
+            return Err(BlobError::Quota { used_bytes, new_bytes, quota_bytes });
+        }
+        if free_bytes < reserve_bytes.saturating_add(new_bytes) {
+            return Err(BlobError::Full { free_bytes, reserve_bytes });
+        }
+        Ok(())
+    }
+
     /// Whether space is getting short, so that garbage collection is due: nine tenths of the quota
     /// are used, or the free space is below twice the reserve.
     pub fn wants_gc(&self) -> bool {

@@ -89,7 +89,15 @@ fn run(request: RunRequest) -> Answer<'static, RunResult> {
     let done = |end, fuel_used, stdout: Vec<u8>, outputs| {
         let (stdout, stderr) = (stdout.into(), Bytes::new());
         let host_changes = BTreeMap::new();
-        RunResult::Done(RunOutput { end, fuel_used, stdout, stderr, outputs, host_changes })
+        RunResult::Done(RunOutput {
+            end,
+            fuel_used,
+            stdout,
+            stderr,
+            outputs,
+            spilled: None,
+            host_changes,
+        })
     };
     let result = match parse(&request.bytes) {
         Err(_) => RunResult::NoResult(NoResult::BadProgram),

@@ -103,6 +103,7 @@ impl Sandbox {
             args: vec!["-c".into(), include_str!("runner.py").into()],
             inputs,
             stdin: None,
+            stored: None,
             env: vec![("POLITY_ROUND".into(), round.to_string())],
             seed,
             limits: Limits {

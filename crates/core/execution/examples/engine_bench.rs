@@ -135,6 +135,7 @@ impl NodeEngine {
             args: Vec::new(),
             inputs: Vec::new(),
             stdin: None,
+            stored: None,
             env: Vec::new(),
             seed: Digest([7; 32]),
             limits: Limits::default(),

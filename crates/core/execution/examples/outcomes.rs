@@ -48,6 +48,7 @@ async fn report(interface: GuestInterface, path: &Path, args: &[&str]) -> Result
         args: args.iter().map(|arg| arg.to_string()).collect(),
         inputs: vec![("weather.csv".into(), Bytes::from_static(WEATHER))],
         stdin: None,
+        stored: None,
         env: Vec::new(),
         seed: Digest::default(),
         limits,

@@ -56,6 +56,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         args,
         inputs,
         stdin: None,
+        stored: None,
         env: Vec::new(),
         seed,
         limits,

@@ -34,6 +34,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         args: args.to_vec(),
         inputs,
         stdin: Some(stdin.into()),
+        stored: None,
         env: Vec::new(),
         seed: Digest::default(),
         limits: Limits {

@@ -113,6 +113,7 @@ fn request(program: &'static [u8]) -> RunRequest {
         args: vec!["first".into(), "second".into()],
         inputs: vec![("b.csv".into(), "1,2\n".into()), ("a.csv".into(), "3\n".into())],
         stdin: Some("standard input".into()),
+        stored: None,
         env: vec![("first".into(), "1".into()), ("SECOND".into(), "two".into())],
         seed: Digest::plain(b"known answers"),
         limits: Limits {

@@ -36,6 +36,7 @@ fn request(guest_name: &str, args: &[&str], inputs: Vec<(String, Bytes)>) -> Run
         args: args.iter().map(|arg| arg.to_string()).collect(),
         inputs,
         stdin: None,
+        stored: None,
         seed: Digest::plain(b"seed"),
         env: Vec::new(),
         limits: Limits::default(),

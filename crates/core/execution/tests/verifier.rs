@@ -109,6 +109,7 @@ impl Verifier {
             args: ["/in/file", "", &network.to_string(), "the test"].map(String::from).into(),
             inputs: files.into_iter().map(|(name, bytes)| (name.into(), bytes.into())).collect(),
             stdin: None,
+            stored: None,
             seed: Digest::plain(b"seed"),
             env: Vec::new(),
             limits: Limits::default(),

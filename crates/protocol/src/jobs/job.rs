@@ -184,7 +184,9 @@ impl Job {
         let of_needs =
             if self.terms.needs.asks_for_trust() { crate::trust::TRUST_RULES } else { 1 };
         let of_price = self.terms.price.map_or(1, |_| crate::accounts::ACCOUNT_RULES);
-        self.kind.rules().max(of_needs).max(of_price)
+        let is_large = self.limits.output_bytes > limits::TASK_OUTPUT_BYTES;
+        let of_output = if is_large { crate::LARGE_FILE_RULES } else { 1 };
+        self.kind.rules().max(of_output).max(of_needs).max(of_price)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
@@ -269,7 +271,12 @@ impl Job {
         }
         for (limit, most, what) in [
             (l.memory_bytes, limits::TASK_MEMORY_BYTES, "4 GiB of memory"),
-            (l.output_bytes, limits::TASK_OUTPUT_BYTES, "1 GiB of output"),
+            match crate::SizeCaps::of(job.kind, true).output_bytes {
+                limits::LARGE_OUTPUT_BYTES => {
+                    (l.output_bytes, limits::LARGE_OUTPUT_BYTES, "16 GiB of output")
+                }
+                max_bytes => (l.output_bytes, max_bytes, "1 GiB of output"),
+            },
             (l.wall_ms, limits::TASK_WALL_MS, "a day of wall time"),
         ] {
             if limit > most {

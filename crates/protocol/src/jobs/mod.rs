@@ -9,3 +9,4 @@ pub(crate) mod kind;
 pub(crate) mod private;
 pub(crate) mod progress;
 pub(crate) mod scheduling;
+pub(crate) mod size_caps;

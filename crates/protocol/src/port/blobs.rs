@@ -90,6 +90,11 @@ pub trait Blobs: Send + Sync + 'static {
     /// Whether the store has each of `cids`, in the same order.
     fn has(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<bool>, BlobError>>;
 
+    /// Fails as [`Self::put`] would if there is no room for this much more. It reserves nothing.
+    fn check_room(&self, _new_bytes: u64) -> Answer<'static, Result<(), BlobError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// The size of each of `cids` in bytes, in the same order; `None` for what the store lacks.
     /// This default reads the blobs, which a store with an index need not do.
     fn sizes(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<Option<u64>>, BlobError>> {

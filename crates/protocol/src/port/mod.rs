@@ -13,6 +13,7 @@ mod parallel;
 mod presence;
 mod providers;
 mod runtime;
+mod stored_files;
 mod streams;
 
 pub use archive::{Archive, ArchiveAddress, ArchiveError, MAX_ARCHIVED_BYTES};
@@ -27,6 +28,9 @@ pub use providers::{ProvideError, Providers};
 pub use runtime::{
     MEMORY_ONLY_CODEC, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest, RunResult,
     Runtime,
+};
+pub use stored_files::{
+    CommonInputs, InputReader, OutputFile, ReadAt, SpillDir, SpilledOutputs, StoredInputs,
 };
 pub use streams::{
     Duplex, Incoming, Offence, PeerEvent, Protocol, Stream, StreamError, Streams, read_frame,

@@ -1,6 +1,6 @@
 //! The port for whatever runs programs.
 
-use super::{Answer, Events, HostChange, HostView};
+use super::{Answer, Events, HostChange, HostView, SpilledOutputs, StoredInputs};
 use crate::{End, Limits, NoResult};
 use bytes::Bytes;
 use identity::Digest;
@@ -86,6 +86,8 @@ pub struct RunRequest {
     pub inputs: Vec<(String, Bytes)>,
     /// Standard input; empty if `None`.
     pub stdin: Option<Bytes>,
+    /// More inputs, and a disk for large outputs. Only for the runtime of WebAssembly.
+    pub stored: Option<StoredInputs>,
     /// Environment variables, in this order, and the places of the inputs
     /// ([`crate::InputPlace::to_variable`]).
     pub env: Vec<(String, String)>,
@@ -118,6 +120,9 @@ pub struct RunOutput {
     /// The files that the program left under `/out`, sorted by their path relative to it. Empty
     /// directories are not included.
     pub outputs: Vec<(String, Bytes)>,
+    /// Replaces `stdout`, `stderr` and `outputs` if any of them is not in memory. That happens only
+    /// with [`RunRequest::stored`].
+    pub spilled: Option<Box<SpilledOutputs>>,
     /// The changes to the writable paths of [`RunRequest::host`], which the caller applies.
     pub host_changes: BTreeMap<String, HostChange>,
 }

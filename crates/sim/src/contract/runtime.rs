@@ -32,6 +32,7 @@ fn request(program: &Bytes) -> RunRequest {
         args: Vec::new(),
         inputs: Vec::new(),
         stdin: None,
+        stored: None,
         env: Vec::new(),
         seed: Digest::default(),
         limits: Limits::default(),

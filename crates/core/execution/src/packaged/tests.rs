@@ -91,6 +91,7 @@ impl Installation {
             args: Vec::new(),
             inputs: Vec::new(),
             stdin: None,
+            stored: None,
             env: Vec::new(),
             seed: Digest::default(),
             limits: Limits { memory_bytes: 1 << 20, ..Limits::default() },

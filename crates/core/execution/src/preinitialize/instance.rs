@@ -42,6 +42,7 @@ impl StartedLibrary {
             args: Vec::new(),
             inputs: Vec::new(),
             stdin: None,
+            stored: None,
             env: library.environment.clone(),
             seed: Digest::default(),
             limits: LIMITS,

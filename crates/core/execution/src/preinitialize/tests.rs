@@ -75,6 +75,7 @@ async fn a_run_begins_where_the_interpreter_was_stored() {
         args: Vec::new(),
         inputs: Vec::new(),
         stdin: None,
+        stored: None,
         env: Vec::new(),
         seed: Digest::default(),
         limits: Limits { memory_bytes: 1 << 20, ..Limits::default() },

@@ -80,6 +80,7 @@ impl Fixture {
             inputs: Vec::new(),
             seed: Digest::plain(&stdin),
             stdin: Some(stdin.into()),
+            stored: None,
             env: Vec::new(),
             limits: Limits { fuel, memory_bytes: 32 << 20, output_bytes: 8 << 20, wall_ms: 0 },
             host: None,

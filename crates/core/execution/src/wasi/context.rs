@@ -159,6 +159,7 @@ impl WasiContext {
             fuel_used,
             stdout: self.stdout.into(),
             stderr: self.stderr.into(),
+            spilled: None,
             host_changes: self.tree.take_host_changes(),
             outputs: self.tree.into_outputs(),
         }

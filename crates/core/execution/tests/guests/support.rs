@@ -112,6 +112,7 @@ pub(crate) fn request(program: &Bytes) -> RunRequest {
         args: Vec::new(),
         inputs: Vec::new(),
         stdin: None,
+        stored: None,
         seed: Digest::plain(b"seed"),
         env: Vec::new(),
         limits: LIMITS,

@@ -432,6 +432,7 @@ impl Executor {
             args: table.args_of(spec),
             inputs,
             stdin,
+            stored: None,
             env: table.request_env_of(spec),
             seed: table.seed_of(&job.seed_for(table), spec),
             limits: job.limits,

@@ -183,6 +183,7 @@ fn supervise(
         stdout,
         stderr,
         outputs: outputs.unwrap_or_default(),
+        spilled: None,
         host_changes: BTreeMap::new(),
     })))
 }

@@ -111,7 +111,15 @@ impl LoadedProgram<'_> {
             }
             Err(native::Error::TimedOut { stdout, stderr }) => {
                 let (end, outputs, host_changes) = (End::Exit(1), Vec::new(), Default::default());
-                let output = RunOutput { end, fuel_used: 0, stdout, stderr, outputs, host_changes };
+                let output = RunOutput {
+                    end,
+                    fuel_used: 0,
+                    stdout,
+                    stderr,
+                    outputs,
+                    spilled: None,
+                    host_changes,
+                };
                 DeviceRecord {
                     end: DeviceEnd::TimedOut,
                     ..store_outputs(job, &output, store).await

@@ -247,6 +247,7 @@ impl Boxes {
             stdout,
             stderr,
             outputs,
+            spilled: None,
             host_changes: Default::default(),
         })
     }

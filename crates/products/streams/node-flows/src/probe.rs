@@ -33,6 +33,7 @@ impl Flows {
             args: table.args_of(&task),
             inputs,
             stdin: None,
+            stored: None,
             env: table.env_of(&task),
             seed: Digest::default(),
             limits: Limits { fuel: limits.fuel.min(FUEL), ..limits },

@@ -124,6 +124,7 @@ pub(crate) fn request() -> RunRequest {
         args: Vec::new(),
         inputs: Vec::new(),
         stdin: None,
+        stored: None,
         env: Vec::new(),
         seed: Digest::default(),
         limits: Limits::default(),
@@ -143,6 +144,7 @@ pub(crate) fn program(
             stdout: Bytes::new(),
             stderr: Bytes::new(),
             outputs: Vec::new(),
+            spilled: None,
             host_changes: work(request).into_iter().collect(),
         };
         std::future::ready(RunResult::Done(output)).boxed()

@@ -135,6 +135,7 @@ impl PreparedInstance {
             args: Vec::new(),
             inputs: Vec::new(),
             stdin: Some(body),
+            stored: None,
             env: env.into_iter().collect(),
             seed: Digest(client::machine::entropy()?),
             limits: Limits { memory_bytes, wall_ms: self.service.timeout_ms, ..Limits::default() },
