@@ -51,6 +51,7 @@ mod owner_keys;
 pub mod path;
 mod program_name;
 pub mod request;
+mod run;
 mod scheduling_status;
 mod service;
 pub mod slurm;
@@ -108,6 +109,7 @@ pub use protocol::{
     AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,
     ReplicaState, StoreStats, Totals,
 };
+pub use run::{LiveOutput, OutputPiece, RunInfo};
 pub use scheduling_status::{NodeEligibility, ReplicaUsage, SchedulingStatus};
 pub use service::{
     InstanceInfo, LICENCE_PREFIX, LicenceInfo, LicenceRequest, LogPage, ServiceChange, ServiceInfo,

@@ -19,19 +19,19 @@ use api::request::{
         ChangeTiers, ChangeTrust, CheckBoot, CheckName, CloseJob, DisputeResult, ElectValidators,
         EndGrant, EndKeySchedule, EndorseOwner, EnrolTpm, ExpelOwner, FindResults, ForgetJob,
         GetBlock, GetBlocks, GetBoxes, GetCatalog, GetCluster, GetEvidence, GetFinalBlock, GetHead,
-        GetJob, GetKeySchedule, GetLoadHistory, GetMetrics, GetName, GetNodeUsage, GetObject,
-        GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt, GetRights,
-        GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement, GetStatus,
-        GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading, HasBlocks,
-        Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations,
+        GetJob, GetKeySchedule, GetLiveOutput, GetLoadHistory, GetMetrics, GetName, GetNodeUsage,
+        GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt,
+        GetRights, GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement,
+        GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading,
+        HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations,
         ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants, ListInvitations,
         ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms, ListProtected,
-        ListRecords, ListRecoveries, ListResults, ListSanctions, ListServices, LocateContent,
-        LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob, PauseJob, PinBoot,
-        ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators, RemoveName, RemoveNode,
-        RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob, RunService,
-        SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory, SyncCatalog,
-        WithdrawInvitation,
+        ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions, ListServices,
+        LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob, PauseJob,
+        PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators, RemoveName,
+        RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob,
+        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory,
+        SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -319,6 +319,13 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "",
         ),
         (ListDownloads { job: JobId(cid()) }.into_any(), "GET /v1/jobs/CID/downloads", ""),
+        (ListRuns { job: Some(JobId(cid())) }.into_any(), "GET /v1/runs?job=CID", ""),
+        (
+            GetLiveOutput { job: JobId(cid()), task: TaskIndex(2), stdout: 5, stderr: 0 }
+                .into_any(),
+            "GET /v1/jobs/CID/tasks/2/output?stdout=5&stderr=0",
+            "",
+        ),
         (GetTrust {}.into_any(), "GET /v1/trust", ""),
         (GetOwnerTrust { owner: PublicKey([3; 32]) }.into_any(), "GET /v1/trust/owners/KEY", ""),
         (ListAccounts { local: false }.into_any(), "GET /v1/accounts", ""),
@@ -522,7 +529,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 160);
+    assert_eq!(decoder.types, 162);
 }
 
 #[test]

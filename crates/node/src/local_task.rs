@@ -85,6 +85,7 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         seed: order.seed,
         limits: order.limits,
         host: None,
+        watcher: None,
     };
     match engine.run(request).await {
         RunResult::Done(done) => {

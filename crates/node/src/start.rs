@@ -14,7 +14,7 @@ mod tx_routes;
 use crate::{
     api_service::{
         ApiService, KeyedOrders, RevocationQuota, Router, StoredInterpreters, serve_downloads,
-        serve_log_proofs,
+        serve_log_proofs, serve_runs,
     },
     idle::IdleMonitor,
     load_history::LoadHistory,
@@ -147,6 +147,8 @@ impl Node {
         tasks.spawn("the proofs of the cluster's log", serve_log_proofs(context.clone())?);
         let reporting = serve_downloads(context.clone(), parts.worker_control.clone());
         tasks.spawn("the reports of downloads", reporting);
+        let reporting = serve_runs(context.clone(), parts.worker_control.clone());
+        tasks.spawn("the reports of running tasks", reporting);
         let link_meter = LinkMeter::new(objects.streams.clone());
         tasks.spawn("the measurement of links", link_meter.clone().serve(&home.chain)?);
         let last_hour = Arc::default();
@@ -180,6 +182,7 @@ impl Node {
             load_history,
             last_hour,
             download_queries: Default::default(),
+            run_queries: Default::default(),
             link_meter,
             reserve_bytes: config.storage.reserve_bytes,
             started: Instant::now(),

@@ -3,20 +3,29 @@
 use crate::{
     long_lived::{join, key},
     storage::TestNetwork,
-    test_network::{ENDLESS, Node, api_client::ApiClient, inputs, program, until},
+    test_network::{ENDLESS, Node, POLITY, api_client::ApiClient, inputs, program, until},
 };
 use api::{
     Code,
     request::list::{
-        EndGrant, GetNodeUsage, GetTaskDefinition, GetTimeline, GrantReading, ListFailedTasks,
-        ListGrants, ListNodeTasks,
+        EndGrant, GetLiveOutput, GetNodeUsage, GetTaskDefinition, GetTimeline, GrantReading,
+        ListFailedTasks, ListGrants, ListNodeTasks, ListRuns,
     },
 };
 use identity::PublicKey;
 use protocol::{JobId, TaskIndex};
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
 const SWEEP: &str = "job run copy.wasm --each in/*.txt --verify single --fresh";
+
+/// Prints a line, and never ends.
+const TALKER: &str = r#"(module
+  (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+  (memory (export "memory") 1)
+  (data (i32.const 0) "\08\00\00\00\06\00\00\00hello\n")
+  (func (export "_start")
+    (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 16)))
+    (loop (br 0))))"#;
 
 fn public(node: &Node) -> PublicKey {
     key(node).parse().unwrap()
@@ -53,6 +62,43 @@ fn a_view_gets_programs_failures_results_machines_and_grants() {
         assert!(usage.memory_bytes > 0 && usage.used_memory_bytes > Some(0), "{usage:?}");
     }
     assert_eq!(client.call(GetNodeUsage { node: stranger }).unwrap_err().code, Code::Refused);
+    only_own_machines_show_live_output(node, &client, &dir, public(&second), stranger);
+}
+
+fn only_own_machines_show_live_output(
+    node: &Node,
+    client: &ApiClient,
+    dir: &Path,
+    second: PublicKey,
+    stranger: PublicKey,
+) {
+    fs::write(dir.join("talk.wasm"), wat::parse_str(TALKER).unwrap()).unwrap();
+    let start = |options: &str| {
+        node.run(&format!("run talk.wasm --fuel 900G --memory 64M --detach {options}")).ok();
+        let job = client.jobs()[0].job;
+        let runs = || client.call(ListRuns { job: Some(job) }).unwrap();
+        until("the fuel so far", || runs().into_iter().find(|run| run.fuel > 0))
+    };
+    let output = |job| client.call(GetLiveOutput { job, task: TaskIndex(0), stdout: 0, stderr: 0 });
+    let cancel = |job| node.run(&format!("job cancel {job}")).ok();
+    for machine in [public(node), second] {
+        let run = start(&format!("--verify single --node {machine} --seed {machine}"));
+        assert_eq!(run.node, machine);
+        let log = dir.join("live.log");
+        let mut logs = Command::new(POLITY);
+        logs.args(["job", "logs", "--follow", "--data"]).arg(&node.data);
+        let mut logs = logs.stdout(fs::File::create(&log).unwrap()).spawn().unwrap();
+        until("the line", || (fs::read(&log).unwrap() == b"hello\n").then_some(()));
+        cancel(run.job);
+        assert!(logs.wait().unwrap().success());
+    }
+    let run = start(&format!("--verify single --node {stranger} --seed stranger"));
+    until("the row", || node.run("job describe").ok().out.contains("FUEL SO FAR").then_some(()));
+    assert_eq!((run.node, output(run.job).unwrap()), (stranger, None));
+    cancel(run.job);
+    let run = start("--verify 2of2");
+    assert_eq!(output(run.job).unwrap_err().code, Code::Refused);
+    cancel(run.job);
 }
 
 fn results_come_as_one_file_that_verifies(node: &Node, client: &ApiClient, dir: &Path) {

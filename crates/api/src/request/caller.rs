@@ -32,6 +32,7 @@ const GUEST_REQUESTS: &[&str] = &[
     list::GetReceipt::NAME,
     list::ListCompilations::NAME,
     list::ListDownloads::NAME,
+    list::ListRuns::NAME,
     list::FindResults::NAME,
     list::GetBlock::NAME,
     list::GetBlocks::NAME,

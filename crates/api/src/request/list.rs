@@ -740,6 +740,22 @@ requests! {
     ListDownloads { job: JobId }
         -> Vec<crate::DownloadInfo> as Json, Read, "GET", JOBS_PATH "/{job}/downloads";
 
+    /// Lists the running replicas of one job or of all, the longest first, at most [`path::TASKS`].
+    /// It asks at most 32 other nodes.
+    ListRuns { #[serde(default, skip_serializing_if = "Option::is_none")] job: Option<JobId> }
+        -> Vec<crate::RunInfo> as Json, Read, "GET", "/v1/runs" "";
+
+    /// Gets what a task has printed so far, from the given offsets on. `null` unless it is running
+    /// on a node of this owner. [`Code::Refused`] if other owners must get the same result.
+    GetLiveOutput {
+        job: JobId,
+        task: TaskIndex,
+        #[serde(default)]
+        stdout: u64,
+        #[serde(default)]
+        stderr: u64,
+    } -> Option<crate::LiveOutput> as Json, Submit, "GET", JOBS_PATH "/{job}/tasks/{task}/output";
+
     /// Lists this node's load, speed and traffic for each hour of the last four weeks, the oldest
     /// first.
     GetLoadHistory {} -> Vec<crate::HourlyLoad> as Json, Read, "GET", STATUS_PATH "/history";

@@ -15,7 +15,7 @@ pub use data_dir::job::{engine, task_report};
 pub use offline::{content, layout, manifest};
 pub use output::{fetch, results};
 pub use parameters::{grid, param_warnings};
-pub use progress::{compilation, downloads, follow, job_progress, names, receipt};
+pub use progress::{compilation, downloads, follow, job_progress, names, receipt, runs};
 pub(crate) use reuse::duplicate_order;
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;

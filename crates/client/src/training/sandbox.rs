@@ -112,6 +112,7 @@ impl Sandbox {
                 ..Limits::default()
             },
             host: None,
+            watcher: None,
         };
         let runtime = match self.runtime.fingerprint() == self.engine {
             true => self.runtime.clone(),

@@ -140,6 +140,7 @@ impl NodeEngine {
             seed: Digest([7; 32]),
             limits: Limits::default(),
             host: None,
+            watcher: None,
         };
         let start = Instant::now();
         let result = self.runtime.block_on(self.engine.run(request));

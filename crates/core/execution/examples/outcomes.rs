@@ -53,6 +53,7 @@ async fn report(interface: GuestInterface, path: &Path, args: &[&str]) -> Result
         seed: Digest::default(),
         limits,
         host: None,
+        watcher: None,
     };
     let run = async |limits| -> Result<RunOutput> {
         let output = match engine.run(RunRequest { limits, ..request.clone() }).await {

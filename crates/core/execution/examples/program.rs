@@ -61,6 +61,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         seed,
         limits,
         host: None,
+        watcher: None,
     };
     for _ in 0..repeat {
         let start = Instant::now();

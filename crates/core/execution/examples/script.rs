@@ -44,6 +44,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             wall_ms: 3_600_000,
         },
         host: None,
+        watcher: None,
     };
     let interface = match std::env::var_os("WITHOUT_KERNELS") {
         Some(_) => GuestInterface::V4,

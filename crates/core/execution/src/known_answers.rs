@@ -123,6 +123,7 @@ fn request(program: &'static [u8]) -> RunRequest {
             wall_ms: 60_000,
         },
         host: None,
+        watcher: None,
     }
 }
 

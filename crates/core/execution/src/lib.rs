@@ -37,6 +37,7 @@ mod task;
 mod ticker;
 mod warm_images;
 mod wasi;
+mod watch;
 
 pub use ceiling::Ceiling;
 pub use compile_progress::with_progress;

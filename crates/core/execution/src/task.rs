@@ -8,8 +8,9 @@ use crate::{
     stop_reason::StopReason,
     warm_images::{AttachedImage, WarmImages},
     wasi::{StoreData, WasiContext, components},
+    watch,
 };
-use protocol::{End, NoResult};
+use protocol::{End, NoResult, port::RunWatcher};
 use std::{
     mem,
     sync::Arc,
@@ -89,6 +90,7 @@ pub(crate) fn run(
     if !interface.has_kernels() && program.imports_kernels() {
         return (RunResult::NoResult(NoResult::BadProgram), None);
     }
+    let watcher = request.watcher.clone().inspect(|watcher| watcher.started());
     let limits = request.limits;
     let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
     let Some(mut context) = WasiContext::with_interface(request, &program.files, interface) else {
@@ -101,7 +103,7 @@ pub(crate) fn run(
     store.limiter(|data| &mut data.limiter);
     store.set_max_component_handles(components::HANDLES);
     store.set_hostcall_fuel(components::PASSED_BYTES);
-    check_each_tick(&mut store, stop);
+    check_each_tick(&mut store, stop, watcher, limits.fuel);
     let mut image = None;
     let ended =
         store.set_fuel(limits.fuel).and_then(|()| start(&mut store, program, images, &mut image));
@@ -178,13 +180,27 @@ fn as_rule_violation(error: Error) -> Error {
     Error::new(StopReason::RuleViolation("a rule of the component model"))
 }
 
-/// Checks the stop condition at every tick of the epoch.
-fn check_each_tick(store: &mut Store<StoreData>, stop: &StopCondition) {
+/// Checks the stop condition at every tick of the epoch, and reports to the watcher.
+fn check_each_tick(
+    store: &mut Store<StoreData>,
+    stop: &StopCondition,
+    watcher: Option<Arc<dyn RunWatcher>>,
+    fuel: u64,
+) {
     let stop = stop.clone();
     store.set_epoch_deadline(1);
-    store.epoch_deadline_callback(move |_| match stop.reached() {
-        None => Ok(UpdateDeadline::Continue(1)),
-        Some(reason) => Err(Error::new(StopReason::NoResult(reason))),
+    store.epoch_deadline_callback(move |store| {
+        if let Some(reason) = stop.reached() {
+            return Err(Error::new(StopReason::NoResult(reason)));
+        }
+        if let Some(watcher) = &watcher
+            && let Ok(left) = store.get_fuel()
+        {
+            let used_fuel = fuel.saturating_sub(left);
+            watcher.used_fuel(used_fuel);
+            watch::look_at_buffers(store, used_fuel);
+        }
+        Ok(UpdateDeadline::Continue(1))
     });
 }
 

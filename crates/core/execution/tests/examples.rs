@@ -41,6 +41,7 @@ fn request(guest_name: &str, args: &[&str], inputs: Vec<(String, Bytes)>) -> Run
         env: Vec::new(),
         limits: Limits::default(),
         host: None,
+        watcher: None,
     }
 }
 

@@ -114,6 +114,7 @@ impl Verifier {
             env: Vec::new(),
             limits: Limits::default(),
             host: None,
+            watcher: None,
         };
         let output = match self.engine.run(request).await {
             RunResult::Done(output) => output,

@@ -9,7 +9,7 @@ use std::{io, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 64, strangers: 0, per_peer: 8 };
-/// The maximum size of a request or reply.
+/// The maximum size of a request, and the default for a reply.
 const MESSAGE_BYTES: usize = 2 << 10;
 /// How long a request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,12 +18,12 @@ const MAX_NODES: usize = 32;
 
 /// The asking side of one protocol.
 #[derive(Default)]
-pub struct StatusQueries {
+pub struct StatusQueries<const REPLY_BYTES: usize = MESSAGE_BYTES> {
     /// Held while other nodes are asked. They would refuse many requests at once.
     asking: tokio::sync::Mutex<()>,
 }
 
-impl StatusQueries {
+impl<const REPLY_BYTES: usize> StatusQueries<REPLY_BYTES> {
     /// Sends the first 32 nodes their requests, and returns the replies that arrive in time.
     pub async fn ask<Q: Serialize, R: Serialize + DeserializeOwned>(
         &self,
@@ -35,7 +35,8 @@ impl StatusQueries {
         let turn = timeout(REQUEST_TIMEOUT, self.asking.lock());
         let Ok(_asking) = turn.await else { return Vec::new() };
         let replies = requests.into_iter().take(MAX_NODES).map(|(node, request)| async move {
-            let asking = ask_node::<R>(streams, node, protocol, canonical::encode(&request));
+            let asking =
+                ask_node::<R>(streams, node, protocol, canonical::encode(&request), REPLY_BYTES);
             let reply = timeout(REQUEST_TIMEOUT, asking).await;
             match reply.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(reply) => Some((node, reply)),
@@ -97,10 +98,11 @@ async fn ask_node<R: Serialize + DeserializeOwned>(
     node: PublicKey,
     protocol: Protocol,
     request: Vec<u8>,
+    reply_bytes: usize,
 ) -> io::Result<R> {
     let mut stream = streams.open(node, protocol).await.map_err(io::Error::other)?;
     write_frame(&mut stream, &request).await?;
-    let reply = read_frame(&mut stream, MESSAGE_BYTES).await?;
+    let reply = read_frame(&mut stream, reply_bytes).await?;
     let reply = reply.ok_or(io::ErrorKind::UnexpectedEof)?;
-    canonical::decode(&reply, MESSAGE_BYTES).map_err(io::Error::other)
+    canonical::decode(&reply, reply_bytes).map_err(io::Error::other)
 }

@@ -13,6 +13,7 @@ pub(crate) use jobs::downloads::serve as serve_downloads;
 pub(crate) use jobs::interpreters::StoredInterpreters;
 pub(crate) use jobs::keyed_orders::KeyedOrders;
 pub(crate) use jobs::programs::ProgramNames;
+pub(crate) use jobs::runs::serve as serve_runs;
 pub(crate) use members::log_proofs::serve as serve_log_proofs;
 pub(crate) use members::revocations::RevocationQuota;
 pub(crate) use router::Router;
@@ -39,6 +40,7 @@ pub(crate) struct ApiService {
     pub(crate) load_history: LoadHistory,
     pub(crate) last_hour: Arc<std::sync::Mutex<HourLog>>,
     pub(crate) download_queries: StatusQueries,
+    pub(crate) run_queries: jobs::runs::RunQueries,
     pub(crate) link_meter: Arc<LinkMeter>,
     /// Free space that the store leaves for the journals, in bytes.
     pub(crate) reserve_bytes: u64,

@@ -19,8 +19,8 @@ use api::{
             CancelJob, ChangeCluster, ChangeTrust, GetCluster, GetHead, GetJob, GetLastHour,
             GetOwnerTrust, GetReceipt, GetRights, GetSimulation, GetStatus, GetTrust, ListBlocks,
             ListCommands, ListCompilations, ListDisputes, ListDownloads, ListEvidence, ListFlows,
-            ListJobs, ListNodes, ListPins, ListSanctions, ListServices, PauseJob, RepeatJob,
-            ResumeJob, SetFaults,
+            ListJobs, ListNodes, ListPins, ListRuns, ListSanctions, ListServices, PauseJob,
+            RepeatJob, ResumeJob, SetFaults,
         },
     },
 };
@@ -175,6 +175,7 @@ impl RequestHandler for SimulatedApi {
             }
             Any::GetRights(_) => self.read::<GetRights>(move |_| Rights::of(&caller)),
             Any::ListCompilations(_) => self.read::<ListCompilations>(|_| Vec::new()),
+            Any::ListRuns(_) => self.read::<ListRuns>(|_| Vec::new()),
             Any::ListDownloads(_) => self.read::<ListDownloads>(|_| Vec::new()),
             Any::ListFlows(_) => self.read::<ListFlows>(|_| Vec::new()),
             Any::ListServices(_) => self.read::<ListServices>(|_| Vec::new()),

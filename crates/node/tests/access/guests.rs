@@ -10,7 +10,7 @@ use api::{
     Code, JobOrder,
     request::list::{
         AddTasks, CancelJob, FindResults, GetBlock, GetJob, GetReceipt, GetRights, HasBlocks,
-        ListDownloads, OrderJob, RepeatJob,
+        ListDownloads, ListRuns, OrderJob, RepeatJob,
     },
 };
 use protocol::{JobEvent, JobId, Kind, TaskIndex};
@@ -169,6 +169,7 @@ fn the_jobs_of_others_do_not_exist(node: &Node, user: &User) {
             guest.call(GetJob { job, from: TaskIndex(0) }).err(),
             guest.call(GetReceipt { job }).err(),
             guest.call(ListDownloads { job }).err(),
+            guest.call(ListRuns { job: Some(job) }).err(),
             guest.call(CancelJob { job }).err(),
             guest.call(RepeatJob { job }).err(),
             guest.call(OrderJob { order: JobOrder { after: vec![job], ..order.clone() } }).err(),

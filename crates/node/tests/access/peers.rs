@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 41] = [
+const STREAMS: [(&str, Audience); 43] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -47,6 +47,8 @@ const STREAMS: [(&str, Audience); 41] = [
     ("/polity/heads/1", Members),
     ("/polity/blob/1", Members),
     ("/polity/downloads/1", Members),
+    ("/polity/runs/1", Members),
+    ("/polity/live-output/1", Members),
     ("/polity/link/1", Members),
     ("/polity/wide-area/1", Members),
     ("/polity/keep/1", Members),

@@ -140,6 +140,8 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("GetLastHour", Readers, ""),
     ("ListCompilations", Readers, ""),
     ("ListDownloads", Readers, ""),
+    ("ListRuns", Readers, ""),
+    ("GetLiveOutput", Owner, ""),
     ("GetTrust", Readers, ""),
     ("GetOwnerTrust", Readers, ""),
     ("GetServiceTrust", Readers, ""),
@@ -242,6 +244,7 @@ const OPEN_TO_GUESTS: &[&str] = &[
     "GetReceipt",
     "ListCompilations",
     "ListDownloads",
+    "ListRuns",
     "FindResults",
     "GetBlock",
     "GetBlocks",
@@ -309,7 +312,7 @@ fn filled(route: &str, file: Cid) -> String {
             SecretKey::from_seed([9; 32]).public().to_string()
         }
         "{job}" | "{id}" | "{digest}" | "{tx_hash}" => Digest([9; 32]).to_string(),
-        "{height}" | "{chunk_index}" => "1".into(),
+        "{height}" | "{task}" | "{chunk_index}" => "1".into(),
         _ if part.starts_with('{') => "notes".into(),
         _ => part.into(),
     };

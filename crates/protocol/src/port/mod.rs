@@ -27,7 +27,7 @@ pub use presence::{Hold, Presence, reachable};
 pub use providers::{ProvideError, Providers};
 pub use runtime::{
     MEMORY_ONLY_CODEC, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest, RunResult,
-    Runtime,
+    RunWatcher, Runtime,
 };
 pub use stored_files::{
     CommonInputs, InputReader, OutputFile, ReadAt, SpillDir, SpilledOutputs, StoredInputs,

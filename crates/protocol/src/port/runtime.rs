@@ -96,6 +96,21 @@ pub struct RunRequest {
     pub limits: Limits,
     /// Files and devices of this machine; `None` for every run that nodes compare.
     pub host: Option<HostView>,
+    pub watcher: Option<Arc<dyn RunWatcher>>,
+}
+
+/// Follows a run without affecting its result. The program's thread calls it, so it must be quick.
+pub trait RunWatcher: std::fmt::Debug + Send + Sync {
+    /// The program starts, after any wait for a thread.
+    fn started(&self);
+
+    /// The fuel so far. It lags while the program is in a loop that calls no function.
+    fn used_fuel(&self, fuel: u64);
+
+    fn printed(&self, is_stderr: bool, bytes: &[u8]);
+
+    /// All text for stdout that is still in the program's own buffers.
+    fn buffered(&self, bytes: Vec<u8>);
 }
 
 /// The result of a run.

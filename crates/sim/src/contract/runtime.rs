@@ -37,6 +37,7 @@ fn request(program: &Bytes) -> RunRequest {
         seed: Digest::default(),
         limits: Limits::default(),
         host: None,
+        watcher: None,
     }
 }
 

@@ -1,16 +1,22 @@
-//! `polity job logs`: prints the output of tasks as soon as replicas agree on it.
+//! `polity job logs`: prints the output of tasks, live or as soon as replicas agree on it.
 
 use crate::{
     context::Context,
     fleet,
     local_node::connect,
-    ordering::job::select,
+    ordering::job::{
+        live_output::{LiveTask, POLL_INTERVAL, Target},
+        select,
+    },
     terminal::{
         advice::command_line,
         out::{Out, with_prefix},
     },
 };
-use api::{JobDetail, JobEvents, NodeApi, TaskDetail, TaskState};
+use api::{
+    ApiError, JobDetail, JobEvents, LiveOutput, NodeApi, TaskDetail, TaskState,
+    request::list::GetLiveOutput,
+};
 use bytes::Bytes;
 use client::{
     exit::Exit,
@@ -18,16 +24,17 @@ use client::{
     job::{
         fetch,
         job_progress::{self, JobProgress, Wait},
-        standing,
+        runs, standing,
         task_report::TaskReport,
     },
     text,
 };
 use futures::StreamExt;
 use objects::{Cid, Codec};
-use protocol::{JobEvent, Outcome, TaskIndex, TaskTable};
+use protocol::{JobEvent, JobId, Outcome, TaskIndex, TaskTable};
 use std::{
     borrow::Cow,
+    cell::RefCell,
     collections::{BTreeSet, HashMap},
 };
 
@@ -37,7 +44,8 @@ const GROUP_TASKS: usize = 64;
 const AFTER: &str = "\
 Nodes keep outputs secret until enough of them have a result, so that none can
 copy from another. The output of a task is therefore available once nodes agree
-on it. --follow prints each output as it arrives, until the job ends.
+on it. --follow prints each output as it arrives, until the job ends. It prints
+lines live if a task runs on one of your nodes and no other owner repeats it.
 
 The command writes the stdout of tasks to stdout, and their stderr to stderr.
 With several tasks, every line begins with the name of its task.
@@ -90,11 +98,18 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         limit_bytes: order.limits.output_bytes,
         streams: (!args.stderr, !args.stdout),
         single_stream: args.stderr || args.stdout,
+        live: RefCell::default(),
     };
     let events = node.events(job).await?;
     let files = fetch::JobFiles::of(&node, Some(job), &table);
     let missing = if args.follow {
-        follow(&files, events, &printer, wanted).await?
+        let only = (!args.tasks.is_empty()).then(|| wanted.clone());
+        tokio::select! {
+            missing = follow(&files, events, &printer, wanted) => missing?,
+            Err(failure) = print_live(&node, job, &printer, only), if !context.out.json => {
+                return Err(failure);
+            }
+        }
     } else {
         print_agreed(&files, &detail, events, &printer, wanted).await?
     };
@@ -128,6 +143,49 @@ async fn follow(
         }
     }
     Ok(wanted)
+}
+
+/// Prints the lines of running tasks, until the node refuses them.
+async fn print_live(
+    node: &dyn NodeApi,
+    job: JobId,
+    printer: &TaskLogPrinter<'_>,
+    only: Option<BTreeSet<TaskIndex>>,
+) -> Result<(), Failure> {
+    let error = loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let outputs = match live_outputs(node, job, printer, only.as_ref()).await {
+            Ok(outputs) => outputs,
+            Err(error) => break error,
+        };
+        for (task, output) in outputs {
+            if let Some(Some(live)) = printer.live.borrow_mut().get_mut(&task) {
+                live.print(output, printer.out)?;
+            }
+        }
+    };
+    printer.out.print_message(format!("No live output: {}.", error.message));
+    Ok(())
+}
+
+async fn live_outputs(
+    node: &dyn NodeApi,
+    job: JobId,
+    printer: &TaskLogPrinter<'_>,
+    only: Option<&BTreeSet<TaskIndex>>,
+) -> Result<Vec<(TaskIndex, LiveOutput)>, ApiError> {
+    let mut running = runs::list(node, Some(job)).await?;
+    // The lines of short tasks stay together.
+    running.retain(|run| u128::from(run.elapsed_ms) >= POLL_INTERVAL.as_millis());
+    let mut tasks: BTreeSet<_> = running.iter().map(|run| run.task).collect();
+    tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
+    let mut outputs = Vec::new();
+    for task in tasks.into_iter().take(GROUP_TASKS) {
+        if let Some(request) = printer.live_request(job, task) {
+            outputs.extend(runs::output(node, request).await?.map(|output| (task, output)));
+        }
+    }
+    Ok(outputs)
 }
 
 /// Prints the outputs that are agreed on now, in the order of the tasks. Returns the tasks without
@@ -193,6 +251,8 @@ struct TaskLogPrinter<'a> {
     streams: (bool, bool),
     /// Whether only one of the two is printed. It then goes to stdout.
     single_stream: bool,
+    /// Tasks that were seen running. `None` once the agreed output has taken over.
+    live: RefCell<HashMap<TaskIndex, Option<Box<LiveTask>>>>,
 }
 
 fn without_report(stderr: Bytes) -> Bytes {
@@ -200,6 +260,21 @@ fn without_report(stderr: Bytes) -> Bytes {
 }
 
 impl TaskLogPrinter<'_> {
+    fn live_request(&self, job: JobId, task: TaskIndex) -> Option<GetLiveOutput> {
+        let mut all = self.live.borrow_mut();
+        let live = all.entry(task).or_insert_with(|| Some(Box::new(self.live_task(task))));
+        live.as_ref().map(|live| live.request(job, task))
+    }
+
+    fn live_task(&self, task: TaskIndex) -> LiveTask {
+        let (stdout, stderr) = match self.streams {
+            (true, true) => (Target::Stdout, Target::Stderr),
+            (true, false) => (Target::Stdout, Target::Nowhere),
+            (false, _) => (Target::Nowhere, Target::Stdout),
+        };
+        LiveTask::new(stdout, stderr, self.prefix.then(|| self.name(task).into_owned()))
+    }
+
     async fn print(
         &self,
         node: &impl fetch::BlockSource,
@@ -211,12 +286,16 @@ impl TaskLogPrinter<'_> {
             return self.out.data(&line, String::new);
         }
         let (stdout, stderr) = self.streams;
+        let live = self.live.borrow_mut().insert(outcome.task, None).flatten();
+        let live = live.map_or_else(|| self.live_task(outcome.task), |live| *live);
         if stdout {
             let text = self.text(node, outcome.stdout, blocks).await?;
+            let text = text.slice_ref(live.stdout.rest(&text, self.out));
             self.out.program_output(&self.with_prefix(outcome, text))?;
         }
         if stderr {
             let text = without_report(self.text(node, outcome.stderr, blocks).await?);
+            let text = text.slice_ref(live.stderr.rest(&text, self.out));
             let marked = self.with_prefix(outcome, text);
             if self.single_stream {
                 self.out.program_output(&marked)?;
@@ -344,6 +423,7 @@ mod tests {
             limit_bytes: 1,
             streams: (true, true),
             single_stream: false,
+            live: RefCell::default(),
         };
         let outcome = outcome(1, End::Exit(0));
         let marked = printer.with_prefix(&outcome, Bytes::from_static(b"one\ntwo"));

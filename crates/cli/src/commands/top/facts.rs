@@ -2,7 +2,8 @@
 
 use crate::diagnosis::flow_summary;
 use api::{
-    ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, Status, Totals, TrustInfo,
+    ClusterInfo, FlowInfo, FlowState, JobState, JobSummary, NodeInfo, RunInfo, Status, Totals,
+    TrustInfo,
 };
 use client::text;
 use protocol::{JobId, Priority, Time, trust::Level};
@@ -21,6 +22,7 @@ pub(super) struct TopAnswer {
     pub(super) status: Status,
     pub(super) nodes: Vec<NodeInfo>,
     pub(super) jobs: Vec<JobSummary>,
+    pub(super) runs: Vec<RunInfo>,
     /// Why the node does not know its jobs, if it does not.
     pub(super) unknown: Option<String>,
     pub(super) cluster: ClusterInfo,
@@ -161,7 +163,8 @@ impl Facts {
 
     /// The data as JSON.
     pub(super) fn json(&self) -> Value {
-        let Some(TopAnswer { status, nodes, jobs, unknown, cluster, flows, trust }) = &self.last
+        let Some(TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust }) =
+            &self.last
         else {
             return Value::Null;
         };
@@ -170,7 +173,7 @@ impl Facts {
         let flows = unknown.is_none().then(|| active_flows(flows));
         json!({
             "status": status, "nodes": nodes, "jobs": running, "cluster": cluster, "flows": flows,
-            "trust": trust,
+            "trust": trust, "runs": runs,
         })
     }
 }

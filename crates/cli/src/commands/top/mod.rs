@@ -94,7 +94,8 @@ async fn query(node: &dyn NodeApi) -> Result<facts::TopAnswer, Failure> {
     let (status, nodes, (mut jobs, unknown), cluster, flows) = all;
     jobs.extend(client::fleet::open_jobs(node).await?);
     let trust = trust::get_if_supported(node).await?.unwrap_or_default();
-    Ok(facts::TopAnswer { status, nodes, jobs, unknown, cluster, flows, trust })
+    let runs = client::job::runs::list(node, None).await?;
+    Ok(facts::TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust })
 }
 
 /// Updates the screen until the user quits.

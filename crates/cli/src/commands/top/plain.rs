@@ -1,7 +1,7 @@
 //! Prints the data of `polity top` once as plain text.
 
 use super::facts::{self, Facts};
-use crate::{diagnosis::flow_summary, terminal::out};
+use crate::{diagnosis::flow_summary, ordering::job::run_table, terminal::out};
 use client::text;
 
 /// All data as tables.
@@ -55,5 +55,5 @@ pub(super) fn text(facts: &Facts) -> String {
     let head = ["JOB", "PRIORITY", "STATE", "TASKS", "RUNNING", "FINAL", "FAILED"];
     text.push('\n');
     text.push_str(&out::table(&head, &rows));
-    text
+    text + &run_table::section(&answer.runs, run_table::job_and_index)
 }

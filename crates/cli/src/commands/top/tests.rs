@@ -114,6 +114,7 @@ fn answer(at: u64, settled: u32) -> TopAnswer {
         status,
         nodes,
         jobs,
+        runs: Vec::new(),
         unknown: None,
         cluster,
         flows: Vec::new(),
@@ -149,6 +150,21 @@ fn the_view_fits_eighty_columns_and_twenty_four_rows() {
         return;
     }
     assert_eq!(got, expected);
+}
+
+#[test]
+fn running_tasks_show_their_time_and_fuel() {
+    let mut answer = answer(NOW, 0);
+    let job = answer.jobs[0].job;
+    let task = protocol::TaskIndex(7);
+    answer.runs = vec![api::RunInfo { job, task, node: key(1), elapsed_ms: 180_000, fuel: 2_500 }];
+    let mut facts = Facts::default();
+    facts.add(answer);
+    let screen = screen_lines(&mut TopView::default(), &facts, (80, 24)).join("\n");
+    for text in [screen, plain::text(&facts)] {
+        let row = text.lines().find(|line| line.contains("#7")).unwrap();
+        assert!(row.contains("3 min") && row.ends_with("2.5k"), "{text}");
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Draws the data of `polity top` on a terminal.
 
 use super::facts::{self, Facts, TopAnswer};
-use crate::diagnosis::flow_summary;
-use api::{FlowInfo, JobSummary, NodeInfo};
+use crate::{diagnosis::flow_summary, ordering::job::run_table};
+use api::{FlowInfo, JobSummary, NodeInfo, RunInfo};
 use client::text;
 use ratatui::{
     Frame,
@@ -15,8 +15,8 @@ use std::cmp::Reverse;
 
 /// The height of the chart.
 const CHART_ROWS: u16 = 3;
-/// The list of flows takes at most this part of the screen.
-const FLOWS_DIVISOR: u16 = 4;
+/// The lists of flows and of running tasks each take at most this part of the screen.
+const LIST_DIVISOR: u16 = 4;
 
 /// An action of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,20 +113,22 @@ impl TopView {
         let active = facts.answer().map(|answer| facts::active_flows(&answer.flows));
         let active = active.unwrap_or_default();
         // The border and the heading take two rows.
-        let wanted = if active.is_empty() { 0 } else { active.len() + 2 };
-        let flow_rows = u16::try_from(wanted).unwrap_or(u16::MAX);
-        let [title, cluster, queue, label, spark, nodes, flows, jobs, keys] = Layout::vertical([
-            Constraint::Length(1),
-            Constraint::Length(1),
-            Constraint::Length(1),
-            Constraint::Length(1),
-            Constraint::Length(CHART_ROWS),
-            Constraint::Fill(1),
-            Constraint::Length(flow_rows.min(frame.area().height / FLOWS_DIVISOR)),
-            Constraint::Fill(1),
-            Constraint::Length(1),
-        ])
-        .areas(frame.area());
+        let max_rows = usize::from(frame.area().height / LIST_DIVISOR);
+        let height = |count: usize| if count == 0 { 0 } else { max_rows.min(count + 2) as u16 };
+        let [title, cluster, queue, label, spark, nodes, flows, jobs, runs, keys] =
+            Layout::vertical([
+                Constraint::Length(1),
+                Constraint::Length(1),
+                Constraint::Length(1),
+                Constraint::Length(1),
+                Constraint::Length(CHART_ROWS),
+                Constraint::Fill(1),
+                Constraint::Length(height(active.len())),
+                Constraint::Fill(1),
+                Constraint::Length(height(facts.answer().map_or(0, |answer| answer.runs.len()))),
+                Constraint::Length(1),
+            ])
+            .areas(frame.area());
         let bold = Style::new().add_modifier(Modifier::BOLD);
         frame.render_widget(Paragraph::new(Line::styled(facts.title(), bold)), title);
         frame.render_widget(Paragraph::new(facts.cluster()), cluster);
@@ -143,6 +145,7 @@ impl TopView {
             self.draw_nodes(frame, nodes, answer);
             draw_flows(frame, flows, &active);
             self.draw_jobs(frame, jobs, answer);
+            draw_runs(frame, runs, &answer.runs);
         }
         let selected = if self.jobs { jobs } else { nodes };
         // The border and the heading take two rows.
@@ -210,6 +213,13 @@ impl TopView {
         let table = Table::new(rows, widths.chain([Constraint::Fill(1)]));
         frame.render_widget(framed(table, title, &head, self.jobs), area);
     }
+}
+
+fn draw_runs(frame: &mut Frame<'_>, area: Rect, runs: &[RunInfo]) {
+    let rows = runs.iter().map(|run| Row::new(run_table::row(run, run_table::job_and_index(run))));
+    let table = Table::new(rows, [19, 10, 9, 11].map(Constraint::Length));
+    let title = format!(" running replicas: {}, the longest first ", runs.len());
+    frame.render_widget(framed(table, title, &run_table::HEAD, false), area);
 }
 
 fn draw_flows(frame: &mut Frame<'_>, area: Rect, flows: &[&FlowInfo]) {

@@ -12,7 +12,7 @@ mod trust_watch;
 pub(crate) use replaced_results::announce;
 pub(crate) use run_context::RunContext;
 
-use super::job::{cost, progress_display::ProgressDisplay};
+use super::job::{cost, live_output::LiveTask, progress_display::ProgressDisplay};
 use crate::{
     membership::guest_usage,
     terminal::{
@@ -37,6 +37,7 @@ use client::{
     verify::single_owner,
     witness::WitnessSummary,
 };
+use futures::{FutureExt, future::try_join};
 use identity::PublicKey;
 use protocol::{Genesis, Report, TaskIndex};
 use serde_json::{Value, json};
@@ -83,18 +84,22 @@ pub(crate) async fn conclude<N: NodeApi>(
     out: Out,
 ) -> Result<(Exit, bool), Failure> {
     let RunContext { results, known, .. } = &run;
+    let has_single_output = run.table.len() == 1 && wait_options.wait != Wait::Outcome;
+    let prints_output = has_single_output && !out.json && !run.quiet;
+    let mut live = LiveTask::of_run();
     let followed_result = {
         let tasks = followed.as_ref().map_or(0, |job| job.table.len());
         let sealed = followed.as_ref().is_some_and(|job| job.sealed);
         let mut display = ProgressDisplay::new(out, run.data, tasks, sealed);
         let job = followed.as_ref().map(|followed| followed.job);
         let result = {
+            let printing = live.follow(node, job.filter(|_| prints_output), display.bar(), out);
             let following =
                 follow(node, followed, known, results, wait_options, interrupted(), &mut display);
-            let mut following = std::pin::pin!(following);
+            let reporting = trust_watch::report(node, job, run.data, out);
             tokio::select! {
-                result = &mut following => result,
-                () = trust_watch::report(node, job, run.data, out) => following.await,
+                result = following => result,
+                Err(failure) = try_join(printing, reporting.map(Ok)) => Err(failure),
             }
         };
         let result = result?;
@@ -133,8 +138,6 @@ pub(crate) async fn conclude<N: NodeApi>(
     for line in contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data) {
         out.print_message(line);
     }
-    let has_single_output = run.table.len() == 1 && wait_options.wait != Wait::Outcome;
-    let prints_output = has_single_output && !out.json && !run.quiet;
     let mut advice = notes::print(&conclusion.followed_result, &run, !prints_output, out);
     if conclusion.followed_result.why == EndReason::Done {
         let printed = failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
@@ -165,7 +168,7 @@ pub(crate) async fn conclude<N: NodeApi>(
         }
         out.data(&summary, String::new)?;
     } else if prints_output {
-        print_single_output(&run, out)?;
+        print_single_output(&run, &live, out)?;
     }
     Ok((conclusion.exit, has_results))
 }
@@ -436,7 +439,7 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
 }
 
 /// Prints the output of a run's only task, as the program itself would.
-fn print_single_output(run: &RunContext<'_>, out: Out) -> Result<(), Failure> {
+fn print_single_output(run: &RunContext<'_>, live: &LiveTask, out: Out) -> Result<(), Failure> {
     let name = run.table.name(0).unwrap_or_default();
     let dir = run.results.dir();
     let read = |path: PathBuf| match std::fs::read(&path) {
@@ -446,8 +449,10 @@ fn print_single_output(run: &RunContext<'_>, out: Out) -> Result<(), Failure> {
     };
     let stderr = read(dir.join(layout::printed_path("stderr", &name)))?;
     let (stderr, _) = client::job::task_report::TaskReport::split(&stderr);
+    let stderr = live.stderr.rest(stderr, out);
     if !stderr.is_empty() {
         out.print_lines(String::from_utf8_lossy(stderr).trim_end());
     }
-    out.program_output(&read(dir.join(layout::printed_path("stdout", &name)))?)
+    let stdout = read(dir.join(layout::printed_path("stdout", &name)))?;
+    out.program_output(live.stdout.rest(&stdout, out))
 }

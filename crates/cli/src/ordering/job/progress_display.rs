@@ -35,6 +35,7 @@ pub(crate) struct ProgressDisplay<'a> {
     compilation: Option<String>,
     /// The lines below the bar.
     downloads: Vec<String>,
+    runs: Option<String>,
     /// How many tenths of the tasks have been reported, without a bar.
     tenths: usize,
     remarks: usize,
@@ -71,6 +72,7 @@ impl<'a> ProgressDisplay<'a> {
             counts: String::new(),
             compilation: None,
             downloads: Vec::new(),
+            runs: None,
             tenths: 0,
             remarks: 0,
             sealed,
@@ -104,9 +106,14 @@ impl<'a> ProgressDisplay<'a> {
     fn redraw(&self) -> bool {
         let Some(bar) = &self.bar else { return false };
         let mut lines = vec![self.compilation.as_deref().unwrap_or(&self.counts)];
-        lines.extend(self.downloads.iter().map(String::as_str));
+        lines.extend(self.runs.iter().chain(&self.downloads).map(String::as_str));
         bar.set_message(lines.join("\n"));
         true
+    }
+
+    /// The bar, for others who print above it.
+    pub(crate) fn bar(&self) -> ProgressBar {
+        self.bar.clone().unwrap_or_else(ProgressBar::hidden)
     }
 
     /// Removes the bar.
@@ -232,6 +239,11 @@ impl Observer for ProgressDisplay<'_> {
 
     fn compilation(&mut self, text: Option<&str>) -> bool {
         self.compilation = text.map(str::to_owned);
+        self.redraw()
+    }
+
+    fn runs(&mut self, text: Option<&str>) -> bool {
+        self.runs = text.map(str::to_owned);
         self.redraw()
     }
 

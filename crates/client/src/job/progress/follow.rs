@@ -5,6 +5,7 @@ use super::{
     downloads,
     job_progress::{JobProgress, Stage, Wait, reason_text},
     names::OwnerNames,
+    runs,
 };
 use crate::{
     exit::Exit,
@@ -39,8 +40,10 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(10);
 /// After this time without events the user is told how to find out why.
 const SILENCE: Duration = Duration::from_secs(20);
-/// The longest pause between two messages about downloads.
-const DOWNLOAD_LINE_PAUSE: Duration = Duration::from_secs(300);
+/// The longest pause between two messages about downloads, or about running tasks.
+const MAX_LINE_PAUSE: Duration = Duration::from_secs(300);
+/// A shorter run is not worth a message.
+const LONG_RUN_MS: u64 = 15_000;
 
 /// A job with its stream of events.
 pub struct FollowedJob {
@@ -153,6 +156,11 @@ pub trait Observer {
     fn downloads(&mut self, _lines: &[String]) -> bool {
         false
     }
+
+    /// Like [`Self::compilation`], for the time and fuel of running tasks.
+    fn runs(&mut self, _text: Option<&str>) -> bool {
+        false
+    }
 }
 
 impl Observer for () {}
@@ -187,7 +195,9 @@ pub async fn follow<N: NodeApi>(
     let mut compilation_lines = LinePace::default();
     // Events do not delay these requests: tasks keep ending while a slow link holds up the others.
     let mut downloads = std::pin::pin!(downloads::watch(node, job).fuse());
-    let mut download_lines = LinePace::slowing_to(DOWNLOAD_LINE_PAUSE);
+    let mut download_lines = LinePace::slowing_to(MAX_LINE_PAUSE);
+    let mut running = std::pin::pin!(runs::watch(node, job).fuse());
+    let mut run_lines = LinePace::slowing_to(MAX_LINE_PAUSE);
     let why = loop {
         while writing.len() < MAX_WRITERS && !due.is_empty() {
             let group: Vec<_> = due.drain(..due.len().min(GROUP_TASKS)).collect();
@@ -251,6 +261,20 @@ pub async fn follow<N: NodeApi>(
                     silence = silence.map(|(job, _)| (job, Instant::now() + SILENCE));
                     if !is_shown && download_lines.is_due() {
                         lines.iter().for_each(|line| observer.message(line));
+                    }
+                }
+            }
+            Some(running) = running.next() => {
+                let running = running.unwrap_or_else(|error| {
+                    observer.message(&format!("running tasks cannot be shown: {}", error.message));
+                    Vec::new()
+                });
+                let line = runs::line(&running);
+                let is_shown = observer.runs(line.as_deref());
+                if let Some(line) = line {
+                    silence = silence.map(|(job, _)| (job, Instant::now() + SILENCE));
+                    if !is_shown && running[0].elapsed_ms >= LONG_RUN_MS && run_lines.is_due() {
+                        observer.message(&line);
                     }
                 }
             }

@@ -6,3 +6,4 @@ pub mod follow;
 pub mod job_progress;
 pub mod names;
 pub mod receipt;
+pub mod runs;

@@ -96,6 +96,7 @@ impl Installation {
             seed: Digest::default(),
             limits: Limits { memory_bytes: 1 << 20, ..Limits::default() },
             host: None,
+            watcher: None,
         };
         let engine = self.engine(interface);
         let prepared = engine.prepared(self.cid()).await?;

@@ -47,6 +47,7 @@ impl StartedLibrary {
             seed: Digest::default(),
             limits: LIMITS,
             host: None,
+            watcher: None,
         };
         let context = ProgramFiles::new(INTERFACE, &library.files)
             .and_then(|files| WasiContext::new(request, &files))

@@ -80,6 +80,7 @@ async fn a_run_begins_where_the_interpreter_was_stored() {
         seed: Digest::default(),
         limits: Limits { memory_bytes: 1 << 20, ..Limits::default() },
         host: None,
+        watcher: None,
     };
     let config = Config { interface: GuestInterface::V4, threads: 1, ..Config::default() };
     let engine = Engine::new(&config, None).unwrap();

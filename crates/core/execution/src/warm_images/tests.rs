@@ -84,6 +84,7 @@ impl Fixture {
             env: Vec::new(),
             limits: Limits { fuel, memory_bytes: 32 << 20, output_bytes: 8 << 20, wall_ms: 0 },
             host: None,
+            watcher: None,
         };
         let stop = StopCondition::after(u64::MAX);
         match task::run(&self.engine, images, program, Default::default(), request, &stop).0 {

@@ -11,7 +11,7 @@ use super::{
     host_devices::HostDevices,
     output_budget::{OutputBudget, reserve},
 };
-use crate::{RunOutput, RunRequest, stop_reason::StopReason};
+use crate::{RunOutput, RunRequest, stop_reason::StopReason, watch::OutputWatch};
 use bytes::Bytes;
 use identity::Digest;
 use protocol::{End, InputPlace, limits};
@@ -42,6 +42,7 @@ pub(crate) struct WasiContext {
     pub(crate) devices: HostDevices,
     fuel: u64,
     slept_ns: u64,
+    pub(crate) watch: Option<OutputWatch>,
     random: Random,
 }
 
@@ -92,6 +93,7 @@ impl WasiContext {
             // The machine's files have real times, so the guest needs the real date beside them.
             slept_ns: host.now_ns.saturating_sub(START_NS),
             random: Random::new(key),
+            watch: request.watcher.map(OutputWatch::new),
         })
     }
 
@@ -139,6 +141,9 @@ impl WasiContext {
     /// Stores output of the guest to stderr if `error` is set, or else to stdout.
     pub(crate) fn print(&mut self, error: bool, bytes: &[u8]) -> Result<(), StopReason> {
         self.budget.take(bytes.len() as u64)?;
+        if let Some(watch) = &mut self.watch {
+            watch.printed(error, bytes);
+        }
         let stream = if error { &mut self.stderr } else { &mut self.stdout };
         reserve(stream, bytes.len())?;
         stream.extend_from_slice(bytes);

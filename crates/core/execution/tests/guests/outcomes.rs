@@ -367,3 +367,41 @@ async fn a_run_gives_its_memory_to_an_urgent_one() {
     let (stopped, _share) = tokio::join!(engine.run(endless_request()), urgent);
     assert_eq!(stopped, RunResult::NoResult(NoResult::Busy));
 }
+
+/// Passes on each report of fuel.
+#[derive(Debug)]
+struct FuelWatcher(tokio::sync::watch::Sender<u64>);
+
+impl protocol::port::RunWatcher for FuelWatcher {
+    fn started(&self) {}
+
+    fn used_fuel(&self, fuel: u64) {
+        self.0.send_replace(fuel);
+    }
+
+    fn printed(&self, _: bool, _: &[u8]) {}
+
+    fn buffered(&self, _: Vec<u8>) {}
+}
+
+#[tokio::test]
+async fn watching_a_run_changes_neither_its_fuel_nor_its_end() {
+    let (sender, seen) = tokio::sync::watch::channel(0);
+    let watcher = std::sync::Arc::new(FuelWatcher(sender));
+    // The run grows until a tick falls into it.
+    for rounds in (14..30).map(|power| 1 << power) {
+        let program = command(&format!(
+            r#"(func (export "_start") (local i32) (loop (drop (call $sched_yield))
+                (local.set 0 (i32.add (local.get 0) (i32.const 1)))
+                (br_if 0 (i32.lt_u (local.get 0) (i32.const {rounds})))))"#
+        ));
+        let plain = RunRequest { limits: endless_request().limits, ..request(&program) };
+        let watched =
+            output_of(RunRequest { watcher: Some(watcher.clone()), ..plain.clone() }).await;
+        assert_eq!(watched, output_of(plain).await);
+        if (1..=watched.fuel_used).contains(&*seen.borrow()) {
+            return;
+        }
+    }
+    panic!("the watcher saw no fuel");
+}

@@ -117,6 +117,7 @@ pub(crate) fn request(program: &Bytes) -> RunRequest {
         env: Vec::new(),
         limits: LIMITS,
         host: None,
+        watcher: None,
     }
 }
 

@@ -6,10 +6,10 @@ use api::{
     request::{
         AnyAnswer, AnyRequest as Any, Request,
         list::{
-            DisputeResult, EndGrant, GetLoadHistory, GetNodeUsage, GetRights, GetSimulation,
-            GrantReading, ListBlocks, ListCompilations, ListDownloads, ListFailedTasks, ListGrants,
-            ListNodeTasks, ListPrograms, ListProtected, MeasureLink, NameProgram, RepeatJob,
-            SetFaults,
+            DisputeResult, EndGrant, GetLiveOutput, GetLoadHistory, GetNodeUsage, GetRights,
+            GetSimulation, GrantReading, ListBlocks, ListCompilations, ListDownloads,
+            ListFailedTasks, ListGrants, ListNodeTasks, ListPrograms, ListProtected, ListRuns,
+            MeasureLink, NameProgram, RepeatJob, SetFaults,
         },
     },
     view,
@@ -54,6 +54,16 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
             bytes_per_second: 20,
             left_ms: Some(1_500),
         }]))),
+        Any::ListRuns(ListRuns { job }) => {
+            let run =
+                |job| api::RunInfo { job, task: Default::default(), node, elapsed_ms: 9, fuel: 7 };
+            ListRuns::reply(ready(Ok(job.into_iter().map(run).collect())))
+        }
+        Any::GetLiveOutput(GetLiveOutput { stdout, stderr, .. }) => {
+            let [stdout, stderr] = [stdout, stderr]
+                .map(|from| api::OutputPiece { from, bytes: api::datasets::Base64("line".into()) });
+            GetLiveOutput::reply(ready(Ok(Some(api::LiveOutput { stdout, stderr }))))
+        }
         Any::MeasureLink(_) => MeasureLink::reply(ready(Ok(Some(api::LinkInfo {
             rtt_us: 30_000,
             upload_bytes_per_second: 1,

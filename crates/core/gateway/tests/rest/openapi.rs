@@ -138,6 +138,8 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ("DELETE", "/v1/grants/DIGEST", ""),
     ("GET", "/v1/compilations?job=JOB", ""),
     ("GET", "/v1/jobs/JOB/downloads", ""),
+    ("GET", "/v1/runs?job=JOB", ""),
+    ("GET", "/v1/jobs/JOB/tasks/0/output?stdout=5", ""),
     ("GET", "/v1/accounts", ""),
     (
         "POST",

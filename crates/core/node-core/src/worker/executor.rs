@@ -1,7 +1,7 @@
 //! Executes a replica: fetches its program and inputs, runs it, and stores its outputs.
 
 use super::{
-    Compilations, Replica, UnrevealedOutputs, describe,
+    Compilations, Replica, Runs, UnrevealedOutputs, describe,
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::{PreparingJobs, Stage},
@@ -104,6 +104,7 @@ pub struct Executor {
     preparations: Preparations,
     preparing_jobs: PreparingJobs,
     compilations: Compilations,
+    runs: Runs,
     downloads: Downloads,
     tables: TaskTables,
     shared_inputs: SharedInputs,
@@ -130,6 +131,7 @@ impl Executor {
             preparations: Preparations::new(),
             preparing_jobs: PreparingJobs::default(),
             compilations: Compilations::default(),
+            runs: Runs::default(),
             downloads: Downloads::default(),
             tables: TaskTables::default(),
             shared_inputs: SharedInputs::new(shared_bytes),
@@ -289,6 +291,11 @@ impl Executor {
     ) -> Result<Execution, NoResult> {
         let source = replica.source().ok_or(NoResult::Refused)?;
         let order = &source.order;
+        let listed = self.runs.insert(replica.id());
+        let edit = |request: &mut RunRequest| {
+            request.watcher = Some(listed.watcher.clone());
+            edit(request);
+        };
         let outputs = self.output_writer.expect_outputs();
         let private = self.private_store(&replica.order).await?;
         let download = self.downloads.begin(source.id);
@@ -315,6 +322,10 @@ impl Executor {
     /// The jobs whose tasks wait for data, or until their program is prepared.
     pub fn preparing_jobs(&self) -> &PreparingJobs {
         &self.preparing_jobs
+    }
+
+    pub fn runs(&self) -> &Runs {
+        &self.runs
     }
 
     pub fn downloads(&self) -> &Downloads {
@@ -361,7 +372,7 @@ impl Executor {
         source: &TaskSource,
         task: TaskIndex,
         from: Sources<'_>,
-        edit: fn(&mut RunRequest),
+        edit: impl Fn(&mut RunRequest) + Copy,
     ) -> Result<(RunOutput, Digest), NoResult> {
         let TaskSource { id, order: ref job, index } = *source;
         let runtime = self.runtime_of(pool, job)?;
@@ -437,6 +448,7 @@ impl Executor {
             seed: table.seed_of(&job.seed_for(table), spec),
             limits: job.limits,
             host: None,
+            watcher: None,
         };
         Ok(LoadedTask { request, _memory: InputMemory { _own: (share, permit), _shared: shared } })
     }
@@ -542,7 +554,7 @@ type TaskInput = (Vec<(String, Bytes)>, Option<Bytes>);
 async fn run_loaded(
     run: PreparedProgram,
     task: Result<LoadedTask<'_>, NoResult>,
-    edit: fn(&mut RunRequest),
+    edit: impl Fn(&mut RunRequest),
 ) -> Result<RunOutput, NoResult> {
     let LoadedTask { mut request, _memory } = task?;
     edit(&mut request);

@@ -15,6 +15,7 @@ mod preparing_jobs;
 mod progress;
 mod replicas;
 mod run_outcome;
+mod runs;
 mod shared_inputs;
 mod statement_sender;
 mod task_inputs;
@@ -33,6 +34,7 @@ pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
 pub use run_outcome::describe;
+pub use runs::{RunProgress, Runs};
 #[cfg(test)]
 pub(crate) use statement_sender::tests::sample_order;
 pub use unrevealed_outputs::UnrevealedOutputs;

@@ -133,6 +133,7 @@ impl GuestView {
             | AnyRequest::GetTimeline(list::GetTimeline { job })
             | AnyRequest::GetReceipt(list::GetReceipt { job })
             | AnyRequest::ListCompilations(list::ListCompilations { job: Some(job) })
+            | AnyRequest::ListRuns(list::ListRuns { job: Some(job) })
             | AnyRequest::ListDownloads(list::ListDownloads { job })
             | AnyRequest::CloseJob(list::CloseJob { job })
             | AnyRequest::CancelJob(list::CancelJob { job })
@@ -189,6 +190,9 @@ impl RequestHandler for GuestView {
             }
             AnyRequest::ListCompilations(list::ListCompilations { job: None }) => {
                 list::ListCompilations::reply(ok(Vec::new()))
+            }
+            AnyRequest::ListRuns(list::ListRuns { job: None }) => {
+                list::ListRuns::reply(ok(Vec::new()))
             }
             AnyRequest::ListCommands(_) => list::ListCommands::reply(ok(Vec::new())),
             AnyRequest::ListDevices(_) => list::ListDevices::reply(ok(Vec::new())),

@@ -16,6 +16,7 @@ pub(crate) mod programs;
 pub(crate) mod requests;
 pub(crate) mod results;
 pub(crate) mod results_archive;
+pub(crate) mod runs;
 pub(crate) mod witnesses;
 
 pub(crate) use requests::summaries;
@@ -33,5 +34,6 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     programs::routes(routes);
     requests::routes(routes);
     results::routes(routes);
+    runs::routes(routes);
     witnesses::routes(routes);
 }

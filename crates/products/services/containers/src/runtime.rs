@@ -173,7 +173,10 @@ impl Boxes {
         request: RunRequest,
         gpus: Option<Arc<GpuLease>>,
     ) -> io::Result<RunOutput> {
-        let RunRequest { args, inputs, stdin, env, limits, .. } = request;
+        let RunRequest { args, inputs, stdin, env, limits, watcher, .. } = request;
+        if let Some(watcher) = watcher {
+            watcher.started();
+        }
         let boxes = self.clone();
         let user = (program.uid, program.gid);
         let dir = blocking(move || {

@@ -38,6 +38,7 @@ impl Flows {
             seed: Digest::default(),
             limits: Limits { fuel: limits.fuel.min(FUEL), ..limits },
             host: None,
+            watcher: None,
         };
         let result = match self.runtime.prepared(code.program).await {
             Some(run) => run(request).await,

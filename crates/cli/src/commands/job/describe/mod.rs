@@ -4,14 +4,22 @@ mod executors;
 mod tasks;
 
 use crate::{
-    content::names::manifest_name, context::Context, fleet, local_node::connect,
-    ordering::job::select, terminal::out,
+    content::names::manifest_name,
+    context::Context,
+    fleet,
+    local_node::connect,
+    ordering::job::{run_table, select},
+    terminal::out,
 };
-use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, Status, TaskDetail};
+use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, RunInfo, Status, TaskDetail};
 use client::{
     exit::Exit,
     failure::Failure,
-    job::{fetch, names::OwnerNames},
+    job::{
+        fetch,
+        names::OwnerNames,
+        runs::{self, short_count},
+    },
     model::{program::PROGRAMS, registry::MAX_MANIFEST_BYTES},
     text,
     verify::single_owner,
@@ -53,7 +61,14 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let model = model_of(&node, &detail.order.payload).await;
     let model = model.unwrap_or_else(|failure| Some(format!("unknown: {failure}")));
     let page = JobPage { detail: &detail, model, names: &names, status: &status };
-    context.out.data(&detail, || context.advice(&page.show(args.tasks)))?;
+    let runs = runs::list(&node, Some(job)).await?;
+    let name = |run: &RunInfo| {
+        let task = detail.tasks.iter().find(|task| task.task == run.task);
+        task.map_or_else(|| run_table::job_and_index(run), |task| task.name.clone())
+    };
+    context.out.data(&Described { detail: &detail, runs: &runs }, || {
+        context.advice(&page.show(args.tasks)) + &run_table::section(&runs, name)
+    })?;
     Ok(Exit::Success)
 }
 
@@ -68,6 +83,13 @@ async fn model_of(node: &impl NodeApi, job: &Job) -> Result<Option<String>, Fail
     let bytes = fetch::to_memory(node, input.cid, MAX_MANIFEST_BYTES).await?;
     let manifest: Manifest = serde_json::from_slice(&bytes).map_err(Failure::internal)?;
     Ok(Some(format!("{}, {}", text::escape(&manifest.source), manifest_name(manifest.precision))))
+}
+
+#[derive(serde::Serialize)]
+struct Described<'a> {
+    #[serde(flatten)]
+    detail: &'a JobDetail,
+    runs: &'a [RunInfo],
 }
 
 /// The page about a job.
@@ -116,7 +138,7 @@ impl JobPage<'_> {
                 "limits",
                 format!(
                     "{} fuel, {} memory, {} output, {wall} on a node",
-                    tasks::short_count(limits.fuel),
+                    short_count(limits.fuel),
                     text::format_size(limits.memory_bytes),
                     text::format_size(limits.output_bytes),
                 ),

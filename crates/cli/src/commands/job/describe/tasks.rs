@@ -3,6 +3,7 @@
 
 use crate::{ordering::job::explain, terminal::out};
 use api::{DisputeState, ReplicaState, TaskDetail, TaskState};
+use client::job::runs::short_count;
 use client::{job::job_progress, text};
 use protocol::{NotAgreed, Time};
 use std::{collections::BTreeMap, time::Duration};
@@ -175,17 +176,6 @@ fn rank(state: &TaskState) -> u8 {
         TaskState::Disputed => 4,
         TaskState::Unsettled { .. } => 5,
     }
-}
-
-/// Formats a count in steps of 1000: `950`, `1.2k`, `34.0M`.
-pub(super) fn short_count(count: u64) -> String {
-    const UNITS: [&str; 6] = ["", "k", "M", "G", "T", "P"];
-    let (mut at, mut scaled) = (0, count as f64);
-    while scaled >= 1000.0 && at + 1 < UNITS.len() {
-        scaled /= 1000.0;
-        at += 1;
-    }
-    if at == 0 { count.to_string() } else { format!("{scaled:.1}{}", UNITS[at]) }
 }
 
 #[cfg(test)]

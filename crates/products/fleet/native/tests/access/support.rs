@@ -129,6 +129,7 @@ pub(crate) fn request() -> RunRequest {
         seed: Digest::default(),
         limits: Limits::default(),
         host: None,
+        watcher: None,
     }
 }
 

@@ -140,6 +140,7 @@ impl PreparedInstance {
             seed: Digest(client::machine::entropy()?),
             limits: Limits { memory_bytes, wall_ms: self.service.timeout_ms, ..Limits::default() },
             host: None,
+            watcher: None,
         };
         let result = match &self.service.program {
             Program::Box(_) => {
