@@ -32,6 +32,7 @@ _REASONS = {
     "cancelled": "it was cancelled",
     "refused_by_ledger": "the ledger refused the result, or the job ran out of time first",
     "poison": "every node that tried it failed, so no other node was asked",
+    "unfinished": "its last segment ended at a checkpoint",
     "over_budget": "the job reached its budget",
     "after": "a job that it waited for did not succeed",
 }

@@ -252,6 +252,9 @@ pub struct TaskDetail {
     pub name: String,
     #[serde(flatten)]
     pub state: TaskState,
+    /// In a job with checkpoints: the number of the segment that the other fields describe, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub segment: Option<u32>,
     /// Its replicas, sorted by attempt.
     pub replicas: Vec<ReplicaDetail>,
     /// Candidates that got no replica, and the reasons. For a task that ended without agreement the

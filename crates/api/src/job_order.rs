@@ -96,6 +96,14 @@ pub struct JobOrder {
     /// The cost at which the job stops. It needs a price.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<Amount>,
+    /// Turns on checkpoints: a task that exits with 85 runs again with the files that it wrote, in
+    /// at most this many segments. The limits apply to each segment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
+    pub segments: Option<u32>,
+    /// With `segments`: the size of all states at which no further segment starts. Default: 64 GiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_limit_bytes: Option<u64>,
     /// Any text that is new for each job. If the node has a job that was ordered with the same key,
     /// it answers with that one and starts none. So a client that got no answer can repeat its
     /// request.
@@ -242,6 +250,8 @@ impl JobOrder {
             needs: NodeRequirements::default(),
             price: None,
             budget: None,
+            segments: None,
+            state_limit_bytes: None,
             idempotency_key: None,
             upload: None,
         }

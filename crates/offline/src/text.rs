@@ -297,6 +297,7 @@ pub fn reason_text(why: &NotAgreed) -> &'static str {
         NotAgreed::Poison => {
             "not agreed: every node that tried the task failed, so no other node was asked"
         }
+        NotAgreed::Unfinished => "unfinished: its last segment ended at a checkpoint",
         NotAgreed::OverBudget => "stopped: the job has reached its budget",
         NotAgreed::After(_) => "not run: a job that it waited for did not succeed",
     }

@@ -88,6 +88,7 @@ pub use encoding::{json_object, merkle, pairs};
 pub use error::Error;
 pub use ids::{Attempt, Height, JobId, OutcomeDigest, TaskIndex, TaskKey};
 pub use jobs::addition::{Addition, HomeSignature, StatementIds, TaskSource};
+pub use jobs::checkpoints::{Checkpoints, SEGMENT_RULES};
 pub use jobs::draw;
 pub use jobs::event::JobEvent;
 pub use jobs::job::{Job, Limits, Placement, Verification};
@@ -99,6 +100,7 @@ pub use jobs::progress::{
     ReplicaState, Totals,
 };
 pub use jobs::scheduling::{Class, NodeRequirements, Priority, Scheduling, check_labels};
+pub use jobs::segments::Segments;
 pub use jobs::size_caps::{LARGE_FILE_RULES, SizeCaps};
 pub use machine::Machine;
 pub use members::admission::{

@@ -160,7 +160,7 @@ impl SchedulingOptions {
                 "--budget needs --price, because a job without a price costs nothing",
             ));
         }
-        Ok(Scheduling { priority, deadline: None, needs, price, budget })
+        Ok(Scheduling { priority, deadline: None, needs, price, budget, checkpoints: None })
     }
 
     pub(crate) fn node_selection(&self) -> NodeSelection {

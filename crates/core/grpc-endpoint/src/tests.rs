@@ -198,6 +198,8 @@ async fn every_field_of_an_order_reaches_the_rest_api() {
         price: Some("20".into()),
         budget: Some("0.5".into()),
         idempotency_key: Some("k".into()),
+        segments: Some(12),
+        state_limit_bytes: Some(13),
         upload: Some("u".into()),
         input_places: [("a".into(), "data/a".into()), ("b".into(), String::new())].into(),
     };
@@ -214,6 +216,7 @@ async fn every_field_of_an_order_reaches_the_rest_api() {
             "measured_boot": true
         },
         "price": "20", "budget": "0.5", "idempotency_key": "k", "upload": "u",
+        "segments": 12, "state_limit_bytes": 13,
         "input_places": {"a": "data/a", "b": null}
     });
     let least = pb::OrderJobRequest { program: cid.clone(), ..Default::default() };

@@ -4,7 +4,7 @@
 
 use crate::{Effect, Ledger, Refusal, roster_history::RosterChange};
 use identity::{Digest, PublicKey, Signed};
-use protocol::{Height, Job, Time};
+use protocol::{Checkpoints, Height, Job, Time};
 use std::collections::BTreeSet;
 
 /// The first rules under which this file applies.
@@ -49,7 +49,8 @@ impl Ledger {
             has_older_rules || begins_interval || used.contains(height)
         });
         let issued = self.tip.time.after_ms(self.params.clock_drift_ms);
-        let expires = issued.after_ms(self.params.job_lifetime_ms);
+        let longest_ms = self.params.job_lifetime_ms.saturating_mul(Checkpoints::LIFETIMES);
+        let expires = issued.after_ms(longest_ms);
         self.beacons.keep_until(expires.after_ms(self.params.verdict_ms), beacons);
     }
 

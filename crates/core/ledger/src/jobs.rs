@@ -6,7 +6,7 @@ use crate::{
     trie::{Expires, Trie},
 };
 use identity::{Digest, Signed};
-use protocol::{AuditCount, Job, JobId, TaskIndex, Time};
+use protocol::{AuditCount, Checkpoints, Job, JobId, TaskIndex, Time};
 use serde::{Deserialize, Serialize};
 
 /// The memory of a job without its tasks, or of a sealed order.
@@ -66,6 +66,8 @@ impl Ledger {
         let added = needed.saturating_sub(stored.unwrap_or(0));
         // The bitmap counts twice, because a checkpoint has a copy of the same size.
         let cost = 2 * added as u64 + if stored.is_none() { RECORD_BYTES } else { 0 };
+        // The record of a job in segments stays longer.
+        let cost = cost * order.payload.terms.checkpoints.map_or(1, |_| Checkpoints::LIFETIMES);
         self.charge(self.account(&Job::submitter(order)), &[(Quota::JobBytes, cost)], time)?;
         if stored.is_none() {
             let (tasks, expires) = (*tasks, *expires);

@@ -57,7 +57,7 @@ pub(crate) struct Metrics {
 }
 
 /// Labels for the reasons why a task ends without agreement.
-const UNSETTLED_LABELS: [&str; 10] = [
+const UNSETTLED_LABELS: [&str; 11] = [
     "dissent",
     "undecided",
     "refuted",
@@ -68,6 +68,7 @@ const UNSETTLED_LABELS: [&str; 10] = [
     "after",
     "poison",
     "over_budget",
+    "unfinished",
 ];
 
 fn unsettled_index(why: &NotAgreed) -> usize {
@@ -82,6 +83,7 @@ fn unsettled_index(why: &NotAgreed) -> usize {
         NotAgreed::After(_) => 7,
         NotAgreed::Poison => 8,
         NotAgreed::OverBudget => 9,
+        NotAgreed::Unfinished => 10,
     }
 }
 

@@ -264,7 +264,14 @@ pub enum Input {
         job: JobId,
         inputs: crate::LargeInputs,
     },
-    /// Drops the summary of a finished private job. Every version that has such jobs can read it.
+    /// Answers one of [`crate::JobRecord::waiting_checkpoints`].
+    NextSegment {
+        job: JobId,
+        previous: TaskIndex,
+        /// With the size of its table. `None` if the state does not fit into a table.
+        next: Option<(Addition, u32)>,
+    },
+    /// Drops the summary of a finished job that is private or has states.
     Forget {
         job: JobId,
     },

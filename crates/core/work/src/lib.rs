@@ -49,6 +49,7 @@ mod outbox;
 mod products;
 mod queue;
 mod reopen;
+mod segments;
 mod settle;
 mod state;
 mod step;
@@ -314,6 +315,7 @@ impl Machine for Work {
             self.kv.change_clock(before, self.now);
         }
         self.fade_histories();
+        let first_effect = effects.len();
         let mut step = StepContext::new(self.now, effects);
         match input {
             Input::Roster { height, roster } => self.on_roster(height, roster, &mut step),
@@ -361,6 +363,9 @@ impl Machine for Work {
                     AddedTasks { id: addition.id(&job), addition, tasks, size_bytes, cover };
                 self.on_add_tasks(job, added, &mut step);
             }
+            Input::NextSegment { job, previous, next } => {
+                self.on_next_segment(job, previous, next, &mut step);
+            }
             Input::Forget { job } => self.on_forget(job),
             Input::Close { job } => self.on_close(job, &mut step),
             Input::Pause { job } => self.on_pause(job, &mut step),
@@ -397,5 +402,6 @@ impl Machine for Work {
         }
         self.stop_guests_at_limits(&mut step);
         self.end_step(step);
+        self.report_tasks(effects, first_effect);
     }
 }

@@ -39,6 +39,7 @@ impl JobRecord {
             };
             self.progress.settled += 1;
             entry.state = TaskState::Final { outcome, executors, height };
+            self.note_final_segment(*task);
         }
     }
 
@@ -172,6 +173,7 @@ impl Work {
         }
         let Some(record) = self.jobs.get_mut(&job) else { return };
         record.held.clear();
+        record.stop_segments(why, step);
         // A reopened task is paid already, and a reopened step of a flow covers earlier steps.
         let spares_reopened =
             *why == NotAgreed::OverBudget || (record.is_of_flow() && *why == NotAgreed::Cancelled);

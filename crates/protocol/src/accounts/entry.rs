@@ -222,7 +222,7 @@ impl Bill {
         let (job, id) = (&order.payload, order.payload.id());
         for (statement_id, tasks) in tasks {
             require(!tasks.is_empty(), "it has an empty group of tasks")?;
-            require(job.kind.accepts_tasks() || *statement_id == id, "it names another job")?;
+            require(job.has_additions() || *statement_id == id, "it names another job")?;
             tasks.iter().try_for_each(|(task, fuel)| check_task(job, *task, *fuel))?;
         }
         Ok(())

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 /// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too. 9:
 /// stricter draws, disputes and admissions, tasks that the validators' owners settle, and the
 /// engine for scripts.
+/// Tasks in segments ([`crate::Checkpoints`]) belong to 9, too.
 pub const RULES: u32 = 9;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and

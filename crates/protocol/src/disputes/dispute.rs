@@ -160,9 +160,11 @@ impl Dispute {
         let wrong = |reason: &str| Err(Error::invalid("dispute", reason));
         Job::check(&self.order, network)?;
         let is_addition = self.addition.is_some();
-        let comes_before = self.addition.is_some_and(|addition| addition.first > self.task);
+        let comes_before = self.addition.is_some_and(|addition| {
+            addition.first > self.task || !self.order.payload.is_added(addition.first)
+        });
         if !self.order.payload.may_have(self.task)
-            || is_addition != self.order.payload.kind.accepts_tasks()
+            || is_addition != self.order.payload.is_added(self.task)
             || comes_before
         {
             return wrong("the job has no such task");

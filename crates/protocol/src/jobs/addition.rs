@@ -94,15 +94,21 @@ pub struct StatementIds {
 
 impl StatementIds {
     /// The ids of a job with these additions. `None` if the additions are not sorted, or if the job
-    /// has some but is not a standing order.
+    /// cannot have them.
     pub fn new<'a>(
         job: &Job,
         id: &JobId,
         additions: impl IntoIterator<Item = &'a Addition>,
     ) -> Option<Self> {
         let ids = additions.into_iter().map(|addition| (addition.first, addition.id(id)));
-        let ids: Vec<_> = ids.collect();
-        if !job.kind.accepts_tasks() {
+        let mut ids: Vec<_> = ids.collect();
+        if job.has_checkpoints() {
+            if ids.first().is_some_and(|(first, _)| !job.is_added(*first)) {
+                return None;
+            }
+            ids.insert(0, (TaskIndex(0), *id));
+        }
+        if !job.has_additions() {
             return ids.is_empty().then(|| Self { ids: vec![(TaskIndex(0), *id)] });
         }
         let sorted = ids.windows(2).all(|pair| pair[0].0 < pair[1].0);
@@ -118,11 +124,6 @@ impl StatementIds {
     /// Whether statements about all these tasks are made under this id.
     pub(crate) fn are_of(&self, id: &JobId, mut tasks: impl Iterator<Item = TaskIndex>) -> bool {
         tasks.all(|task| self.get(task) == Some(*id))
-    }
-
-    /// The number of ids.
-    pub(crate) fn len(&self) -> usize {
-        self.ids.len()
     }
 }
 
@@ -142,7 +143,7 @@ impl TaskSource {
     /// another job comes with one.
     pub fn new(order: &Job, addition: Option<&Addition>, task: TaskIndex) -> Option<Self> {
         let (id, order) = (order.id(), order.clone());
-        if !order.may_have(task) || addition.is_some() != order.kind.accepts_tasks() {
+        if !order.may_have(task) || addition.is_some() != order.is_added(task) {
             return None;
         }
         let Some(addition) = addition else { return Some(Self { id, order, index: task }) };

@@ -80,6 +80,13 @@ pub enum JobEvent {
         /// The nodes that agree.
         executors: Vec<PublicKey>,
     },
+    /// A segment has ended at a checkpoint, and is final.
+    Checkpoint {
+        /// Its number in the task, from 1.
+        segment: u32,
+        /// The files are the state.
+        outcome: Outcome,
+    },
     /// The task ends without agreement.
     Unsettled {
         task: TaskIndex,

@@ -183,22 +183,23 @@ impl Job {
     pub fn rules(&self) -> u32 {
         let of_needs =
             if self.terms.needs.asks_for_trust() { crate::trust::TRUST_RULES } else { 1 };
+        let of_segments = self.terms.checkpoints.map_or(1, |_| crate::SEGMENT_RULES);
         let of_price = self.terms.price.map_or(1, |_| crate::accounts::ACCOUNT_RULES);
         let is_large = self.limits.output_bytes > limits::TASK_OUTPUT_BYTES;
         let of_output = if is_large { crate::LARGE_FILE_RULES } else { 1 };
-        self.kind.rules().max(of_output).max(of_needs).max(of_price)
+        self.kind.rules().max(of_output).max(of_needs).max(of_price).max(of_segments)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
     pub fn may_have(&self, task: TaskIndex) -> bool {
-        task.0 < if self.kind.accepts_tasks() { self.most_tasks() } else { self.tasks }
+        task.0 < if self.kind.accepts_tasks() { self.most_tasks() } else { self.most_segments() }
     }
 
     /// The maximum number of tasks for which a receipt has room. Half of the receipt of a standing
     /// order is left for its tables, and for the proofs of its many transactions.
     pub fn most_tasks(&self) -> u32 {
         let replica_bytes = u64::from(self.verification.k) * limits::RECEIPT_REPLICA_BYTES;
-        let share = if self.kind.accepts_tasks() { 2 } else { 1 };
+        let share = if self.has_additions() { 2 } else { 1 };
         let room = limits::RECEIPT_BYTES as u64 / share;
         let tasks = room / (limits::RECEIPT_TASK_BYTES + replica_bytes);
         u32::try_from(tasks).unwrap_or(u32::MAX).min(limits::TASKS)
@@ -289,6 +290,7 @@ impl Job {
             _ => return wrong("orders of the kind fleet name devices, and no others do".into()),
         }
         job.check_privacy()?;
+        job.check_checkpoints()?;
         job.terms.check(job.issued, job.expires)
     }
 }

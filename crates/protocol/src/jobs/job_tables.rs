@@ -74,13 +74,13 @@ impl<'a> JobTables<'a> {
         Some(job.key_of(table, &*table.task_of(index)?))
     }
 
-    /// The tables as additions to a standing order.
-    pub(crate) fn additions(&self) -> Vec<Addition> {
+    /// The tables that the home added to this order.
+    pub(crate) fn additions(&self, job: &Job) -> Vec<Addition> {
         let addition = |(first, table): &(TaskIndex, &TaskTable)| Addition {
             first: *first,
             table: table.cid(),
             home: None,
         };
-        self.tables.iter().map(addition).collect()
+        self.tables.iter().filter(|(first, _)| job.is_added(*first)).map(addition).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! Jobs: the order, the nodes that run its tasks, and its progress.
 
 pub(crate) mod addition;
+pub(crate) mod checkpoints;
 pub mod draw;
 pub(crate) mod event;
 pub(crate) mod job;
@@ -9,4 +10,5 @@ pub(crate) mod kind;
 pub(crate) mod private;
 pub(crate) mod progress;
 pub(crate) mod scheduling;
+pub(crate) mod segments;
 pub(crate) mod size_caps;

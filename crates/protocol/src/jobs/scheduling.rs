@@ -190,6 +190,9 @@ pub struct Scheduling {
     /// The cost at which the home stops the job. At most one task exceeds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget: Option<Amount>,
+    /// Lets a task that exits with 85 run again with the files that it wrote.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoints: Option<crate::Checkpoints>,
 }
 
 impl Scheduling {

@@ -133,7 +133,7 @@ struct JobIds {
 impl JobIds {
     fn new(order: &Job, tables: &JobTables<'_>) -> Self {
         let job = order.id();
-        let additions = if order.kind.accepts_tasks() { tables.additions() } else { Vec::new() };
+        let additions = tables.additions(order);
         let statements = StatementIds::new(order, &job, &additions);
         Self { job, additions, statements }
     }

@@ -8,6 +8,7 @@ pub(crate) mod owner_proofs;
 pub(crate) mod parallel_check;
 pub(crate) mod receipt;
 pub(crate) mod receipt_error;
+pub(crate) mod segments;
 pub(crate) mod validator_owners;
 pub(crate) mod witnesses;
 pub(crate) mod witnessing;

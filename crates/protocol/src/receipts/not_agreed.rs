@@ -30,4 +30,6 @@ pub enum NotAgreed {
     Poison,
     /// The job's budget did not cover it.
     OverBudget,
+    /// Its last segment ended at a checkpoint.
+    Unfinished,
 }

@@ -166,6 +166,8 @@ pub struct Report {
     pub refuted: BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>,
     /// Tasks that went to the owners of the validators. Their majority, if any, is the first side.
     pub contests: BTreeMap<TaskIndex, Vec<Side>>,
+    /// The other fields list each segment as a task of its own.
+    pub segments: crate::Segments,
     pub placement: Placement,
     pub warnings: Vec<Warning>,
 }
@@ -279,6 +281,7 @@ impl Receipt {
             unsettled,
             refuted,
             contests,
+            segments: body.segments()?,
             placement: job.placement,
             warnings: body.warnings(&validators, pinned),
         })
@@ -305,8 +308,7 @@ impl Body {
     /// receipt.
     pub fn statement_ids(&self) -> Option<StatementIds> {
         let job = &self.order.payload;
-        let grows = job.kind.accepts_tasks();
-        let additions = if grows { self.tables().additions() } else { Vec::new() };
+        let additions = self.tables().additions(job);
         StatementIds::new(job, &job.id(), &additions)
     }
 
@@ -317,7 +319,7 @@ impl Body {
         let is_within = !self.added.iter().any(TaskTable::is_empty)
             && self.added.len() <= limits::ADDITIONS
             && tables.len() <= limits::TASKS;
-        let grows = self.order.payload.kind.accepts_tasks();
+        let grows = self.order.payload.has_additions();
         if is_within && (grows || self.added.is_empty()) {
             Ok(tables)
         } else {

@@ -23,6 +23,9 @@ pub enum ReceiptError {
     /// The executors of a task in a standing order ran another one than that in the file.
     #[error("task {0} is not the one that its executors ran")]
     Addition(TaskIndex),
+    /// A segment is missing, out of order, or began with another state than its predecessor left.
+    #[error("the segment with index {0} does not continue from its task's previous checkpoint")]
+    Segment(TaskIndex),
     /// The home did not sign the seal, or the seal covers other content.
     #[error("the receipt is not sealed by the job's home")]
     Seal,

@@ -356,7 +356,7 @@ impl Agreements {
         }
         let used: BTreeSet<_> =
             self.tasks.iter().filter_map(|agreed| ids.get(agreed.task)).collect();
-        let surplus = !self.additions.is_empty() && used.len() != ids.len();
+        let surplus = used.iter().filter(|other| *other != id).count() != self.additions.len();
         if surplus { Err(AgreementError::Additions.into()) } else { Ok(ids) }
     }
 
@@ -376,7 +376,9 @@ impl Agreements {
         self.tasks
             .iter()
             .map(|agreed| {
-                let id = ids.get(agreed.task).ok_or(AgreementError::Additions)?;
+                let is_added = self.order.payload.is_added(agreed.task);
+                let found = ids.get(agreed.task).filter(|found| (found != id) == is_added);
+                let id = found.ok_or(AgreementError::Additions)?;
                 self.settle(agreed, id, &statements).map_err(Error::from)
             })
             .collect()

@@ -1,7 +1,7 @@
 //! What all tasks of a job have in common besides its arguments, and the checks of their files.
 
 use super::{Input, TaskSpec, check_file_name};
-use crate::{Cover, Error, PrivateTerms, limits};
+use crate::{Checkpoints, Cover, Error, PrivateTerms, limits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -101,6 +101,11 @@ impl Common {
             return wrong("the places of the inputs are too many, or not sorted by name".into());
         }
         self.places.iter().try_for_each(InputPlace::check)?;
+        let has_checkpoints = self.places.iter().any(|place| place.name == Checkpoints::STATE_DIR);
+        let is_state = |input: &Input| Checkpoints::state_path(&input.name).is_some();
+        if has_checkpoints && self.inputs.iter().any(is_state) {
+            return wrong(format!("all tasks share a file in {}", Checkpoints::STATE_DIR));
+        }
         let bytes: usize = self.env.iter().map(|(name, value)| name.len() + value.len()).sum();
         if self.env.len() > limits::PARAMS || bytes > limits::PARAMS_BYTES {
             let count = self.env.len();

@@ -64,6 +64,9 @@ pub(super) fn event(event: &JobEvent, name: impl Fn(&identity::PublicKey) -> Str
         }
         JobEvent::Held { after } => format!("held for {} jobs", after.len()),
         JobEvent::Added { first, tasks } => format!("{tasks} tasks added from {first} on"),
+        JobEvent::Checkpoint { segment, outcome } => {
+            format!("task {} ended segment {segment}", outcome.task)
+        }
         JobEvent::Closed => "closed".into(),
         JobEvent::Drawn { drawn } => format!("drawn at {drawn}"),
         JobEvent::Disputed { task } => format!("{task} is disputed"),

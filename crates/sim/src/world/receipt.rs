@@ -117,7 +117,10 @@ impl World {
                 NotAgreed::Poison => !honest || self.setting.loses(),
                 NotAgreed::Refuted | NotAgreed::RefusedByLedger => !honest,
                 NotAgreed::Expired => !self.has_enough_honest_owners(job),
-                NotAgreed::Undecided | NotAgreed::After(_) | NotAgreed::OverBudget => false,
+                NotAgreed::Undecided
+                | NotAgreed::After(_)
+                | NotAgreed::OverBudget
+                | NotAgreed::Unfinished => false,
             };
             assert!(
                 excused

@@ -395,6 +395,7 @@ impl FakePolity {
                     state: state_of(&spec.name),
                     replicas: Vec::new(),
                     skipped: Vec::new(),
+                    segment: None,
                     awaited: Vec::new(),
                     retry: None,
                     began: None,

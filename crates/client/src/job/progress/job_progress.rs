@@ -126,6 +126,9 @@ impl JobProgress {
                 self.disputes.insert(*task, ruled);
                 Vec::new()
             }
+            JobEvent::Checkpoint { outcome, .. } => {
+                self.advance(outcome.task, Stage::Running, wait)
+            }
             JobEvent::Started { task, .. } => self.advance(*task, Stage::Running, wait),
             JobEvent::Outcome { task, end, .. } => self.advance(*task, Stage::Seen(*end), wait),
             JobEvent::Agreed { outcome, .. } => {

@@ -2,7 +2,7 @@
 
 use super::job_progress::{JobProgress, Stage};
 use crate::verify::{self, NetworkPins};
-use protocol::{Genesis, JobId, Receipt, Report};
+use protocol::{Genesis, JobId, NotAgreed, Outcome, Receipt, Report};
 
 /// Checks that the receipt is valid, belongs to this job, and agrees with the events.
 pub fn check(
@@ -27,10 +27,14 @@ fn check_against_events(
         return Err(format!("it belongs to another job, {}", report.job));
     }
     for (task, stage) in job_progress.stages() {
-        let settled = report.settled.get(&task).map(|settled| settled.outcome);
-        let reported = job_progress.outcome(task).map(|outcome| outcome.digest());
+        let last = report.segments.last(task);
+        let settled = report.settled.get(&last).map(|settled| settled.outcome);
+        let reported = job_progress
+            .outcome(task)
+            .map(|outcome| Outcome { task: last, ..outcome.clone() }.digest());
         let same = match stage {
             Stage::Final(_) => settled.is_some() && settled == reported,
+            Stage::Unsettled(NotAgreed::Unfinished) => settled.is_some(),
             _ => settled.is_none(),
         };
         if !same {
@@ -63,6 +67,7 @@ mod tests {
             agreed: BTreeMap::new(),
             unsettled: BTreeMap::new(),
             refuted: BTreeMap::new(),
+            segments: protocol::Segments::default(),
             contests: BTreeMap::new(),
             placement: Placement::Fast,
             warnings: Vec::new(),

@@ -206,6 +206,7 @@ pub(crate) fn detail(from: TaskIndex) -> JobDetail {
             no_result: Some(NoResult::MissingObject),
         }],
         skipped: Vec::new(),
+        segment: None,
         awaited: vec![PublicKey([4; 32])],
         retry: Some(Time(12)),
         began: Some(Time(3)),

@@ -5,8 +5,8 @@ use crate::{
     pb::{
         self,
         job_event::{
-            Added, Admitted, Agreed, Closed, Disputed, Drawn, Event, Finished, Held, Outcome,
-            Paused, Resumed, Ruled, Settled, Skipped, Started, Unsettled, skipped::Reason,
+            Added, Admitted, Agreed, Checkpoint, Closed, Disputed, Drawn, Event, Finished, Held,
+            Outcome, Paused, Resumed, Ruled, Settled, Skipped, Started, Unsettled, skipped::Reason,
         },
     },
 };
@@ -57,6 +57,11 @@ impl From<JobEvent> for pb::JobEvent {
             JobEvent::UnsettledRange { from, count, why } => {
                 Event::Unsettled(Unsettled { first: from.0, tasks: count, why: Some(why.into()) })
             }
+            JobEvent::Checkpoint { segment, outcome } => Event::Checkpoint(Checkpoint {
+                task: outcome.task.0,
+                segment,
+                outcome: Some(outcome.into()),
+            }),
             JobEvent::Paused => Event::Paused(Paused {}),
             JobEvent::Resumed => Event::Resumed(Resumed {}),
             JobEvent::Final { tasks, height } => Event::Settled(Settled {

@@ -55,6 +55,8 @@ pub(super) fn job_order(request: pb::OrderJobRequest) -> Result<JobOrder, ApiErr
         needs: requirements(request.needs.unwrap_or_default())?,
         price: parse_optional("price", request.price)?,
         budget: parse_optional("budget", request.budget)?,
+        segments: request.segments,
+        state_limit_bytes: request.state_limit_bytes,
         idempotency_key: request.idempotency_key,
     })
 }

@@ -84,6 +84,7 @@ impl From<TaskDetail> for pb::Task {
             task: detail.task.0,
             name: detail.name,
             fuel: detail.fuel,
+            segment: detail.segment,
             replicas: detail.replicas.into_iter().map(Into::into).collect(),
             ..Self::default()
         };
@@ -171,6 +172,7 @@ impl From<NotAgreed> for pb::NotAgreed {
             }
             NotAgreed::Poison => Reason::Poison,
             NotAgreed::OverBudget => Reason::OverBudget,
+            NotAgreed::Unfinished => Reason::Unfinished,
         };
         Self { reason: reason.into(), after: String::new() }
     }

@@ -82,7 +82,7 @@ pub(crate) fn apply(
             outcome: task.outcome,
             executors: task.executors.clone(),
             tx,
-            standing: job.kind.accepts_tasks().then_some(*id),
+            standing: job.is_added(task.task).then_some(*id),
         });
     }
     effects.push(Effect::Settled {

@@ -49,7 +49,7 @@ pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Re
     if expires < time {
         return Err(Refusal::Expired { expires, time });
     }
-    if expires.since_ms(job.issued) > ledger.params.job_lifetime_ms {
+    if expires.since_ms(job.issued) > job.terms.longest_ms(ledger.params.job_lifetime_ms) {
         return Err(Refusal::Lifetime { expires });
     }
     // Otherwise an order could begin at any time in the future, and the state would have to keep

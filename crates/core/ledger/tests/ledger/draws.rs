@@ -136,7 +136,11 @@ fn draws_outlast_their_blocks_until_their_jobs_expire() {
         let kept =
             |ledger: &Ledger| (0..2_048).filter_map(|at| ledger.beacon_at(Height(at))).count();
         assert_eq!(kept(&polity.ledger), if rules == 8 { 0 } else { 11 });
-        polity.block_at(Time(8 * DAY_MS), vec![]);
+        let before = polity.ledger.clone();
+        polity.block_at(Time(27 * DAY_MS), vec![]);
+        assert_eq!(kept(&polity.ledger), if rules == 8 { 0 } else { 11 }, "for jobs in segments");
+        polity.ledger = before;
+        polity.block_at(Time(29 * DAY_MS), vec![]);
         assert_eq!(kept(&polity.ledger), 0);
         assert_eq!(polity.ledger.roster_at(Height(10)), None);
     }

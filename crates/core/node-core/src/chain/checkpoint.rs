@@ -30,6 +30,11 @@ pub(super) struct StoredCheckpoint {
 }
 
 impl Chain {
+    /// Whether a block stays on this node for longer than this.
+    pub(crate) fn keeps_blocks_for(&self, time_ms: u64) -> bool {
+        self.0.retention_ms.is_none_or(|retention_ms| time_ms < retention_ms)
+    }
+
     /// Stores the checkpoint after a block of the journal, and deletes old blocks. The caller is
     /// the only writer, and has stored a snapshot of this state or of a later one.
     pub(super) async fn store_checkpoint(&self, after: &Ledger) -> Result<(), ChainError> {

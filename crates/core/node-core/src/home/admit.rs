@@ -196,7 +196,7 @@ impl OrderChecker<'_> {
         let ledger = self.chain.ledger();
         let clock = self.clock.now();
         let now = ledger.next_time(clock);
-        let lifetime_ms = ledger.params().job_lifetime_ms;
+        let lifetime_ms = job.terms.longest_ms(ledger.params().job_lifetime_ms);
         if job.expires <= now && job.expires > clock {
             return Err(block_time_ahead(ledger.tip().time, clock));
         }
@@ -208,6 +208,10 @@ impl OrderChecker<'_> {
             let message =
                 format!("the job may run for longer than this network allows, {lifetime_ms} ms");
             return Err(ApiError::new(Code::Refused, message));
+        }
+        if !self.chain.keeps_blocks_for(job.expires.since_ms(job.issued)) {
+            return Err(refused("this node would delete blocks that the job's receipt needs")
+                .next("give a shorter --timeout, or raise chain.keep_ms in the node's settings"));
         }
         if job.issued > now.after_ms(ledger.params().clock_drift_ms) {
             let message = format!("the job was signed at {}; it is {now} here", job.issued);
@@ -396,6 +400,12 @@ impl Home {
             return Err(refused(
                 "the order and its task table disagree on whether the job is private",
             ));
+        }
+        if let Some(checkpoints) = job.terms.checkpoints {
+            checkpoints.check_table(&table).map_err(refused)?;
+            if !table.has_checkpoints() {
+                return Err(refused("the order allows segments, but its task table has no state"));
+            }
         }
         if !table.common().places.is_empty() && job.engine != script_fingerprint() {
             return Err(refused(

@@ -244,5 +244,5 @@ fn events_of(record: &JobRecord) -> Vec<JobEvent> {
     }
     let finals_events = finals.into_iter().map(|(height, tasks)| JobEvent::Final { tasks, height });
     events.extend(finals_events);
-    events
+    events.into_iter().flat_map(|event| record.task_events(event)).collect()
 }

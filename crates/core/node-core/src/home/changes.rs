@@ -41,6 +41,7 @@ impl Changes {
             event,
             JobEvent::Agreed { .. }
                 | JobEvent::Final { .. }
+                | JobEvent::Checkpoint { .. }
                 | JobEvent::Unsettled { .. }
                 | JobEvent::UnsettledRange { .. }
                 | JobEvent::Finished { .. }

@@ -73,6 +73,7 @@ impl Home {
         tasks.spawn(self.clone().enable_heartbeats());
         tasks.spawn(self.clone().enable_wide_area());
         tasks.spawn(self.clone().check_progress());
+        tasks.spawn(self.clone().continue_segments());
         tasks
     }
 }

@@ -30,6 +30,7 @@ mod proof_members;
 mod receipt;
 mod reports;
 pub mod result_cache;
+mod segments;
 mod task_table;
 #[cfg(test)]
 mod tests;

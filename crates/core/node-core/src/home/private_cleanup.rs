@@ -143,9 +143,20 @@ impl Home {
     /// it.
     ///
     /// # Errors
-    /// If the job is not private or not finished, or the cluster has no leader.
+    /// If the job is not finished, is neither private nor in segments, or the cluster has no leader.
     pub async fn forget_private(&self, job: JobId) -> Result<Vec<PublicKey>, ApiError> {
-        match self.private_state(job, self.key.public()).await.map_err(unavailable)? {
+        let with_states = move |work: &work::Work| match work.job(&job) {
+            Some(record) => record.order().payload.has_checkpoints().then_some(JobState::Running),
+            None => work
+                .finished()
+                .any(|summary| summary.job == job && summary.has_states)
+                .then_some(JobState::Finished),
+        };
+        let state = match self.cluster.read(with_states).await.map_err(unavailable)? {
+            Some(state) => state,
+            None => self.private_state(job, self.key.public()).await.map_err(unavailable)?,
+        };
+        match state {
             JobState::Finished => {}
             JobState::Running => {
                 return Err(ApiError::new(Code::NotFinished, format!("{job} is not finished"))

@@ -157,7 +157,7 @@ impl Home {
         let table = self.read_table(record.order().payload.table, private).await?;
         let mut added = Vec::new();
         for (addition, _) in record.additions() {
-            added.push(self.read_table(addition.table, None).await?);
+            added.push(self.read_table(addition.table, private).await?);
         }
         Ok((table, added))
     }

@@ -1,5 +1,5 @@
-//! The owner deletes a finished private job. Members delete the files of jobs that the queue does
-//! not know.
+//! The owner deletes a finished job that is private or has states. Members delete the files of jobs
+//! that the queue does not know.
 
 use crate::Work;
 use identity::Signed;
@@ -7,7 +7,9 @@ use protocol::{Job, JobId};
 
 impl Work {
     pub(crate) fn on_forget(&mut self, job: JobId) {
-        self.finished.retain(|summary| summary.job != job || summary.private.is_none());
+        self.finished.retain(|summary| {
+            summary.job != job || (summary.private.is_none() && !summary.has_states)
+        });
     }
 
     /// The order of a live or finished job, if that is private.

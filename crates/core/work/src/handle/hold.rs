@@ -67,7 +67,7 @@ impl Work {
         match self.jobs.get(job) {
             // The result is fixed once the receipt is requested.
             Some(record) if record.receipt_retry_at.is_none() => JobResult::Open,
-            Some(record) => ended(record.succeeded() == record.task_count()),
+            Some(record) => ended(record.succeeded() == record.whole_tasks()),
             None => {
                 let summary = self.finished.iter().find(|summary| summary.job == *job);
                 ended(summary.is_some_and(|summary| summary.is_success()))

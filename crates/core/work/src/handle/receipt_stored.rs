@@ -1,6 +1,6 @@
 //! The receipt of a finished job is stored, and the home forgets the job itself.
 
-use crate::{Work, is_keyed_nonce, state::Summary, state::Timer, step::StepContext};
+use crate::{Progress, Work, is_keyed_nonce, state::Summary, state::Timer, step::StepContext};
 use objects::Cid;
 use protocol::{JobEvent, JobId};
 
@@ -29,8 +29,9 @@ impl Work {
             self.additions.remove(&added.id);
         }
         self.drop_rosters();
-        let (succeeded, cancelled) = (record.succeeded(), record.tasks.has_cancelled());
-        let (settled, unsettled) = (record.progress.settled, record.progress.unsettled);
+        let succeeded = record.succeeded();
+        let cancelled = record.tasks.has_cancelled() || record.has_cancelled_segments();
+        let Progress { settled, unsettled, .. } = record.task_progress();
         let of_flow = record.is_of_flow();
         step.event(job, JobEvent::Finished { settled, unsettled, receipt });
         self.finished.push_back(Summary {
@@ -48,6 +49,7 @@ impl Work {
             left: record.unfinished,
             receipt,
             of_flow,
+            has_states: record.order.payload.has_checkpoints(),
             private: record.order.payload.kind.is_private().then(|| Box::new(record.order)),
         });
         if of_flow {
@@ -58,7 +60,10 @@ impl Work {
             }
         }
         while self.finished.len() > self.config.finished_jobs {
-            self.finished.pop_front();
+            // States stay until their job is removed, unless such jobs fill half of the list.
+            let mut older = self.finished.iter().take(self.config.finished_jobs / 2 + 1);
+            let oldest = older.position(|job| !job.has_states).unwrap_or(0);
+            self.finished.remove(oldest);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Jobs are drawn again, because temporary nodes have joined to run them.
+//! Jobs are drawn again, because nodes have joined: temporary ones, or any for a job in segments.
 //!
 //! A running task keeps its draw until it lacks nodes or waits for a temporary one.
 
@@ -22,8 +22,13 @@ impl Work {
                         .node(node)
                         .is_some_and(|it| record.is_for_temporary_nodes_of(&it.owner))
             };
+            // A job of weeks can outlast the machines with which it began.
+            let has_newcomers = record.order.payload.has_checkpoints()
+                && roster.nodes().any(|(node, _)| {
+                    record.candidate(node).is_none() && !roster.is_temporary(node)
+                });
             record.progress.waiting + record.progress.running > 0
-                && nodes.iter().any(is_missing)
+                && (has_newcomers || nodes.iter().any(is_missing))
                 && record.can_be_redrawn(roster)
         };
         self.jobs.values().filter(is_wanted).map(|record| record.id).collect()

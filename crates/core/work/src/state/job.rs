@@ -13,6 +13,7 @@ use super::{
     BatchStore, CandidateIndex, Draw, JobTimes, Jump, PendingTx, PendingTxState, RecoveredTx,
     Resources, Ruling, Settlement, TaskTimes, Tasks, UnfinishedTask,
 };
+use crate::segments::SegmentState;
 use identity::{Digest, PublicKey, Signed};
 use protocol::{CommitBatch, Contradiction, Job, JobId, RevealBatch, TaskIndex, Time, pairs};
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,8 @@ pub struct JobRecord {
     /// The tables that were added to a standing order, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) additions: Vec<AddedTasks>,
+    #[serde(default, skip_serializing_if = "SegmentState::is_unused")]
+    pub(crate) segments: SegmentState,
     /// Whether tasks can be added.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) open: bool,
@@ -161,6 +164,7 @@ impl JobRecord {
             order_retry_at: None,
             tasks: Tasks::new(count),
             additions: Vec::new(),
+            segments: SegmentState::default(),
             open,
             next: 0,
             earmarked: BTreeMap::new(),
@@ -273,6 +277,7 @@ impl JobRecord {
         self.progress.settled + self.progress.unsettled + self.covered_count() == self.task_count()
             && self.in_flight == 0
             && !self.open
+            && self.segments.waiting.is_empty()
     }
 
     /// Whether the job only waits for its draw.

@@ -41,6 +41,9 @@ pub struct Summary {
     /// Whether its tasks were steps of a flow, which decides how long their files stay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub of_flow: bool,
+    /// Whether its tasks ran in segments.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_states: bool,
     /// The order of a private job, which says who may get its content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<Box<Signed<Job>>>,

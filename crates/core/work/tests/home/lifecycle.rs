@@ -55,6 +55,7 @@ fn events_of_a_job_come_in_order() {
             JobEvent::Resumed => "resumed",
             JobEvent::Final { .. } => "final",
             JobEvent::Finished { .. } => "finished",
+            JobEvent::Checkpoint { .. } => "checkpoint",
         })
         .collect();
     let story = ["admitted", "started", "started", "outcome", "agreed", "final", "finished"];

@@ -84,7 +84,7 @@ impl Worker {
             ToWorker::Assign { order, replicas, addition, .. } => {
                 Job::check(order, self.network).expect("the order has the submitter's signature");
                 let job = order.payload.id();
-                assert_eq!(addition.is_some(), order.payload.kind.accepts_tasks());
+                assert_eq!(addition.is_some(), order.payload.is_added(replicas[0].0));
                 let job = addition.map_or(job, |addition| addition.id(&job));
                 self.verification.insert(job, order.payload.verification.k);
                 self.run(job, replicas)

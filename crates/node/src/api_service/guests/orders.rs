@@ -67,6 +67,11 @@ impl GuestView {
 
     async fn check_order(&self, job: &Job, after: &[JobId]) -> Result<(), ApiError> {
         check_kind(job.kind)?;
+        if job.has_checkpoints() {
+            return Err(
+                refused("a guest's job cannot run in segments").next("leave out --segments")
+            );
+        }
         if job.terms.priority < Priority::Normal || job.terms.deadline.is_some() {
             return Err(refused("a guest's job cannot go ahead of others")
                 .next("leave out --priority and --deadline"));

@@ -55,7 +55,9 @@ pub(crate) fn detail(
 ) -> JobDetail {
     let view = FinishedJobView::new(ledger, kept, receipt, report);
     let order = receipt.body.order.clone();
-    let tasks = listed_tasks(from, view.tables.len()).filter_map(|task| view.task(task)).collect();
+    let tasks = listed_tasks(from, report.task_count(&receipt.body))
+        .filter_map(|task| view.task(task))
+        .collect();
     let mut summary = summary(kept);
     summary.issued = order.payload.issued;
     JobDetail {
@@ -87,11 +89,13 @@ pub(crate) fn failed_tasks(
     from: TaskIndex,
 ) -> Vec<TaskDetail> {
     let view = FinishedJobView::new(ledger, kept, receipt, report);
-    let has_failed = |task: &TaskIndex| match view.outcomes.get(task) {
+    let has_failed = |task: &TaskIndex| match view.outcomes.get(&report.segments.last(*task)) {
         Some(outcome) => !outcome.end.is_success(),
-        None => report.unsettled.get(task).is_some_and(|why| *why != NotAgreed::Cancelled),
+        None => report
+            .why_no_result(&receipt.body, *task)
+            .is_some_and(|why| *why != NotAgreed::Cancelled),
     };
-    let failed = (from.0..view.tables.len()).map(TaskIndex).filter(has_failed);
+    let failed = (from.0..report.task_count(&receipt.body)).map(TaskIndex).filter(has_failed);
     failed.take(path::TASKS).filter_map(|task| view.task(task)).collect()
 }
 
@@ -128,10 +132,15 @@ impl<'a> FinishedJobView<'a> {
         }
     }
 
-    fn task(&self, task: TaskIndex) -> Option<TaskDetail> {
+    fn task(&self, whole: TaskIndex) -> Option<TaskDetail> {
+        let body = &self.receipt.body;
+        let task = self.report.segments.last(whole);
         let (report, left) = (self.report, self.left.get(&task));
         let outcome = self.outcomes.get(&task);
         let state = match (report.settled.get(&task), outcome) {
+            (_, Some(outcome)) if body.is_checkpoint(outcome) => {
+                TaskState::Unsettled { why: NotAgreed::Unfinished }
+            }
             (Some(settled), Some(outcome)) => {
                 let (end, height) = (outcome.end, settled.height);
                 TaskState::Final { end, height, decided: settled.decided }
@@ -146,7 +155,8 @@ impl<'a> FinishedJobView<'a> {
         let skipped = left.map(|left| left.skipped.as_slice());
         let skipped = self.skipped.get(&task).copied().or(skipped).unwrap_or_default();
         Some(TaskDetail {
-            task,
+            task: whole,
+            segment: body.order.payload.has_checkpoints().then(|| report.segments.number(task)),
             name: task_name(&self.tables, task),
             state,
             replicas,

@@ -12,14 +12,14 @@ use std::collections::BTreeSet;
 use work::{JobRecord, TaskStatus, TaskView, UnfinishedTask, Work};
 
 pub(crate) fn summary(job: JobId, record: &JobRecord) -> JobSummary {
-    let progress = record.progress();
+    let progress = record.task_progress();
     let terms = &record.order().payload.terms;
     JobSummary {
         job,
         submitter: record.submitter(),
         issued: record.order().payload.issued,
         state: JobState::Running,
-        tasks: record.task_count(),
+        tasks: record.whole_tasks(),
         agreed: progress.agreed + progress.settled,
         settled: progress.settled,
         unsettled: progress.unsettled,
@@ -47,8 +47,9 @@ pub(crate) fn detail(
     let record = work.job(&job)?;
     let disputed: BTreeSet<_> = record.disputed().into_iter().collect();
     let view = LiveJobView { work, job, ledger, record, disputed };
-    let tasks = listed_tasks(from, record.task_count());
-    let placing = placement::placing_of(work, &job, tasks.clone());
+    let tasks = listed_tasks(from, record.whole_tasks());
+    let placing =
+        placement::placing_of(work, &job, tasks.clone().map(|task| record.segments().last(task)));
     Some(JobDetail {
         summary: summary(job, record),
         order: record.order().clone(),
@@ -75,14 +76,14 @@ pub(crate) fn failed_tasks(
     let record = work.job(&job)?;
     let disputed = record.disputed().into_iter().collect();
     let view = LiveJobView { work, job, ledger, record, disputed };
-    let has_failed = |task: &TaskIndex| match record.status(*task) {
+    let has_failed = |task: &TaskIndex| match record.task_status(*task) {
         Some(TaskStatus::Agreed(outcome) | TaskStatus::Final(outcome, _)) => {
             !outcome.end.is_success()
         }
         Some(TaskStatus::Unsettled(why)) => *why != NotAgreed::Cancelled,
         _ => false,
     };
-    let failed = (from.0..record.task_count()).map(TaskIndex).filter(has_failed);
+    let failed = (from.0..record.whole_tasks()).map(TaskIndex).filter(has_failed);
     Some(failed.take(path::TASKS).filter_map(|task| view.task(task)).collect())
 }
 
@@ -96,11 +97,15 @@ struct LiveJobView<'a> {
 }
 
 impl LiveJobView<'_> {
-    fn task(&self, task: TaskIndex) -> Option<TaskDetail> {
+    fn task(&self, whole: TaskIndex) -> Option<TaskDetail> {
         let record = self.record;
+        let task = record.segments().last(whole);
         let disputed = self.disputed.contains(&task) || record.has_contest(task);
         let mut fuel = None;
-        let state = match record.status(task)? {
+        let state = match record.task_status(whole)? {
+            TaskStatus::Waiting if record.checkpoint(task).is_some() => TaskState::Waiting {
+                why: "its checkpoint is on its way to the ledger and to your node".into(),
+            },
             TaskStatus::Running { .. } if disputed => TaskState::Disputed,
             TaskStatus::Waiting => TaskState::Waiting { why: why_waiting(record) },
             TaskStatus::Running { short: true, .. } => TaskState::Waiting {
@@ -132,7 +137,12 @@ impl LiveJobView<'_> {
         }
         let times = record.times_of(task);
         Some(TaskDetail {
-            task,
+            task: whole,
+            segment: record
+                .order()
+                .payload
+                .has_checkpoints()
+                .then(|| record.segments().number(task)),
             name: String::new(),
             state,
             replicas,

@@ -16,7 +16,7 @@ use node_core::{
     home::table_block,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Job, JobId, Scheduling, TaskIndex, TaskTable, port::Blobs};
+use protocol::{Checkpoints, Job, JobId, Scheduling, TaskIndex, TaskTable, port::Blobs};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
@@ -61,7 +61,13 @@ impl ApiService {
                 (order.table(|cid| sizes[cid])?, self.context.engine_need(program).await?)
             }
         };
-        let table = self.without_unusable_places(table, engine);
+        let (table, engine) = match order.segments {
+            Some(_) => (
+                table.with_checkpoints(),
+                EngineNeed::AsBefore(self.home().script_engine().fingerprint),
+            ),
+            None => (self.without_unusable_places(table, engine), engine),
+        };
         let table_block = table_block(&table)?;
         self.context.survey_for(order.verify).await;
         let (job, verify_reason) =
@@ -202,8 +208,12 @@ impl ApiService {
                         .next("see which nodes are connected with: polity node list")
                 })?
         };
-        let longest_ms = status.job_lifetime_ms;
-        let lifetime_ms = defaults::lifetime_ms(order.timeout_ms, longest_ms).ok_or_else(|| {
+        let checkpoints =
+            order.segments.map(|count| Checkpoints::new(count, order.state_limit_bytes));
+        let terms = Scheduling { checkpoints, ..Scheduling::default() };
+        let longest_ms = terms.longest_ms(status.job_lifetime_ms);
+        let timeout_ms = order.timeout_ms.or(checkpoints.map(|_| longest_ms));
+        let lifetime_ms = defaults::lifetime_ms(timeout_ms, longest_ms).ok_or_else(|| {
             let message = format!("this network keeps jobs for {longest_ms} ms at most");
             ApiError::new(Code::Refused, message).next("give a shorter timeout_ms")
         })?;
@@ -229,6 +239,7 @@ impl ApiService {
                 needs,
                 price: order.price,
                 budget: order.budget,
+                checkpoints,
             },
             kind: order.kind,
             owner: None,

@@ -267,6 +267,11 @@ impl ApiService {
             let tasks = part.agreements.tasks.iter().map(|agreed| agreed.task).collect();
             events.push(JobEvent::Final { tasks, height: part.header.height });
         }
+        if order.has_checkpoints() {
+            let outcome_of = |segment| receipt.body.outcome_of(segment);
+            let of_tasks = |event| report.segments.task_events(event, outcome_of, |_| false);
+            events = events.into_iter().flat_map(of_tasks).collect();
+        }
         let Summary { settled, unsettled, receipt, .. } = *summary;
         events.push(JobEvent::Finished { settled, unsettled, receipt });
         Ok(Some(events))

@@ -30,13 +30,15 @@ impl ApiService {
     async fn list_results(&self, job: JobId, from: TaskIndex) -> Result<Vec<TaskResult>, ApiError> {
         let agreed = move |work: &Work| {
             let record = work.job(&job)?;
-            let outcome = |task: TaskIndex| match record.status(task)? {
-                TaskStatus::Agreed(outcome) => Some((outcome.clone(), None)),
-                TaskStatus::Final(outcome, height) => Some((outcome.clone(), Some(height))),
+            let outcome = |task: TaskIndex| match record.task_status(task)? {
+                TaskStatus::Agreed(outcome) => Some((Outcome { task, ..outcome.clone() }, None)),
+                TaskStatus::Final(outcome, height) => {
+                    Some((Outcome { task, ..outcome.clone() }, Some(height)))
+                }
                 _ => None,
             };
             let outcomes: Vec<_> =
-                listed_tasks(from, record.task_count()).filter_map(outcome).collect();
+                listed_tasks(from, record.whole_tasks()).filter_map(outcome).collect();
             let places = places_of(record, outcomes.iter().map(|(outcome, _)| outcome.task));
             Some((places, outcomes))
         };
@@ -64,10 +66,14 @@ impl ApiService {
         let report = receipt.verify(None).map_err(internal)?;
         let tables = receipt.body.tables();
         let listed = from.0..from.0.saturating_add(path::TASKS as u32);
-        let is_listed = |outcome: &&Outcome| listed.contains(&outcome.task.0);
+        let is_listed = |outcome: &&Outcome| {
+            listed.contains(&report.segments.task_of(outcome.task).0)
+                && !receipt.body.is_checkpoint(outcome)
+        };
         let result = |outcome: &Outcome| {
             let height = report.settled.get(&outcome.task).map(|settled| settled.height);
-            TaskResult::of(task_name(&tables, outcome.task), outcome, height)
+            let task = report.segments.task_of(outcome.task);
+            TaskResult { task, ..TaskResult::of(task_name(&tables, task), outcome, height) }
         };
         let mut results: Vec<_> =
             receipt.body.all_outcomes().filter(is_listed).map(result).collect();

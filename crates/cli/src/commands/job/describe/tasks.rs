@@ -163,6 +163,7 @@ fn state_text(state: &TaskState) -> &'static str {
         TaskState::Agreed { .. } => "agreed",
         TaskState::Final { .. } => "final",
         TaskState::Unsettled { why: NotAgreed::OverBudget } => "stopped",
+        TaskState::Unsettled { why: NotAgreed::Unfinished } => "unfinished",
         TaskState::Unsettled { .. } => "not agreed",
     }
 }
@@ -190,6 +191,7 @@ mod tests {
             state,
             replicas: Vec::new(),
             skipped: Vec::new(),
+            segment: None,
             awaited: Vec::new(),
             retry: None,
             began: Some(Time(1_000)),

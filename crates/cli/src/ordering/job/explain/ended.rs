@@ -106,6 +106,8 @@ impl JobFacts<'_> {
                 explanation.or_next("submit it again with more time: polity run … --timeout 1d")
             }
             NotAgreed::Cancelled => explanation,
+            NotAgreed::Unfinished => explanation
+                .or_next(format!("to go on from there, run: polity rerun {} --resume", self.id())),
             // Only the grant of a guest stops a job that has no budget of its own.
             NotAgreed::OverBudget if self.detail.order.payload.terms.budget.is_none() => {
                 explanation.or_next(format!(

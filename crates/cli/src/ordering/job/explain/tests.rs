@@ -78,6 +78,7 @@ fn detail(state: TaskState, dispute: Option<DisputeState>) -> JobDetail {
         state,
         replicas: Vec::new(),
         skipped: Vec::new(),
+        segment: None,
         awaited: Vec::new(),
         retry: None,
         began: Some(Time(NOW - 5_000)),

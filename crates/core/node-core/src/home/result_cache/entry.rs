@@ -49,6 +49,9 @@ pub(super) struct Row {
     executors: Vec<u32>,
     /// The roots of the files that the task wrote.
     pub(super) files: Vec<Cid>,
+    /// Its later segments, each with the id in its statements and its executors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    segments: Vec<(JobId, TaskIndex, Vec<u32>)>,
 }
 
 impl CacheEntry {
@@ -77,8 +80,20 @@ impl CacheEntry {
         row.executors.iter().filter_map(|index| self.nodes.get(*index as usize).copied())
     }
 
+    /// The statement id, the index and the executors of each segment of a task.
+    pub(super) fn segments<'a>(
+        &'a self,
+        row: &'a Row,
+    ) -> impl Iterator<Item = (JobId, TaskIndex, Vec<PublicKey>)> + 'a {
+        let later = row.segments.iter().map(|(id, segment, executors)| {
+            let nodes = executors.iter().filter_map(|index| self.nodes.get(*index as usize));
+            (*id, *segment, nodes.copied().collect())
+        });
+        std::iter::once((self.job, row.task, self.executors(row).collect::<Vec<_>>())).chain(later)
+    }
+
     fn is_full(&self, more: usize) -> bool {
-        let files: usize = self.rows.iter().map(|row| row.files.len()).sum();
+        let files: usize = self.rows.iter().map(|row| row.files.len() + row.segments.len()).sum();
         self.rows.len() >= MAX_ROWS || files + more > MAX_FILES && !self.rows.is_empty()
     }
 }
@@ -92,7 +107,7 @@ impl Row {
         executors: Vec<u32>,
         files: Vec<Cid>,
     ) -> Self {
-        Self { key, task, block, executors, files }
+        Self { key, task, block, executors, files, segments: Vec::new() }
     }
 }
 
@@ -118,18 +133,24 @@ pub(crate) fn entries_of(receipt: &Receipt, report: &Report, file: Cid) -> Vec<C
     let mut entries: Vec<CacheEntry> = Vec::new();
     let mut current = new_entry();
     for outcome in body.outcomes.iter().filter(|outcome| outcome.end.is_success()) {
-        let task = outcome.task;
-        let Some(settled) = report.settled.get(&task) else { continue };
+        let task = report.segments.task_of(outcome.task);
+        let Some(settled) = report.settled.get(&outcome.task) else { continue };
         let Some(time) = times.get(&settled.height) else { continue };
         let Some(key) = tables.key_of(job, task) else { continue };
         let files: Vec<Cid> = outcome.objects().collect();
-        if current.is_full(files.len()) {
+        let later = report.segments.of(task).skip(1).filter_map(|at| body.outcome_of(at));
+        let segments: Vec<_> = later.map(|segment| (segment.job, segment.task)).collect();
+        if current.is_full(files.len() + segments.len()) {
             entries.push(std::mem::replace(&mut current, new_entry()));
         }
         let block = index_of(&mut current.blocks, (settled.height, *time));
-        let executors =
-            settled.executors.iter().map(|(node, _)| index_of(&mut current.nodes, *node)).collect();
-        current.rows.push(Row { key, task, block, executors, files });
+        let mut executors_of = |segment: TaskIndex| -> Vec<u32> {
+            let nodes = report.settled.get(&segment).into_iter().flat_map(|task| &task.executors);
+            nodes.map(|(node, _)| index_of(&mut current.nodes, *node)).collect()
+        };
+        let executors = executors_of(task);
+        let segments = segments.into_iter().map(|(id, at)| (id, at, executors_of(at))).collect();
+        current.rows.push(Row { key, task, block, executors, files, segments });
     }
     if !current.rows.is_empty() {
         entries.push(current);

@@ -57,16 +57,15 @@ impl Home {
             self.cluster.read_local(|work| work.judgements().cloned()).0.unwrap_or_default();
         let is_excluded =
             |node| judgements.get(&node).is_some_and(|judgement| judgement.level.is_excluded());
-        let is_valid = |entry: &CacheEntry, row: &Row| {
-            let job = entry.job;
-            let task = row.task;
+        let stands = |(job, task, executors): (JobId, TaskIndex, Vec<PublicKey>)| {
             let disputed = ledger.dispute(&job, task).is_some_and(|dispute| dispute.is_open());
             // All executors of a task claimed the outcome in the receipt. If one was refuted, so is
             // that outcome.
-            let is_refuted = entry.executors(row).any(|node| refuted.contains(&(job, task, node)));
+            let is_refuted = executors.iter().any(|node| refuted.contains(&(job, task, *node)));
             let is_settled = !live.contains(&job) && !disputed;
-            is_settled && !is_refuted && !entry.executors(row).all(is_excluded)
+            is_settled && !is_refuted && !executors.into_iter().all(is_excluded)
         };
+        let is_valid = |entry: &CacheEntry, row: &Row| entry.segments(row).all(stands);
         self.known.find(keys, &self.store, is_valid).await.map_err(|failed| match failed {
             LookupError::Log(error) => {
                 let message = format!("the result cache cannot be read: {error}");
