@@ -23,7 +23,7 @@ use client::{
 };
 use objects::{FileWalker, LinkCid, Node, Resolved};
 use serde::Serialize;
-use std::{path::PathBuf, sync::Arc};
+use std::{fs, path::PathBuf, sync::Arc};
 
 const AFTER: &str = "\
 The command checks all content against its CID. It skips files that you already
@@ -99,6 +99,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Some(path) => (path.clone(), path),
         None => (PathBuf::from(&name), PathBuf::from(&name)),
     };
+    if let Some(parent) = path.parent() {
+        fs::create_dir_all(parent).map_err(|error| Failure::file(parent, &error))?;
+    }
     let bar = Bar::new(context.out, found.node.as_ref().and_then(content_bytes));
     let restore = Restore::new(&mut prefetcher, &bar, &target, args.force);
     let written = restore.run(found.cid, found.bytes).await?;
