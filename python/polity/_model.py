@@ -57,13 +57,40 @@ class Model:
     witness: bool = False
 
     @overload
-    def embed(self, texts: str, *, output: _Path | None = None) -> list[float]: ...  # type: ignore[overload-overlap]
+    def embed(  # type: ignore[overload-overlap]
+        self,
+        texts: str,
+        *,
+        prefix: str | None = None,
+        verbatim: bool = False,
+        output: _Path | None = None,
+    ) -> list[float]: ...
     @overload
-    def embed(self, texts: Iterable[str], *, output: _Path | None = None) -> list[list[float]]: ...
-    def embed(self, texts: Iterable[str], *, output: _Path | None = None) -> Any:
-        """The embedding of each text."""
+    def embed(
+        self,
+        texts: Iterable[str],
+        *,
+        prefix: str | None = None,
+        verbatim: bool = False,
+        output: _Path | None = None,
+    ) -> list[list[float]]: ...
+    def embed(
+        self,
+        texts: Iterable[str],
+        *,
+        prefix: str | None = None,
+        verbatim: bool = False,
+        output: _Path | None = None,
+    ) -> Any:
+        """The embedding of each text, after `prefix` or else the model's own prefix.
+
+        With `verbatim`, texts keep their outer spaces and CRLF, and may be blank.
+        """
         self._require("text-embedding")
-        return self._run(texts, "embedding", output)
+        options = [] if prefix is None else [f"--prefix={prefix}"]
+        if verbatim:
+            options.append("--verbatim")
+        return self._run(texts, "embedding", output, options)
 
     def classify(self, inputs: _Path | Iterable[_Path], *, output: _Path | None = None) -> Any:
         """For each text, or path of an image, a list of `{"label", "score"}`, best first."""
@@ -75,18 +102,32 @@ class Model:
         prompts: Iterable[str],
         *,
         system: str | None = None,
-        max_tokens: int = 256,
+        think: bool = False,
+        max_tokens: int | None = None,
         temperature: float = 0,
         top_p: float = 1,
+        top_k: int = 0,
         stop: Iterable[str] = (),
         seed: str | int = "",
         output: _Path | None = None,
     ) -> Any:
-        """The text that answers each prompt. Equal prompts, options and seeds give equal texts."""
+        """The text that answers each prompt. Equal prompts, options and seeds give equal texts.
+
+        `think` lets a reasoning model think first; the files in `output` have its reasoning.
+        `max_tokens` defaults to 256, or to 2048 with `think`.
+        """
         self._require("text-generation")
-        options = [f"--max-tokens={max_tokens}", f"--temperature={temperature}"]
-        options += [f"--top-p={top_p}", f"--seed={seed}"]
+        options = [
+            f"--temperature={temperature}",
+            f"--top-k={top_k}",
+            f"--top-p={top_p}",
+            f"--seed={seed}",
+        ]
         options += [f"--stop={text}" for text in ([stop] if isinstance(stop, str) else stop)]
+        if max_tokens is not None:
+            options.append(f"--max-tokens={max_tokens}")
+        if think:
+            options.append("--think")
         return self._run(prompts, "text", output, options, system)
 
     def _require(self, *purposes: str) -> None:

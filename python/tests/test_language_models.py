@@ -99,27 +99,43 @@ def greedy(prompt: str, tokens: int) -> str:
     return prompt[-tokens:]
 
 
-@pytest.fixture(scope="module", autouse=True)
-def tiny(node: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
-    folder, entries, data = tmp_path_factory.mktemp("tiny"), {}, b""
+def add(model_name: str, folder: Path, template: str, tags: dict[str, str]) -> None:
+    """`tags` gives the letters whose tokens become special ones."""
+    entries, data = {}, b""
     for name, array in WEIGHTS.items():
         offsets = [len(data), len(data) + array.nbytes]
         entries[name] = {"dtype": "F16", "shape": array.shape, "data_offsets": offsets}
         data += array.tobytes()
     header = json.dumps(entries).encode()
     (folder / "model.safetensors").write_bytes(len(header).to_bytes(8, "little") + header + data)
-    model = {"vocab": {letter: index for index, letter in enumerate(LETTERS)}, "merges": []}
-    tokenizer = {"model": model | {"unk_token": "a"}, "decoder": {"type": "Fuse"}}
+    vocab = {tags.get(letter, letter): index for index, letter in enumerate(LETTERS)}
+    flags = dict.fromkeys(["single_word", "lstrip", "rstrip", "normalized"], False)
+    tokenizer = {
+        "model": {"vocab": vocab, "merges": [], "unk_token": "a"},
+        "added_tokens": [
+            flags | {"id": vocab[tag], "content": tag, "special": True} for tag in tags.values()
+        ],
+        "decoder": {"type": "Fuse"},
+    }
     (folder / "tokenizer.json").write_text(json.dumps(tokenizer))
     (folder / "config.json").write_text(json.dumps(CONFIG))
-    (folder / "chat_template.jinja").write_text(TEMPLATE)
-    subprocess.run([os.environ["POLITY"], "model", "add", "tiny@1.0.0", folder], check=True)
+    (folder / "chat_template.jinja").write_text(template)
+    subprocess.run(
+        [os.environ["POLITY"], "model", "add", f"{model_name}@1.0.0", folder], check=True
+    )
 
 
-def answers(directory: Path, texts: list[str], *options: str) -> list[dict[str, Any]]:
+@pytest.fixture(scope="module", autouse=True)
+def tiny(node: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
+    add("tiny", tmp_path_factory.mktemp("tiny"), TEMPLATE, {})
+
+
+def answers(
+    directory: Path, texts: list[str], *options: str, model: str = "tiny"
+) -> list[dict[str, Any]]:
     for index, text in enumerate(texts):
         (directory / f"{index:03}.txt").write_text(text)
-    command = [os.environ["POLITY"], "model", "run", "tiny", "--each=*.txt", "--json", *options]
+    command = [os.environ["POLITY"], "model", "run", model, "--each=*.txt", "--json", *options]
     done = subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, check=False)
     rows = json.loads(done.stdout)["answers"]
     assert done.returncode == any("error" in row for row in rows)
@@ -162,3 +178,32 @@ def test_samples_follow_the_probabilities_within_top_p(tmp_path: Path) -> None:
     }
     expected = {letter: 200 * share / sum(kept.values()) for letter, share in kept.items()}
     assert Counter(row["text"] for row in rows) == pytest.approx(expected, abs=20)
+
+
+@pytest.mark.parametrize(("top_p", "count"), [(1, 3), (0.33, 1)])
+def test_top_k_applies_before_top_p(tmp_path: Path, top_p: float, count: int) -> None:
+    prompts = [chr(0x4E00 + index) for index in range(60)]
+    options = ["--raw", "--max-tokens=1", "--temperature=2", "--top-k=3", f"--top-p={top_p}"]
+    best = {LETTERS[index] for index in logits("a")[0].argsort()[-count:]}
+    assert {row["text"] for row in answers(tmp_path, prompts, *options)} == best
+
+
+def test_a_last_assistant_message_is_continued(tmp_path: Path) -> None:
+    chat = [{"role": "user", "content": "hi"}, {"role": "assistant", "content": "Well"}]
+    [answer] = answers(tmp_path, [json.dumps(chat)], "--messages", "--max-tokens=8")
+    assert answer["text"] == greedy("USERhiJulWell", 8)
+
+
+def test_a_reasoning_model_answers_even_if_it_never_ends_its_reasoning(tmp_path: Path) -> None:
+    template = "{{ messages[0].content }}{{ 'on' if enable_thinking else 'off' }}<think>"
+    add("thinker", tmp_path, template, {"X": "<think>", "Y": "</think>"})
+    end = "aYaa"  # The line feeds around the tag are unknown characters.
+    [direct] = answers(tmp_path, ["hi"], "--max-tokens=4", model="thinker")
+    assert direct["text"] == greedy("hioffX" + end, 4)
+    assert "reasoning" not in direct
+
+    reasoning = greedy("hionX", 24)
+    options = ["--think", "--max-tokens=32", f"--stop={reasoning[:8]}"]
+    [late] = answers(tmp_path, ["hi"], *options, model="thinker")
+    assert (late["reasoning"], late["reasoning_truncated"]) == (reasoning + "a", True)
+    assert late["text"] == "aa" + greedy("hionX" + reasoning + end, 4)

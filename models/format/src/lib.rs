@@ -11,9 +11,9 @@ mod onnx;
 mod task;
 
 pub use llama::*;
-pub use manifest::{Architecture, FORMAT, Manifest, ModelFile, Precision, Purpose};
+pub use manifest::{Architecture, FORMAT, Manifest, ModelFile, PREFIX_FORMAT, Precision, Purpose};
 pub use onnx::*;
-pub use task::{Answer, Finish, Label, Message, Options, PromptForm};
+pub use task::{Answer, Delta, Finish, Label, Message, Options, PromptForm};
 
 /// Paths below `/in`.
 pub const MODEL_DIR: &str = "model";
@@ -28,3 +28,8 @@ pub const TOKENIZER_FILE: &str = "tokenizer.json";
 pub const MAX_MODEL_BYTES: u64 = 6 << 30;
 /// The maximum size of one file, which is that of any input of a task.
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
+
+/// Optional fields are left out, so that files without them keep their CIDs.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

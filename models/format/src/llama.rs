@@ -112,6 +112,11 @@ impl Llama {
         Ok(())
     }
 
+    /// Whether the model may write its reasoning between `<think>` tags before it answers.
+    pub fn can_reason(&self) -> bool {
+        self.chat_template.as_ref().is_some_and(|template| template.contains("think>"))
+    }
+
     /// The part of the context whose cache fits into memory.
     pub fn usable_context_tokens(&self) -> u32 {
         self.context_tokens

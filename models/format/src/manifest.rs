@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the manifest and of the files that it names.
 pub const FORMAT: u32 = 1;
+/// The version for a model with a prefix, which a reader of [`FORMAT`] would silently leave out.
+pub const PREFIX_FORMAT: u32 = 2;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {

@@ -1,5 +1,6 @@
 //! What the ONNX program must know of a model.
 
+use crate::is_default;
 use serde::{Deserialize, Serialize};
 
 /// The graph, whose large tensors are external data in the shards.
@@ -66,6 +67,9 @@ pub struct TextInput {
     pub lowercase: bool,
     /// The token that fills an input of fixed length.
     pub padding_id: u32,
+    /// Goes before every text, unless the task's options have another prefix.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub prefix: String,
 }
 
 /// How the vectors of all tokens become one.

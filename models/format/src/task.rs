@@ -1,8 +1,9 @@
 //! What a task is asked, and what it answers for each item.
 
+use crate::is_default;
 use serde::{Deserialize, Serialize};
 
-/// Settings for all items of a task. Only language models have any.
+/// Settings for all items of a task. All but the last two are for language models.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -17,6 +18,21 @@ pub struct Options {
     pub stop: Vec<String>,
     /// The job's seed. Sampling depends on it and on the item's bytes.
     pub seed: String,
+    /// Samples only from this many of the most likely tokens; 0 takes all.
+    #[serde(skip_serializing_if = "is_default")]
+    pub top_k: u32,
+    /// Lets a reasoning model use up to three quarters of `max_tokens` before it answers.
+    #[serde(skip_serializing_if = "is_default")]
+    pub think: bool,
+    /// Writes each [`Delta`] to stdout as a line of JSON.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stream: bool,
+    /// Replaces the prefix of an ONNX model for texts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub prefix: Option<String>,
+    /// Takes each item as exact UTF-8: it may be blank, and keeps its spaces and line ends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub verbatim: bool,
 }
 
 impl Default for Options {
@@ -29,6 +45,11 @@ impl Default for Options {
             top_p: 1.0,
             stop: Vec::new(),
             seed: String::new(),
+            top_k: 0,
+            think: false,
+            stream: false,
+            prefix: None,
+            verbatim: false,
         }
     }
 }
@@ -39,7 +60,7 @@ impl Default for Options {
 pub enum PromptForm {
     /// A user's message for the chat template. Without a template, the model continues it.
     User,
-    /// A JSON list of [`Message`]s.
+    /// A JSON list of [`Message`]s. If the last one is the assistant's, the model continues it.
     Messages,
     /// A text to continue.
     Raw,
@@ -59,6 +80,10 @@ pub struct Message {
 pub enum Answer {
     Text {
         text: String,
+        #[serde(default, skip_serializing_if = "is_default")]
+        reasoning: String,
+        #[serde(default, skip_serializing_if = "is_default")]
+        reasoning_truncated: bool,
         finish: Finish,
         prompt_tokens: u32,
         tokens: u32,
@@ -84,6 +109,14 @@ pub enum Answer {
     Failed {
         error: String,
     },
+}
+
+/// The next part of an [`Answer::Text`]. The parts of each kind add up to the field of that name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Delta {
+    Text(String),
+    Reasoning(String),
 }
 
 /// Why a text ended.

@@ -6,6 +6,7 @@ use std::{cmp::Reverse, io};
 pub(crate) struct Sampler {
     temperature: f32,
     top_p: f32,
+    top_k: usize,
     /// Of the generator SplitMix64.
     state: u64,
 }
@@ -19,7 +20,8 @@ pub(crate) fn check(options: &Options) -> Result<(), String> {
 
 impl Sampler {
     pub(crate) fn new(options: &Options, prompt: &str) -> Self {
-        let mut sampler = Self { temperature: options.temperature, top_p: options.top_p, state: 0 };
+        let Options { temperature, top_p, top_k, .. } = *options;
+        let mut sampler = Self { temperature, top_p, top_k: top_k as usize, state: 0 };
         // No text holds the byte 0xff.
         for byte in options.seed.bytes().chain([0xff]).chain(prompt.bytes()) {
             sampler.state = sampler.random() ^ u64::from(byte);
@@ -36,17 +38,24 @@ impl Sampler {
         logits.iter_mut().for_each(|logit| *logit = (*logit - max) / self.temperature);
         model_host::softmax(logits, logits.len())?;
         // All tokens below this probability together stay outside `top_p`.
-        let floor = (1.0 - self.top_p) / logits.len() as f32;
+        let floor = if self.top_k == 0 { (1.0 - self.top_p) / logits.len() as f32 } else { 0.0 };
         let tokens = logits.iter().copied().zip(0..);
         let mut tokens: Vec<(f32, u32)> = tokens.filter(|(share, _)| *share > floor).collect();
+        let mut bound = f64::from(self.top_p);
+        if (1..tokens.len()).contains(&self.top_k) {
+            tokens.select_nth_unstable_by_key(self.top_k, |(share, id)| {
+                (Reverse(share.to_bits()), *id)
+            });
+            tokens.truncate(self.top_k);
+            bound *= total(&tokens);
+        }
         if self.top_p < 1.0 {
             tokens.sort_by_key(|(share, _)| Reverse(share.to_bits()));
-            let last = passing(&tokens, self.top_p.into());
+            let last = passing(&tokens, bound);
             tokens.truncate(last.map_or(tokens.len(), |last| last + 1));
         }
-        let total: f64 = tokens.iter().map(|(share, _)| f64::from(*share)).sum();
         let draw = (self.random() >> 11) as f64 / (1u64 << 53) as f64;
-        Ok(passing(&tokens, draw * total).map_or(best as u32, |index| tokens[index].1))
+        Ok(passing(&tokens, draw * total(&tokens)).map_or(best as u32, |index| tokens[index].1))
     }
 
     fn random(&mut self) -> u64 {
@@ -55,6 +64,10 @@ impl Sampler {
         let bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
         bits ^ bits >> 31
     }
+}
+
+fn total(tokens: &[(f32, u32)]) -> f64 {
+    tokens.iter().map(|(share, _)| f64::from(*share)).sum()
 }
 
 /// The index at which the sum of the probabilities reaches `bound`.

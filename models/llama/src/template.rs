@@ -11,6 +11,7 @@ pub(crate) fn render(
     template: &str,
     special_tokens: &BTreeMap<String, String>,
     messages: &[Message],
+    think: bool,
 ) -> Result<String, String> {
     let failed = |error: Error| {
         format!("the model's chat template failed ({error}); change the messages, or send raw text")
@@ -32,6 +33,7 @@ pub(crate) fn render(
     let variables = [
         ("messages", messages.collect()),
         ("add_generation_prompt", Value::from(true)),
+        ("enable_thinking", Value::from(think)),
         ("tools", Value::from(())),
         ("documents", Value::from(())),
     ];

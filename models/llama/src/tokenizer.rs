@@ -1,6 +1,9 @@
 //! Turns texts into tokens and back.
 
-use crate::damaged;
+use crate::{
+    damaged,
+    reply::{THINK_END, THINK_START},
+};
 use model_format::{Llama, TOKENIZER_FILE};
 use model_task::{
     Result,
@@ -9,6 +12,9 @@ use model_task::{
         TokenizerImpl, models::bpe::BPE,
     },
 };
+
+/// Bounds the wait for the end of a character, which invalid UTF-8 never brings.
+const MAX_PENDING_TOKENS: usize = 32;
 
 /// The general tokenizer copies the vocabulary several times to find out that it is BPE.
 type Pipeline = TokenizerImpl<
@@ -23,6 +29,13 @@ pub(crate) struct Tokenizer {
     /// Never freed, because that would only use fuel.
     pipeline: &'static Pipeline,
     vocabulary: u32,
+}
+
+/// Turns tokens into whole characters while they are generated.
+pub(crate) struct TextStream<'a> {
+    tokenizer: &'a Tokenizer,
+    before: Vec<u32>,
+    pending: Vec<u32>,
 }
 
 impl Tokenizer {
@@ -49,9 +62,25 @@ impl Tokenizer {
         Ok(self.tokens("", true)?.first().copied())
     }
 
+    /// `before` is the end of the text that the stream continues.
+    pub(crate) fn stream(&self, before: &[u32]) -> TextStream<'_> {
+        TextStream { tokenizer: self, before: before.into(), pending: Vec::new() }
+    }
+
+    /// Special tokens have no text, except for the tags around reasoning.
+    fn has_text(&self, token: u32) -> bool {
+        let added = self.pipeline.get_added_vocabulary().get_added_tokens_decoder().get(&token);
+        added.is_none_or(|added| {
+            !added.special || [THINK_START, THINK_END].contains(&&*added.content)
+        })
+    }
+
     /// Some tokenizers drop the space at the start of a text, which a continuation must keep.
-    pub(crate) fn decode_after(&self, before: &[u32], tokens: &[u32]) -> Result<String> {
-        let decode = |tokens: &[u32]| self.pipeline.decode(tokens, true).map_err(damaged);
+    fn decode_after(&self, before: &[u32], tokens: &[u32]) -> Result<String> {
+        let decode = |tokens: &[u32]| {
+            let tokens: Vec<_> = tokens.iter().copied().filter(|id| self.has_text(*id)).collect();
+            self.pipeline.decode(&tokens, false).map_err(damaged)
+        };
         let (start, whole) = (decode(before)?, decode(&[before, tokens].concat())?);
         // `before` may be a part of a character, and spoil the next one.
         match whole.strip_prefix(&start) {
@@ -67,5 +96,23 @@ impl Tokenizer {
             Some(id) => Err(format!("the model has no weights for the token {id}; leave it out")),
             None => Ok(encoding.get_ids().into()),
         }
+    }
+}
+
+impl TextStream<'_> {
+    /// The text that these tokens complete.
+    pub(crate) fn push(&mut self, tokens: &[u32]) -> Result<String> {
+        self.pending.extend(tokens);
+        let text = self.rest()?;
+        let is_partial = text.is_empty() || text.ends_with(char::REPLACEMENT_CHARACTER);
+        if is_partial && self.pending.len() < MAX_PENDING_TOKENS {
+            return Ok(String::new());
+        }
+        self.before = std::mem::take(&mut self.pending);
+        Ok(text)
+    }
+
+    pub(crate) fn rest(&self) -> Result<String> {
+        self.tokenizer.decode_after(&self.before, &self.pending)
     }
 }

@@ -38,7 +38,8 @@ fn answer_items(task: &Task) -> Result<()> {
         Pipeline::TextEmbedding { text, pooling, normalize } => {
             let encoder = Encoder::new(task.tokenizer()?, text, &model.inputs)?;
             task.answer_each(|item| {
-                let text::Encoded { inputs, tokens, truncated } = encoder.encode(&item.text()?)?;
+                let text::Encoded { inputs, tokens, truncated } =
+                    encoder.encode(item, &task.options)?;
                 let vectors = graph.run_for_floats(inputs)?;
                 let embedding = answer::embedding(&vectors, tokens, *pooling, *normalize)?;
                 Ok(Answer::Embedding { embedding, tokens: tokens as u32, truncated })
@@ -47,7 +48,8 @@ fn answer_items(task: &Task) -> Result<()> {
         Pipeline::TextClassification { text, classes } => {
             let encoder = Encoder::new(task.tokenizer()?, text, &model.inputs)?;
             task.answer_each(|item| {
-                let text::Encoded { inputs, truncated, .. } = encoder.encode(&item.text()?)?;
+                let text::Encoded { inputs, truncated, .. } =
+                    encoder.encode(item, &task.options)?;
                 let labels = answer::labels(graph.run_for_floats(inputs)?, classes)?;
                 Ok(Answer::Labels { labels, truncated })
             })

@@ -1,9 +1,9 @@
 //! Turns a text into the inputs of a graph.
 
 use crate::invalid_model;
-use model_format::{MAX_TEXT_BYTES_PER_TOKEN, Port, TextInput};
+use model_format::{MAX_TEXT_BYTES_PER_TOKEN, Options, Port, TextInput};
 use model_task::{
-    Result, Tokenizer,
+    Item, Result, Tokenizer,
     tokenizers::{PostProcessor as _, TruncationDirection},
 };
 use rten::Value;
@@ -36,10 +36,12 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    pub(crate) fn encode(&self, text: &str) -> Result<Encoded> {
+    pub(crate) fn encode(&self, item: &Item, options: &Options) -> Result<Encoded> {
         let failed = |error| format!("the tokenizer fails on this text ({error}); leave it out");
-        // sentence-transformers trims too, so a file's last line feed does not change its answer.
-        let text = text.trim();
+        let text = item.text(options)?;
+        // A file's last line feed must not change its answer.
+        let text = if options.verbatim { &text } else { text.trim() };
+        let text = [options.prefix.as_ref().unwrap_or(&self.settings.prefix), text].concat();
         let max_bytes = self.max_text_tokens.saturating_mul(MAX_TEXT_BYTES_PER_TOKEN as usize);
         let start = &text[..text.floor_char_boundary(max_bytes)];
         let cased = if self.settings.lowercase { start.to_lowercase() } else { start.into() };

@@ -9,7 +9,7 @@ pub use tokenizers::{self, Tokenizer};
 
 use model_format::{
     Answer, FORMAT, ITEMS_DIR, MANIFEST_FILE, MODEL_DIR, Manifest, OPTIONS_FILE, Options,
-    TOKENIZER_FILE,
+    PREFIX_FORMAT, TOKENIZER_FILE,
 };
 use serde::de::DeserializeOwned;
 use std::{
@@ -49,9 +49,9 @@ pub fn run(program: impl FnOnce(&Task) -> Result<()>) -> ExitCode {
 impl Task {
     fn read() -> Result<Self> {
         let manifest: Manifest = read_json(&model_path(MANIFEST_FILE)?)?;
-        if manifest.format != FORMAT {
+        if ![FORMAT, PREFIX_FORMAT].contains(&manifest.format) {
             let format = manifest.format;
-            return Err(format!("the model has format {format}, not {FORMAT}; update polity"));
+            return Err(format!("the model has the unknown format {format}; update polity"));
         }
         for file in &manifest.files {
             let (name, expected) = (&file.name, file.size_bytes);
@@ -98,7 +98,11 @@ impl Task {
 
 impl Item {
     /// See [`decode_text`].
-    pub fn text(&self) -> Result<String> {
+    pub fn text(&self, options: &Options) -> Result<String> {
+        if options.verbatim {
+            let text = String::from_utf8(self.bytes.clone());
+            return text.map_err(|_| "the file is not in UTF-8; save it as UTF-8".into());
+        }
         decode_text(&self.bytes)
     }
 }

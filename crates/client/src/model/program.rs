@@ -21,6 +21,23 @@ pub const LLAMA: ModelProgram =
 pub const ONNX: ModelProgram =
     ModelProgram { name: "onnx", pin: include_str!("../../../../models/onnx.cid").trim_ascii() };
 pub const PROGRAMS: [ModelProgram; 2] = [LLAMA, ONNX];
+/// The programs of earlier releases, each with the last version of Polity that builds it.
+const RELEASED: [(ModelProgram, &str); 2] = [
+    (
+        ModelProgram {
+            name: "llama",
+            pin: "bafybeibjm2tbfp4qu66sq6zqo6tcklmxjtnwcqz4hjlju5dqd6x4nr6o5e",
+        },
+        "0.2.1",
+    ),
+    (
+        ModelProgram {
+            name: "onnx",
+            pin: "bafybeif5vpexfiooau7hfcleqzhg62sgkrtdh53ri4kvs6sfmushvdgfva",
+        },
+        "0.2.1",
+    ),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ModelProgram {
@@ -34,7 +51,26 @@ pub fn find(architecture: &Architecture) -> Option<PathBuf> {
     ModelProgram::of(architecture).find()
 }
 
+/// How to get the program whose CID a message lists as missing.
+pub(crate) fn install_advice(message: &str) -> Option<String> {
+    if PROGRAMS.iter().any(|program| message.contains(program.pin)) {
+        return Some("the program runs models; run: polity install models".into());
+    }
+    let (ModelProgram { name, pin }, version) =
+        RELEASED.iter().find(|(program, _)| message.contains(program.pin))?;
+    Some(format!(
+        "add --program {name}.wasm, with the file that Polity {version} installs, or that a \
+         member gets with: polity get {pin} -o {name}.wasm"
+    ))
+}
+
 impl ModelProgram {
+    /// The program of this or an earlier release that has this CID.
+    pub fn with_cid(cid: Cid) -> Option<Self> {
+        let released = RELEASED.map(|(program, _)| program);
+        PROGRAMS.into_iter().chain(released).find(|program| program.cid() == cid)
+    }
+
     pub fn of(architecture: &Architecture) -> Self {
         match architecture {
             Architecture::Llama(_) => LLAMA,
@@ -115,6 +151,14 @@ mod tests {
         assert_eq!(new.find_in(&directories), Some(path));
         let all = interpreter::versions_in("llama", &directories);
         assert!(all.iter().any(|path| fs::read(path).unwrap() == old_bytes), "{all:?}");
+    }
+
+    #[test]
+    fn a_released_program_keeps_its_name_and_has_its_own_advice() {
+        for (program, version) in RELEASED {
+            assert_eq!(ModelProgram::with_cid(program.cid()), Some(program));
+            assert!(install_advice(program.pin).unwrap().contains(version));
+        }
     }
 
     #[test]

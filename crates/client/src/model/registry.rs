@@ -16,7 +16,9 @@ use api::{
     Code, EntryInfo, NodeApi,
     request::{RequestHandler, call, list::GetName},
 };
-use model_format::{FORMAT, MANIFEST_FILE, MAX_FILE_BYTES, MAX_MODEL_BYTES, Manifest, ModelFile};
+use model_format::{
+    FORMAT, MANIFEST_FILE, MAX_FILE_BYTES, MAX_MODEL_BYTES, Manifest, ModelFile, PREFIX_FORMAT,
+};
 use objects::{Cid, Node};
 use protocol::catalog::EntryType;
 use serde::{Deserialize, Serialize};
@@ -163,7 +165,9 @@ fn parse(json: &[u8]) -> Result<Manifest, String> {
     }
     let unreadable = |error| format!("its {MANIFEST_FILE} is invalid: {error}");
     match serde_json::from_slice(json).map_err(unreadable)? {
-        Header { format: FORMAT } => serde_json::from_slice(json).map_err(unreadable),
+        Header { format: FORMAT | PREFIX_FORMAT } => {
+            serde_json::from_slice(json).map_err(unreadable)
+        }
         Header { format } => Err(format!("its format {format} needs another version of Polity")),
     }
 }

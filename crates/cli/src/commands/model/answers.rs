@@ -35,7 +35,10 @@ pub(super) fn print(
     print_warnings(&answers, out);
     let report = AnswerReport { model: model.reference(), dir, answers };
     match &report.answers[..] {
-        [AnswerRow { answer: Answer::Text { text, .. }, .. }] if !out.json => {
+        [AnswerRow { answer: Answer::Text { text, reasoning, .. }, .. }] if !out.json => {
+            if !reasoning.is_empty() {
+                out.print_message(format!("Reasoning: {}", text::escape_lines(reasoning)));
+            }
             out.program_output(format!("{text}\n").as_bytes())
         }
         // The job has printed the cause.
@@ -60,6 +63,9 @@ fn print_warnings(rows: &[AnswerRow<'_>], out: Out) {
     if long_inputs > 0 {
         let texts = text::plural(long_inputs, "long text");
         out.print_message(format!("The model read only the beginning of {texts}."));
+    }
+    if rows.iter().any(|row| matches!(row.answer, Answer::Text { reasoning_truncated: true, .. })) {
+        out.print_message("The model had to stop reasoning early; raise --max-tokens for more.");
     }
     if long_answers > 0 {
         let answers = text::plural(long_answers, "answer");

@@ -1,10 +1,11 @@
 //! The options of `polity model run` for language models.
 
 use client::{failure::Failure, model::Model, text_file};
-use model_format::{Options, PromptForm, Purpose};
+use model_format::{Architecture, Options, PromptForm, Purpose};
 use std::path::PathBuf;
 
 const MAX_SYSTEM_BYTES: u64 = 1 << 20;
+const DEFAULT_THINK_TOKENS: u32 = 2048;
 
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Language models")]
@@ -24,7 +25,10 @@ pub(super) struct GenerationOptions {
     /// Measure the model's perplexity on each text
     #[arg(long, group = "form")]
     perplexity: bool,
-    /// The maximum length of an answer. Default: 256
+    /// Let a reasoning model, such as Qwen3, think before it answers
+    #[arg(long, conflicts_with_all = ["raw", "perplexity"])]
+    think: bool,
+    /// The maximum length of an answer with its reasoning. Default: 256, or 2048 with --think
     #[arg(long, value_name = "N")]
     max_tokens: Option<u32>,
     /// From 0 to 2. Default: 0, which always takes the most likely token
@@ -33,6 +37,9 @@ pub(super) struct GenerationOptions {
     /// Sample only from the most likely tokens whose probabilities add up to P. Default: 1
     #[arg(long, value_name = "P")]
     top_p: Option<f32>,
+    /// Sample only from the K most likely tokens. Default: all
+    #[arg(long, value_name = "K")]
+    top_k: Option<u32>,
     /// End an answer before this text. Can be given several times
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     stop: Vec<String>,
@@ -47,6 +54,11 @@ impl GenerationOptions {
             return Err(Failure::usage(format!("{} is not a language model", model.reference()))
                 .next("leave out the options for language models, such as --max-tokens"));
         }
+        let architecture = &model.manifest.architecture;
+        if self.think && !matches!(architecture, Architecture::Llama(llama) if llama.can_reason()) {
+            return Err(Failure::usage(format!("{} is not a reasoning model", model.reference()))
+                .next("leave out --think"));
+        }
         let form = match self {
             Self { messages: true, .. } => PromptForm::Messages,
             Self { raw: true, .. } => PromptForm::Raw,
@@ -55,17 +67,21 @@ impl GenerationOptions {
         };
         let from_file = self.system_file.map(|path| text_file::read(&path, MAX_SYSTEM_BYTES));
         let default = Options::default();
+        let default_tokens = if self.think { DEFAULT_THINK_TOKENS } else { default.max_tokens };
         Ok(Options {
             form,
             system: from_file
                 .transpose()?
                 .map(|text| text.replace("\r\n", "\n").trim_end().into())
                 .or(self.system),
-            max_tokens: self.max_tokens.unwrap_or(default.max_tokens),
+            max_tokens: self.max_tokens.unwrap_or(default_tokens),
             temperature: self.temperature.unwrap_or(default.temperature),
             top_p: self.top_p.unwrap_or(default.top_p),
             stop: self.stop,
             seed: self.seed.unwrap_or_default(),
+            top_k: self.top_k.unwrap_or_default(),
+            think: self.think,
+            ..default
         })
     }
 }

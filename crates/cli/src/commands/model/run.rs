@@ -23,7 +23,7 @@ use client::{
     run::Reuse,
 };
 use inference::{AnswerFile, Batch, Item, fetch_model};
-use model_format::Purpose;
+use model_format::{Options, Purpose};
 use protocol::Distinct;
 use std::{
     io::{self, Read},
@@ -60,9 +60,18 @@ pub(in crate::commands) struct Args {
     /// - for a list of paths on stdin, or @LIST for a file with such a list
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1.., conflicts_with = "prompt")]
     each: Vec<String>,
+    /// For embeddings: put this before every text, such as 'query: '. Default: the model's prefix
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    prefix: Option<String>,
+    /// Take texts exactly as they are, in UTF-8: keep outer spaces and CRLF, and accept blank texts
+    #[arg(long)]
+    verbatim: bool,
     /// Directory for the answers and the receipt. Default: a new one in the working directory
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
+    /// Write verify.html beside the receipt: a page that lets anybody verify it in a browser
+    #[arg(long)]
+    with_page: bool,
     /// Run every task, even if its result is known
     #[arg(long)]
     fresh: bool,
@@ -102,7 +111,7 @@ impl Args {
         }
         let item = |(prompt, number): (&String, usize)| {
             let bytes = if prompt == "-" { read_stdin()? } else { prompt.clone().into() };
-            if bytes.trim_ascii().is_empty() {
+            if !self.verbatim && bytes.trim_ascii().is_empty() {
                 return Err(Failure::usage("the prompt is empty").next("give a text with --prompt"));
             }
             let name =
@@ -124,7 +133,16 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage(format!("{} does not read text", model.reference()))
             .next("name its images or tensors with --each"));
     }
-    let batch = Batch { options: args.generation.options(&model)?, model: &model, items };
+    if args.prefix.is_some() && model.manifest.purpose != Purpose::TextEmbedding {
+        return Err(Failure::usage(format!("{} does not embed texts", model.reference()))
+            .next("leave out --prefix"));
+    }
+    let options = Options {
+        prefix: args.prefix,
+        verbatim: args.verbatim,
+        ..args.generation.options(&model)?
+    };
+    let batch = Batch { options, model: &model, items };
     let program = program_file(ModelProgram::of(&model.manifest.architecture), context).await?;
     let mut plan = batch.plan(&program, home.genesis.params.verdict_fuel)?;
     if args.private {
@@ -156,6 +174,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         result_options: ResultOptions {
             output: Some(dir),
             witness: args.witness,
+            with_page: args.with_page,
             ..ResultOptions::default()
         },
         origin: RunOrigin::default(),

@@ -5,7 +5,11 @@ mod install;
 mod trust;
 
 use super::script::notebook::Notebook;
-use crate::{failure::Failure, model::program::PROGRAMS, text};
+use crate::{
+    failure::Failure,
+    model::program::{self, PROGRAMS},
+    text,
+};
 use data_dir::job::interpreter::{EARLIER_PYTHONS, JAVASCRIPT, PYTHON, Version};
 pub use data_dir::job::interpreter::{
     is_current, is_published, prefers_kernels, published_name, user_directory,
@@ -108,16 +112,13 @@ pub(crate) fn versions_in(program: &str, directories: &[PathBuf]) -> Vec<PathBuf
 /// Adds the command that installs an interpreter to a failure that lists its CID as missing.
 pub fn with_install_advice(failure: Failure) -> Failure {
     let mut versions = INTERPRETERS.iter().flat_map(Interpreter::versions);
-    let mut model_programs = PROGRAMS.iter().map(|program| program.cid().to_string());
     let install = match versions.find(|version| failure.message.contains(version.cid)) {
         Some(version) => {
-            format!("the program is an interpreter; run: polity install {}", version.name)
+            Some(format!("the program is an interpreter; run: polity install {}", version.name))
         }
-        None if model_programs.any(|cid| failure.message.contains(&cid)) => {
-            "the program runs models; run: polity install models".into()
-        }
-        None => return failure,
+        None => program::install_advice(&failure.message),
     };
+    let Some(install) = install else { return failure };
     // The message has a heading, and a line for each file.
     let next = match failure.message.lines().count() > 2 {
         true => {

@@ -14,7 +14,7 @@ use api::{
 };
 use client::{
     job::interpreter::published_name,
-    model::{program::PROGRAMS, saved_inputs::manifest_of},
+    model::{program::ModelProgram, saved_inputs::manifest_of},
 };
 use concurrency::{block_in_place, try_blocking};
 use disk::{Disk, RealDisk};
@@ -111,7 +111,7 @@ impl ProgramNames {
 impl KnownNames {
     /// The name of a program that runs no script.
     fn name_of(&self, program: Cid) -> Option<String> {
-        let for_models = || PROGRAMS.iter().find(|it| it.cid() == program).map(|it| it.name);
+        let for_models = || ModelProgram::with_cid(program).map(|it| it.name);
         let file = || self.files.iter().find(|(cid, _)| *cid == program).map(|it| it.1.clone());
         published_name(program).or_else(for_models).map(String::from).or_else(file)
     }
@@ -298,7 +298,10 @@ mod tests {
         }
         let reopened = || ProgramNames::open(dir.path()).known.into_inner();
         assert_eq!(reopened().name_of(cid("program")).as_deref(), Some("new.wasm"));
-        assert_eq!(reopened().name_of(PROGRAMS[0].cid()).as_deref(), Some("llama"));
+        assert_eq!(
+            reopened().name_of(client::model::program::LLAMA.cid()).as_deref(),
+            Some("llama")
+        );
         fs::write(dir.path().join(FILE), "{").expect("the file can be written");
         assert_eq!(reopened().name_of(cid("program")), None);
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
 /// The programs of all releases. A test asks for a new row when a pin changes.
-const PROGRAMS: [(&str, Runtime, &str); 6] = [
+const PROGRAMS: [(&str, Runtime, &str); 8] = [
     (
         "bafybeigcowdzdws6ft5kh64ngkyixmaygafg2v5u5eun5l27k2bfih4wny",
         Runtime::Python,
@@ -34,6 +34,16 @@ const PROGRAMS: [(&str, Runtime, &str); 6] = [
         "bafybeif5vpexfiooau7hfcleqzhg62sgkrtdh53ri4kvs6sfmushvdgfva",
         Runtime::Model,
         "onnx, which runs ONNX models in Polity 0.2.0",
+    ),
+    (
+        "bafybeiar42wu6rkbsgi5lx4oymh2jjm646kuxomikkeqzdbpssyqvz7wpa",
+        Runtime::Model,
+        "llama, which runs language models in Polity 0.3.0",
+    ),
+    (
+        "bafybeicbzuhgequyeu226xnw3hre7zt2pfpdqvwdtn5ucspse6jvlrhvx4",
+        Runtime::Model,
+        "onnx, which runs ONNX models in Polity 0.3.0",
     ),
 ];
 /// The command and the files with which the Python package runs functions (`_program.py`).

@@ -11,7 +11,7 @@ use client::{
         inputs::{Inputs, TaskDraft},
         order::{self, Plan},
     },
-    model::Model,
+    model::{Model, registry},
     text,
 };
 use model_format::{Answer, ITEMS_DIR, MAX_FILE_BYTES, MODEL_DIR, OPTIONS_FILE, Options};
@@ -63,8 +63,7 @@ pub async fn fetch_model(
         |bytes, _| if bytes > max_bytes { too_large.notify_one() } else { on_progress(bytes) };
     tokio::select! {
         fetched = maintenance::run(node, fetch, on_progress) => {
-            let name = model.reference();
-            fetched.map(drop).map_err(|cause| client::model::registry::unavailable(&name, cause))
+            fetched.map(drop).map_err(|failure| registry::unavailable(&model.reference(), failure))
         }
         () = too_large.notified() => {
             let message = format!("{} is larger than its manifest says", model.reference());

@@ -20,7 +20,7 @@ use client::{
         names::OwnerNames,
         runs::{self, short_count},
     },
-    model::{program::PROGRAMS, registry::MAX_MANIFEST_BYTES},
+    model::{program::ModelProgram, registry::MAX_MANIFEST_BYTES},
     text,
     verify::single_owner,
 };
@@ -74,7 +74,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 
 /// The model that a job runs, by its own description. The order of a private job hides it.
 async fn model_of(node: &impl NodeApi, job: &Job) -> Result<Option<String>, Failure> {
-    if !PROGRAMS.iter().any(|program| program.cid() == job.program) {
+    if ModelProgram::with_cid(job.program).is_none() {
         return Ok(None);
     }
     let table = fetch::table(node, job.table).await?;

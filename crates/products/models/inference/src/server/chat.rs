@@ -70,6 +70,7 @@ impl ChatRequest {
                 None if temperature == 0.0 => String::new(),
                 None => machine::nonce()?.to_string(),
             },
+            ..Options::default()
         };
         let messages: Vec<_> = self.messages.iter().map(ChatMessage::plain).collect();
         let texts = vec![serde_json::to_string(&messages).map_err(Failure::internal)?];
@@ -78,7 +79,8 @@ impl ChatRequest {
 
     /// A stream has the whole text in its first event, because nodes agree only on whole answers.
     pub(super) fn reply(&self, answered: &Answered) -> Result<Reply, HttpError> {
-        let [Answer::Text { text, finish, prompt_tokens, tokens }] = &answered.answers[..] else {
+        let [Answer::Text { text, finish, prompt_tokens, tokens, .. }] = &answered.answers[..]
+        else {
             return Err(HttpError::wrong_answer());
         };
         let created = machine::now().0 / 1000;

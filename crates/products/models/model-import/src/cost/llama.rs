@@ -44,14 +44,14 @@ pub(super) fn cost(manifest: &Manifest, model: &Llama, options: &Options, item_b
     let token_fuel = product_fuel + layers * (20.0 * activations + attention_fuel) + 200.0 * width;
     let pass_fuel = access_fuel + cache_bytes / 3.0 + layers * heads * 10e3;
     let logit_fuel = match options.temperature > 0.0 {
-        true if options.top_p < 1.0 => 1000.0,
+        true if options.top_p < 1.0 || options.top_k > 0 => 1000.0,
         true => 150.0,
         false => 40.0,
     };
     let item_fuel = (read + generated) * token_fuel
         + ((read / chunk.min(cached).max(1.0)).ceil() + generated) * pass_fuel
         + predicted * vocabulary * logit_fuel
-        + generated * (1.0 + stop_bytes) * 20e3
+        + generated * (500e3 + stop_bytes * 20e3)
         + text_bytes * 20e3
         + item_bytes as f64 * 200.0
         + 50e6;
@@ -64,12 +64,13 @@ pub(super) fn cost(manifest: &Manifest, model: &Llama, options: &Options, item_b
         + 8.0 * item_bytes as f64
         + 1.25 * cache_bytes
         + 2.0 * buffer_bytes;
+    // The longest tokens have 256 bytes, and JSON doubles line ends and tabs. A stream repeats them.
+    let token_bytes = if options.stream { 2.0 * 512.0 + 32.0 } else { 512.0 };
     Cost {
         start_fuel: (500e6 + 500.0 * tokenizer_bytes) as u64,
         item_fuel: item_fuel as u64,
         memory_bytes: memory_bytes.min(4096.0 * MIB) as u64,
-        // The longest tokens have 256 bytes, and JSON doubles line ends and tabs.
-        output_bytes: (4096.0 + 512.0 * generated) as u64,
+        output_bytes: (4096.0 + token_bytes * generated) as u64,
     }
 }
 

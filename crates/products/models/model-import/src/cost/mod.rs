@@ -19,6 +19,6 @@ pub struct Cost {
 pub fn cost(manifest: &Manifest, options: &Options, item_bytes: u64) -> Cost {
     match &manifest.architecture {
         Architecture::Llama(model) => llama::cost(manifest, model, options, item_bytes),
-        Architecture::Onnx(model) => onnx::cost(model, item_bytes),
+        Architecture::Onnx(model) => onnx::cost(model, options, item_bytes),
     }
 }

@@ -3,7 +3,7 @@
 use super::Cost;
 use model_format::{
     MAX_COMPRESSION, MAX_IMAGE_PIXELS, MAX_LABELS, MAX_NPZ_BYTES, MAX_TEXT_BYTES_PER_TOKEN, Onnx,
-    Pipeline, Port,
+    Options, Pipeline, Port,
 };
 
 const MIB: f64 = 1_048_576.0;
@@ -18,11 +18,11 @@ struct Item {
 }
 
 /// Computes with floats, because the numbers of a manifest could overflow integers.
-pub(super) fn cost(model: &Onnx, item_bytes: u64) -> Cost {
+pub(super) fn cost(model: &Onnx, options: &Options, item_bytes: u64) -> Cost {
     let work = &model.workload;
     let (nodes, weights) = (work.nodes as f64, work.weight_bytes as f64);
     let tokenizer = work.tokenizer_bytes as f64;
-    let item = item(model, item_bytes as f64);
+    let item = item(model, options, item_bytes as f64);
     let graph =
         item.elements * work.fuel_per_element as f64 + item.pairs * work.fuel_per_pair as f64;
     let values = item.elements * work.values_per_element as f64;
@@ -55,9 +55,10 @@ pub(super) fn cost(model: &Onnx, item_bytes: u64) -> Cost {
     }
 }
 
-fn item(model: &Onnx, bytes: f64) -> Item {
+fn item(model: &Onnx, options: &Options, bytes: f64) -> Item {
     match &model.pipeline {
         Pipeline::TextEmbedding { text, .. } | Pipeline::TextClassification { text, .. } => {
+            let bytes = bytes + options.prefix.as_ref().unwrap_or(&text.prefix).len() as f64;
             let max_tokens = f64::from(text.max_tokens);
             let padded = model.inputs.iter().find_map(|port| *port.shape.get(1)?);
             // A few tokens are special.
