@@ -54,7 +54,7 @@ def client():
 
 @pytest.fixture(scope="module")
 def reference_embeddings(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("reference") / "minilm"
+    directory = tmp_path_factory.mktemp("reference") / "new" / "minilm"
     run("get", "minilm@1.0.0", "-o", directory)
     tokenizer = tokenizers.Tokenizer.from_file(str(directory / "tokenizer.json"))
     tokenizer.no_padding()
@@ -71,7 +71,10 @@ def reference_embeddings(tmp_path_factory):
 
 def test_an_answer_reruns_with_other_kernels_and_for_a_stranger(node, tmp_path):
     out = tmp_path / "out"
-    done = run("model", "run", "smol", "--prompt", QUESTION, "--max-tokens", "9", "-o", out)
+    done = run(
+        "model", "run", "smol", "--prompt", QUESTION, "--max-tokens", "9", "-o", out, "--with-page"
+    )
+    assert (out / "verify.html").exists()
     assert "Paris" in done.stdout
     assert "executors see" in done.stderr
     assert "SmolLM2" in run("job", "describe").stdout
@@ -102,6 +105,18 @@ def test_embeddings_match_onnxruntime_in_any_group(reference_embeddings):
     assert minilm.embed(TEXTS[1]) == embeddings[1]
     with pytest.warns(UserWarning, match="only the beginning"):
         minilm.embed("word " * 2000)
+
+
+def test_given_settings_replace_the_guesses(reference_embeddings):
+    added = run("model", "add", "short@1.0.0", MINILM, "--max-tokens=7", "--prefix=The sky ")
+    for shown in added.stderr, run("model", "describe", "short").stdout:
+        assert "mean (guessed)" in shown
+        assert " 7\n" in shown
+    short = polity.model("short", verify="single")
+    with pytest.warns(UserWarning, match="only the beginning"):
+        cut = short.embed("is blue. These words are not read.")
+    blanks = short.embed(["", " \0"], prefix=TEXTS[0], verbatim=True)
+    assert np.abs([cut, *blanks] - reference_embeddings[0]).max() < 1e-5
 
 
 def test_sampling_depends_on_the_seed_and_not_on_the_group():

@@ -1,10 +1,14 @@
 //! `polity model add`: downloads a model, converts it, stores it and names it.
 
+use super::embedding_options::{self, EmbeddingOptions, GUESSED};
 use crate::{
     content::names::{self, manifest_name},
     context::Context,
     local_node::connect,
-    terminal::step_display::StepDisplay,
+    terminal::{
+        out::{self, Out},
+        step_display::StepDisplay,
+    },
 };
 use api::{
     Metadata,
@@ -22,10 +26,12 @@ use client::{
     text, text_file,
 };
 use model_format::{MANIFEST_FILE, MAX_MODEL_BYTES, Manifest, Precision, Purpose};
-use model_hub::{Download, Requirements, Source};
+use model_hub::{Download, Importer, Progress, Requirements, Source};
+use model_import::{Caveats, Imported};
 use protocol::catalog::EntryType;
 use serde::de::DeserializeOwned;
 use std::{
+    collections::BTreeSet,
     env,
     fs::{self, File},
     io,
@@ -44,7 +50,7 @@ variables, such as HF_TOKEN, HF_ENDPOINT, HF_HOME and HF_HUB_OFFLINE.
 
 Examples:
   polity model add smol@1.0.0 HuggingFaceTB/SmolLM2-135M-Instruct
-  polity model add minilm@1.0.0 Xenova/all-MiniLM-L6-v2
+  polity model add minilm@1.0.0 Xenova/all-MiniLM-L6-v2 --max-tokens 256
   polity model add chat@1.0.0 ana/chat-GGUF/chat-q8_0.gguf@v2
   polity model add tuned@0.1.0 ./checkpoint --quantize int8
   polity model add net@2.0.0 net.onnx --purpose tensors --licence MIT";
@@ -78,6 +84,29 @@ pub(in crate::commands) struct Args {
     /// Replace the content of an existing version
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    embedding: EmbeddingOptions,
+}
+
+impl Args {
+    fn settings(&self, is_download: bool) -> model_import::Settings {
+        model_import::Settings {
+            precision: self.quantize,
+            purpose: self.purpose,
+            embedding: self.embedding.settings(),
+            is_download,
+        }
+    }
+}
+
+impl Importer for Args {
+    fn data_files(&self, graph: &Path) -> Result<BTreeSet<String>, String> {
+        model_import::onnx_data_files(graph).map_err(|error| error.to_string())
+    }
+
+    fn check_preview(&self, model: &Path) -> Result<(), String> {
+        model_import::check_preview(model, &self.settings(true)).map_err(|error| error.to_string())
+    }
 }
 
 fn one_of<T>(words: [&'static str; 5]) -> impl TypedValueParser<Value = T>
@@ -95,7 +124,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::usage("a model needs a version").next(format!("name it {example}")));
     }
     let staging = Staging::create()?;
-    let manifest = prepare(&args, staging.directory.path(), context).await?;
+    let Imported { manifest, caveats } = prepare(&args, staging.directory.path(), context).await?;
     // The background node may have ended during a long download.
     let node = Arc::new(connect::node(&context.data()?)?);
     let cid = names::store(staging.directory.path(), &node, context).await?.cid;
@@ -107,7 +136,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         entry_type: EntryType::Model,
         cid: Some(cid),
         tags: Default::default(),
-        metadata: metadata(&manifest),
+        metadata: metadata(&manifest, &caveats.guessed),
         only_if_absent: false,
         fetch: true,
     };
@@ -119,6 +148,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         let size = text::format_size(model.size_bytes());
         format!("Added {reference}: {purpose}, {precision}, {size}")
     })?;
+    print_settings(&manifest, &caveats, context.out);
     let licence = text::escape(manifest.licence.as_deref().unwrap_or("not stated"));
     context.out.print_message(format!(
         "Every member of the network can read this model. Its licence is {licence}."
@@ -134,9 +164,27 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     Ok(Exit::Success)
 }
 
+fn print_settings(manifest: &Manifest, Caveats { guessed, notes }: &Caveats, out: Out) {
+    let fields = embedding_options::fields(manifest, guessed);
+    if !fields.is_empty() {
+        out.print_message(out::fields(&fields).trim_end());
+    }
+    if !guessed.is_empty() {
+        out.print_message(format!(
+            "The model's files do not state the guessed settings, and a wrong guess gives \
+             different vectors. Check the original model's card. To correct a guess, add the model \
+             again with --force and its option: --{}.",
+            guessed.join(", --")
+        ));
+    }
+    for note in notes {
+        out.print_message(text::escape(note));
+    }
+}
+
 /// Writes the model's files and its manifest into an empty directory.
-async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Manifest, Failure> {
-    let mut manifest = match args.source.metadata() {
+async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Imported, Failure> {
+    let Imported { mut manifest, caveats } = match args.source.metadata() {
         Ok(_) if is_converted(&args.source) => {
             let [name, path] =
                 [args.name.clone(), text::path(&args.source)].map(|it| text::shell_quote(&it));
@@ -145,16 +193,18 @@ async fn prepare(args: &Args, into: &Path, context: &Context<'_>) -> Result<Mani
             ))
             .next(format!("name it with: polity name set {name} {path} --type model")));
         }
-        Ok(_) => convert(&args.source, args, into, context)?,
+        Ok(_) => convert(&args.source, &args.settings(false), into, context)?,
         Err(error) => {
             let (source, Download { path, commit, .. }) = download(args, &error, context).await?;
-            let converted = convert(&path, args, into, context)?;
-            Manifest { source: source.name(), revision: Some(commit), ..converted }
+            let mut converted = convert(&path, &args.settings(true), into, context)?;
+            converted.manifest.source = source.name();
+            converted.manifest.revision = Some(commit);
+            converted
         }
     };
     manifest.licence = args.licence.clone().or(manifest.licence);
     registry::write_manifest(&mut manifest, into)?;
-    Ok(manifest)
+    Ok(Imported { manifest, caveats })
 }
 
 fn is_converted(folder: &Path) -> bool {
@@ -185,12 +235,25 @@ async fn download(
     });
     let families = &model_import::LANGUAGE_FAMILIES[..];
     let onnx_names = model_import::onnx_file_names(args.quantize.unwrap_or(Precision::Fp32));
-    let requirements =
-        Requirements { families, max_bytes: MAX_MODEL_BYTES, weight_bits, onnx_names };
+    let requirements = Requirements {
+        families,
+        max_bytes: MAX_MODEL_BYTES,
+        weight_bits,
+        onnx_names,
+        has_other_purpose: args.purpose.is_some_and(|purpose| purpose != Purpose::TextGeneration),
+        importer: args,
+    };
     let display = StepDisplay::new(context.out);
-    let on_progress = |done_bytes: u64, total_bytes: u64| {
-        let step = format!("downloading {}", text::format_size(total_bytes));
-        display.show(&step, Some((done_bytes * 1_000 / total_bytes.max(1)) as u16));
+    let on_progress = |progress| match progress {
+        Progress::Bytes { done, total } => {
+            let step = format!("downloading {}", text::format_size(total));
+            display.show(&step, Some((done * 1_000 / total.max(1)) as u16));
+        }
+        Progress::Waiting { pause, needs_token } => {
+            let advice = if needs_token { " Set HF_TOKEN for a higher rate limit." } else { "" };
+            let pause = text::format_duration(pause);
+            context.out.print_message(format!("The hub is busy; retrying in {pause}.{advice}"));
+        }
     };
     let found = model_hub::download(&settings, &source, requirements, &on_progress).await;
     let found = found.map_err(usage)?;
@@ -202,14 +265,13 @@ async fn download(
 
 fn convert(
     from: &Path,
-    args: &Args,
+    settings: &model_import::Settings,
     into: &Path,
     context: &Context<'_>,
-) -> Result<Manifest, Failure> {
-    let settings = model_import::Settings { precision: args.quantize, purpose: args.purpose };
+) -> Result<Imported, Failure> {
     let display = StepDisplay::new(context.out);
     let on_progress = |permille| display.show("converting the model", Some(permille));
-    model_import::import(from, &settings, into, &on_progress).map_err(usage)
+    model_import::import(from, settings, into, &on_progress).map_err(usage)
 }
 
 /// These errors quote a stranger's files.
@@ -218,7 +280,7 @@ fn usage(error: impl ToString) -> Failure {
 }
 
 /// What `polity model list` shows and `polity name search` finds, without fetching a manifest.
-fn metadata(manifest: &Manifest) -> Metadata {
+fn metadata(manifest: &Manifest, guessed: &[&str]) -> Metadata {
     let short = |text: &str| text::truncate(text, MAX_FIELD_CHARS).into();
     let mut metadata = Metadata::new();
     metadata.extend([
@@ -229,6 +291,9 @@ fn metadata(manifest: &Manifest) -> Metadata {
         ("source".into(), short(&manifest.source)),
     ]);
     metadata.extend(manifest.licence.as_deref().map(|licence| ("licence".into(), short(licence))));
+    if !guessed.is_empty() {
+        metadata.insert(GUESSED.into(), guessed.into());
+    }
     metadata
 }
 

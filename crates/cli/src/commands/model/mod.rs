@@ -3,6 +3,7 @@
 mod add;
 mod answers;
 mod describe;
+mod embedding_options;
 mod generation_options;
 mod list;
 mod run;

@@ -127,7 +127,7 @@ pub(crate) fn open_to_append(path: &Path) -> Result<File, Error> {
     File::options().create(true).append(true).open(path).map_err(Error::io(path))
 }
 
-fn create_parent(path: &Path) -> Result<(), Error> {
+pub(crate) fn create_parent(path: &Path) -> Result<(), Error> {
     path.parent().map_or(Ok(()), |parent| fs::create_dir_all(parent).map_err(Error::io(parent)))
 }
 

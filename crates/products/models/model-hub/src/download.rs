@@ -1,21 +1,34 @@
 //! Brings the files of a model into the cache.
 
 use crate::{
-    Error, Requirements, Settings, Source,
-    cache::{Cache, has_digest, open_to_append},
+    Error, Importer, Requirements, Settings, Source,
+    cache::{Cache, create_parent, has_digest, open_to_append},
     remote::{ListedFile, Listing, Remote, network_failure},
-    selection::{CONFIG, MAX_COMPANION_BYTES, select},
+    selection::{CONFIG, MAX_COMPANION_BYTES, Selection, select},
 };
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::{
     fs,
     io::Write,
-    path::{Path, PathBuf},
+    os::unix::fs::symlink,
+    path::{self, Path, PathBuf},
+    time::Duration,
 };
 
 /// Requests for one file. A broken request is repeated only if it brought data.
 const MAX_ATTEMPTS: usize = 50;
+/// A GGUF header holds the tokenizer, which takes up to 8 MB in the known families.
+const GGUF_HEADER_BYTES: u64 = 16 << 20;
+const SAFETENSORS_HEADER_BYTES: u64 = 1 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// The total grows if an ONNX graph names more files.
+    Bytes { done: u64, total: u64 },
+    /// The hub is busy. `needs_token` says that a token would raise its limit.
+    Waiting { pause: Duration, needs_token: bool },
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Download {
@@ -26,8 +39,8 @@ pub struct Download {
     pub is_offline: bool,
 }
 
-/// Downloads the files that the cache lacks, and checks all files. `on_progress` gets the bytes
-/// that are there, and those of all files. Blocks its thread while it hashes and writes.
+/// Downloads the files that the cache lacks, and checks all files. Blocks its thread while it
+/// hashes and writes.
 ///
 /// # Errors
 /// Why the model is unavailable or unsuitable. The next call resumes an unfinished download.
@@ -35,18 +48,20 @@ pub async fn download(
     settings: &Settings,
     source: &Source,
     requirements: Requirements<'_>,
-    on_progress: &dyn Fn(u64, u64),
+    on_progress: &dyn Fn(Progress),
 ) -> Result<Download, Error> {
     let cache = &Cache::new(&settings.cache, &source.repository);
     let mut unavailable = Error::NotCached(source.name());
     if !settings.is_offline {
-        let remote = Remote::new(settings, source)?;
+        let remote = Remote::new(settings, source, on_progress)?;
         match remote.list().await {
             Ok(listing) => {
                 let transfer = Transfer { source, cache, listing, remote: Some(remote) };
                 return transfer.run(requirements, on_progress).await;
             }
-            Err(error @ Error::Network { .. }) => unavailable = error,
+            Err(error @ (Error::Network { .. } | Error::RateLimited { .. } | Error::Outage(_))) => {
+                unavailable = error
+            }
             Err(error) => return Err(error),
         }
     }
@@ -70,20 +85,127 @@ impl Transfer<'_> {
     async fn run(
         &self,
         requirements: Requirements<'_>,
-        on_progress: &dyn Fn(u64, u64),
+        on_progress: &dyn Fn(Progress),
     ) -> Result<Download, Error> {
         let Listing { commit, files } = &self.listing;
-        let selection = select(self.source, files, &self.config().await?, requirements)?;
-        let total_bytes = selection.files.iter().map(|file| file.size_bytes).sum();
-        let mut done_bytes = 0;
-        for file in selection.files {
-            self.fetch(file, &|bytes| on_progress(done_bytes + bytes, total_bytes)).await?;
-            done_bytes += file.size_bytes;
-        }
-        self.cache.set_commit(&self.source.revision, commit)?;
+        let Selection { mut companions, mut weights, main_file } =
+            select(self.source, files, &self.config().await?, requirements)?;
         let mut path = self.cache.snapshot(commit);
-        path.extend(selection.main_file);
+        path.extend(main_file);
+        let graph = main_file.filter(|main| main.ends_with(".onnx"));
+        if graph.is_some() {
+            companions.append(&mut weights);
+        }
+        let companion_bytes = size_bytes(&companions);
+        let total = companion_bytes.saturating_add(size_bytes(&weights));
+        self.fetch_all(&companions, 0, total, on_progress).await?;
+        if let Some(graph) = graph {
+            weights = self.data_files(graph, requirements)?;
+        }
+        let selection = Selection { companions, weights, main_file };
+        self.preview(&selection, requirements.importer).await?;
+        // The weights come last, so a cache that has them has everything.
+        let total = companion_bytes.saturating_add(size_bytes(&selection.weights));
+        self.fetch_all(&selection.weights, companion_bytes, total, on_progress).await?;
+        self.cache.set_commit(&self.source.revision, commit)?;
         Ok(Download { path, commit: commit.clone(), is_offline: self.remote.is_none() })
+    }
+
+    /// The files that a downloaded ONNX graph names.
+    fn data_files(
+        &self,
+        graph: &str,
+        requirements: Requirements<'_>,
+    ) -> Result<Vec<&ListedFile>, Error> {
+        let Requirements { importer, max_bytes, .. } = requirements;
+        let repository = self.source.repository.clone();
+        let path = self.cache.snapshot(&self.listing.commit).join(graph);
+        let folder = graph.trim_end_matches(|letter| letter != '/');
+        let mut files = Vec::new();
+        for name in importer.data_files(&path).map_err(Error::Unsuitable)? {
+            let name = format!("{folder}{name}");
+            let Some(file) = self.listing.files.iter().find(|file| file.path == name) else {
+                let what = format!("file {name}, which {graph} needs");
+                return Err(Error::Missing { repository, what });
+            };
+            files.push(file);
+        }
+        let size_bytes = size_bytes(&files);
+        if size_bytes > max_bytes {
+            let advice = "choose a smaller model, or a quantised file if its publisher has one";
+            return Err(Error::TooLarge { repository, size_bytes, max_bytes, advice });
+        }
+        Ok(files)
+    }
+
+    /// Lets the importer refuse a model before a long download. Sparse files stand for the weights.
+    async fn preview(
+        &self,
+        selection: &Selection<'_>,
+        importer: &dyn Importer,
+    ) -> Result<(), Error> {
+        let snapshot = self.cache.snapshot(&self.listing.commit);
+        let snapshot = path::absolute(&snapshot).map_err(Error::io(&snapshot))?;
+        let is_long = selection.weights.iter().any(|file| {
+            file.size_bytes > header_bytes(file) && !snapshot.join(&file.path).exists()
+        });
+        let Some(remote) = self.remote.as_ref().filter(|_| is_long) else { return Ok(()) };
+        let directory = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;
+        for file in &selection.weights {
+            let path = directory.path().join(&file.path);
+            let header = self.header(remote, file).await?;
+            let mut sparse = open_to_append(&path)?;
+            sparse.write_all(&header).map_err(Error::io(&path))?;
+            sparse.set_len(file.size_bytes).map_err(Error::io(&path))?;
+        }
+        for file in &selection.companions {
+            let cached = snapshot.join(&file.path);
+            let path = directory.path().join(&file.path);
+            create_parent(&path)?;
+            // The importer refuses links to settings, but an ONNX graph may be too large to copy.
+            if selection.main_file == Some(file.path.as_str()) {
+                symlink(cached, &path).map_err(Error::io(&path))?;
+            } else {
+                fs::copy(cached, &path).map_err(Error::io(&path))?;
+            }
+        }
+        let mut model = directory.path().to_path_buf();
+        model.extend(selection.main_file);
+        importer.check_preview(&model).map_err(|cause| {
+            let directory = directory.path().display().to_string();
+            Error::Unsuitable(cause.replace(&directory, &self.source.repository))
+        })
+    }
+
+    /// No digest covers a part of a file, so it stays out of the cache.
+    async fn header(&self, remote: &Remote<'_>, file: &ListedFile) -> Result<Vec<u8>, Error> {
+        let wanted_bytes = header_bytes(file) as usize;
+        let mut header = Vec::new();
+        if wanted_bytes > 0 {
+            let mut body = remote.file(&self.listing.commit, &file.path, 0).await?;
+            while header.len() < wanted_bytes
+                && let Some(chunk) = body.chunk().await?
+            {
+                header.extend_from_slice(&chunk);
+            }
+        }
+        header.truncate(wanted_bytes);
+        Ok(header)
+    }
+
+    async fn fetch_all(
+        &self,
+        files: &[&ListedFile],
+        mut done: u64,
+        total: u64,
+        on_progress: &dyn Fn(Progress),
+    ) -> Result<(), Error> {
+        for file in files {
+            self.fetch(file, &|bytes| on_progress(Progress::Bytes { done: done + bytes, total }))
+                .await?;
+            done += file.size_bytes;
+        }
+        Ok(())
     }
 
     /// Null without a valid `config.json`, which only safetensors need.
@@ -163,5 +285,17 @@ impl Transfer<'_> {
             }
         }
         writer.sync_all().map_err(Error::io(part))
+    }
+}
+
+fn size_bytes(files: &[&ListedFile]) -> u64 {
+    files.iter().map(|file| file.size_bytes).fold(0, u64::saturating_add)
+}
+
+fn header_bytes(file: &ListedFile) -> u64 {
+    match file.path.rsplit('.').next() {
+        Some("gguf") => GGUF_HEADER_BYTES,
+        Some("safetensors") => SAFETENSORS_HEADER_BYTES,
+        _ => 0,
     }
 }

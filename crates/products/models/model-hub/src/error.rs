@@ -17,6 +17,23 @@ pub enum Error {
          then run the command again to resume"
     )]
     Network { host: String, cause: String },
+    #[error("the hub limits your requests; {advice}")]
+    RateLimited { advice: &'static str },
+    #[error("the hub answers {0}; run the command again later to resume")]
+    Outage(reqwest::StatusCode),
+    /// The importer's own sentence.
+    #[error("{0}")]
+    Unsuitable(String),
+    #[error(
+        "{repository} has the architecture {found}, with which Polity cannot generate text in any \
+         format; choose one of {known}"
+    )]
+    Family { repository: String, found: String, known: String },
+    #[error(
+        "{0} has only the ONNX export of a language model, which cannot run; to generate text, \
+         choose its repository with safetensors or GGUF files"
+    )]
+    OnlyOnnx(String),
     #[error("the hub {0}; check HF_ENDPOINT, or try again later")]
     Answer(String),
     #[error("{0} is gated; accept its terms on its page of the hub, and set HF_TOKEN")]
@@ -35,7 +52,7 @@ pub enum Error {
     Locked(String),
     #[error(
         "{0} has its weights only in pickle files, which can run any code when they are loaded; \
-         choose a repository with safetensors, GGUF or ONNX files"
+         choose safetensors or GGUF for a language model, and ONNX for other models"
     )]
     Pickle(String),
     #[error(
@@ -48,12 +65,11 @@ pub enum Error {
     #[error("{0} is not a .gguf or .onnx file; name one of those, or only the repository")]
     FileType(String),
     #[error(
-        "{repository} would take at least {} MiB, and the limit is {} MiB; choose a lower precision \
-         with --quantize, or a smaller model",
+        "{repository} would take at least {} MiB, and the limit is {} MiB; {advice}",
         size_bytes.div_ceil(1 << 20),
         max_bytes >> 20
     )]
-    TooLarge { repository: String, size_bytes: u64, max_bytes: u64 },
+    TooLarge { repository: String, size_bytes: u64, max_bytes: u64, advice: &'static str },
 }
 
 impl Error {

@@ -1,12 +1,15 @@
 //! The HTTP requests for one repository.
 
-use crate::{Error, Settings, Source, cache::is_hex, source::is_relative};
+use crate::{Error, Progress, Settings, Source, cache::is_hex, source::is_relative};
 use bytes::Bytes;
 use reqwest::{Client, Response, Url, header, redirect::Policy};
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{iter, sync::Arc, time::Duration};
 
+const MAX_RETRIES: u32 = 5;
+/// The hub counts requests in windows of five minutes.
+const MAX_PAUSE: Duration = Duration::from_secs(600);
 const MAX_REDIRECTS: usize = 10;
 /// A page of a listing has up to 1,000 files.
 const MAX_PAGES: usize = 20;
@@ -29,6 +32,7 @@ pub(crate) struct Remote<'a> {
     client: Client,
     settings: &'a Settings,
     source: &'a Source,
+    on_progress: &'a dyn Fn(Progress),
 }
 
 /// An answer whose body is still to be read.
@@ -58,7 +62,11 @@ struct LargeFile {
 }
 
 impl<'a> Remote<'a> {
-    pub(crate) fn new(settings: &'a Settings, source: &'a Source) -> Result<Self, Error> {
+    pub(crate) fn new(
+        settings: &'a Settings,
+        source: &'a Source,
+        on_progress: &'a dyn Fn(Progress),
+    ) -> Result<Self, Error> {
         let endpoint = &settings.endpoint;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -78,7 +86,12 @@ impl<'a> Remote<'a> {
             .user_agent(concat!("polity/", env!("CARGO_PKG_VERSION")));
         let is_loopback = matches!(endpoint.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
         let client = if is_loopback { builder.no_proxy() } else { builder }.build();
-        Ok(Self { client: client.map_err(|error| network(endpoint, &error))?, settings, source })
+        Ok(Self {
+            client: client.map_err(|error| network(endpoint, &error))?,
+            settings,
+            source,
+            on_progress,
+        })
     }
 
     pub(crate) async fn list(&self) -> Result<Listing, Error> {
@@ -127,8 +140,30 @@ impl<'a> Remote<'a> {
         url
     }
 
+    /// Waits out rate limits and short outages. A retry starts at the hub, because the address of a
+    /// download expires.
+    async fn get(&self, url: Url, offset: u64, timeout: Duration) -> Result<Body, Error> {
+        let mut retries = 0;
+        loop {
+            let body = self.follow(url.clone(), offset, timeout).await?;
+            let status = body.response.status();
+            if status.is_success() {
+                return Ok(body);
+            }
+            let is_transient = matches!(status.as_u16(), 408 | 429 | 500 | 502..=504);
+            let pause = Duration::from_secs(body.pause_seconds().unwrap_or(1 << retries));
+            if !is_transient || retries == MAX_RETRIES || pause > MAX_PAUSE {
+                return Err(self.refusal(&body));
+            }
+            let needs_token = status == 429 && self.settings.authorization.is_none();
+            (self.on_progress)(Progress::Waiting { pause, needs_token });
+            tokio::time::sleep(pause).await;
+            retries += 1;
+        }
+    }
+
     /// Follows redirects itself, so that only the hub gets the token.
-    async fn get(&self, mut url: Url, offset: u64, timeout: Duration) -> Result<Body, Error> {
+    async fn follow(&self, mut url: Url, offset: u64, timeout: Duration) -> Result<Body, Error> {
         let Settings { endpoint, authorization, .. } = self.settings;
         for _ in 0..=MAX_REDIRECTS {
             if !["https", endpoint.scheme()].contains(&url.scheme()) {
@@ -146,9 +181,7 @@ impl<'a> Remote<'a> {
             let status = body.response.status();
             url = match body.header("location").and_then(|location| url.join(location).ok()) {
                 Some(next) if status.is_redirection() => next,
-                _ if status.is_success() => return Ok(body),
-                _ if is_hub => return Err(self.refusal(&body)),
-                _ => return Err(network_failure(&url, format!("it answers {status}"))),
+                _ => return Ok(body),
             };
         }
         Err(Error::Answer(format!("redirects more than {MAX_REDIRECTS} times")))
@@ -157,6 +190,10 @@ impl<'a> Remote<'a> {
     fn refusal(&self, body: &Body) -> Error {
         let Source { repository, revision, .. } = self.source.clone();
         let status = body.response.status();
+        let url = body.response.url();
+        if url.origin() != self.settings.endpoint.origin() {
+            return network_failure(url, format!("it answers {status}"));
+        }
         match (body.header("x-error-code"), status.as_u16()) {
             (Some("GatedRepo"), _) => Error::Gated(repository),
             (Some("RevisionNotFound"), _) => {
@@ -168,9 +205,13 @@ impl<'a> Remote<'a> {
             }
             (_, 401 | 403 | 404) if revision == "main" => Error::NoRepository(repository),
             (_, 401 | 403 | 404) => Error::NoRepository(format!("{repository}@{revision}")),
-            (_, 429 | 500..) => {
-                network_failure(body.response.url(), format!("it answers {status}"))
+            (_, 429) if self.settings.authorization.is_some() => {
+                Error::RateLimited { advice: "run the command again later to resume" }
             }
+            (_, 429) => Error::RateLimited {
+                advice: "set HF_TOKEN, because anonymous users at one address share their limit",
+            },
+            (_, 408 | 500..) => Error::Outage(status),
             _ => Error::Answer(format!("answers {status}")),
         }
     }
@@ -183,6 +224,19 @@ impl Body {
 
     fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()
+    }
+
+    /// From `RateLimit: "api";r=0;t=55` if no request remains, or else from `Retry-After`.
+    fn pause_seconds(&self) -> Option<u64> {
+        let reset = self.header("ratelimit").unwrap_or_default().split(',').filter_map(|limit| {
+            let number = |key: &str| -> Option<u64> {
+                limit.split(';').find_map(|part| part.trim().strip_prefix(key)?.parse().ok())
+            };
+            number("t=").filter(|_| number("r=") == Some(0))
+        });
+        // The time of the reset may be rounded down.
+        let reset = reset.max().map(|seconds| seconds.saturating_add(1));
+        reset.or_else(|| self.header("retry-after")?.parse().ok())
     }
 
     fn next_page(&self) -> Option<Url> {

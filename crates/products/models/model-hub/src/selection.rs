@@ -2,13 +2,14 @@
 
 use crate::{Error, Source, remote::ListedFile};
 use serde_json::Value;
+use std::{collections::BTreeSet, path::Path};
 
 pub(crate) const CONFIG: &str = "config.json";
 /// The model card, which names the licence.
 const CARD: &str = "README.md";
 const SAFETENSORS_INDEX: &str = "model.safetensors.index.json";
 /// The files that may accompany safetensors or ONNX weights.
-const COMPANIONS: [&str; 10] = [
+const COMPANIONS: [&str; 11] = [
     CONFIG,
     "generation_config.json",
     "tokenizer.json",
@@ -17,16 +18,19 @@ const COMPANIONS: [&str; 10] = [
     "chat_template.jinja",
     "preprocessor_config.json",
     "modules.json",
+    "config_sentence_transformers.json",
     "sentence_bert_config.json",
     "1_Pooling/config.json",
 ];
+/// How `transformers` ends the names of classes that generate text.
+const GENERATORS: [&str; 3] = ["ForCausalLM", "LMHeadModel", "ForConditionalGeneration"];
 const PICKLES: [&str; 5] = [".bin", ".pt", ".pth", ".ckpt", ".pkl"];
 pub(crate) const MAX_COMPANION_BYTES: u64 = 64 << 20;
 const MAX_CHOICES_SHOWN: usize = 30;
 
 /// The models that the caller can use. Other models are refused before their weights are
 /// downloaded.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Requirements<'a> {
     /// The values of `model_type` in `config.json` for which safetensors will do.
     pub families: &'a [&'a str],
@@ -36,11 +40,24 @@ pub struct Requirements<'a> {
     pub weight_bits: Option<u64>,
     /// The names of the ONNX files with the wanted precision, best first.
     pub onnx_names: &'a [&'a str],
+    /// Whether the user wants something other than generated text, even from a language model.
+    pub has_other_purpose: bool,
+    pub importer: &'a dyn Importer,
+}
+
+/// Reads the formats of models. An error is a sentence for the user.
+pub trait Importer {
+    /// The names of the files beside an ONNX file in which its graph keeps tensors.
+    fn data_files(&self, graph: &Path) -> Result<BTreeSet<String>, String>;
+
+    /// Checks a model whose weight files have their real sizes and headers, and zeros after these.
+    fn check_preview(&self, model: &Path) -> Result<(), String>;
 }
 
 pub(crate) struct Selection<'a> {
-    /// The weights come last, so a cache that has them has everything.
-    pub(crate) files: Vec<&'a ListedFile>,
+    pub(crate) companions: Vec<&'a ListedFile>,
+    /// The main file, or the safetensors.
+    pub(crate) weights: Vec<&'a ListedFile>,
     /// The `.gguf` or `.onnx` file.
     pub(crate) main_file: Option<&'a str>,
 }
@@ -54,13 +71,8 @@ pub(crate) fn select<'a>(
     let Requirements { max_bytes, weight_bits, .. } = requirements;
     let repository = source.repository.clone();
     let main_file = main_file(source, all, config, requirements)?;
-    let is_weights = |path: &str| match main_file {
-        // ONNX keeps large tensors in `model.onnx_data` or `model.onnx.data`.
-        Some(main) => path.strip_prefix(main).is_some_and(|end| {
-            end.is_empty() || end.starts_with("_data") || end.starts_with(".data")
-        }),
-        None => is_safetensors(path),
-    };
+    let is_weights =
+        |path: &str| main_file.map_or_else(|| is_safetensors(path), |main| path == main);
     let is_companion = |path: &str| match main_file {
         _ if path == CARD => true,
         Some(main) if main.ends_with(".gguf") => false,
@@ -77,9 +89,14 @@ pub(crate) fn select<'a>(
     let stored_bits = if is_half { 16 } else { 32 };
     let size_bytes = stored_bytes.saturating_mul(weight_bits.unwrap_or(stored_bits)) / stored_bits;
     if size_bytes > max_bytes {
-        return Err(Error::TooLarge { repository, size_bytes, max_bytes });
+        let advice = if stored_bytes / stored_bits * 4 > max_bytes {
+            "choose a smaller model"
+        } else {
+            "choose a lower precision with --quantize, or a smaller model"
+        };
+        return Err(Error::TooLarge { repository, size_bytes, max_bytes, advice });
     }
-    let mut files: Vec<_> = all.iter().filter(|file| is_companion(&file.path)).collect();
+    let files: Vec<_> = all.iter().filter(|file| is_companion(&file.path)).collect();
     if let Some(large) = files.iter().find(|file| file.size_bytes > MAX_COMPANION_BYTES) {
         let what = format!("{} of at most {} MiB", large.path, MAX_COMPANION_BYTES >> 20);
         return Err(Error::Missing { repository, what });
@@ -87,8 +104,7 @@ pub(crate) fn select<'a>(
     if main_file.is_none() && !files.iter().any(|file| file.path == "tokenizer.json") {
         return Err(Error::Missing { repository, what: "tokenizer.json".into() });
     }
-    files.extend(weights);
-    Ok(Selection { files, main_file })
+    Ok(Selection { companions: files, weights: weights.collect(), main_file })
 }
 
 /// `None` stands for the safetensors.
@@ -96,7 +112,7 @@ fn main_file<'a>(
     source: &Source,
     all: &'a [ListedFile],
     config: &Value,
-    Requirements { families, onnx_names, .. }: Requirements<'_>,
+    Requirements { families, onnx_names, has_other_purpose, .. }: Requirements<'_>,
 ) -> Result<Option<&'a str>, Error> {
     let repository = source.repository.clone();
     let paths = || all.iter().map(|file| file.path.as_str());
@@ -113,9 +129,13 @@ fn main_file<'a>(
     if is_known && paths().any(is_safetensors) {
         return Ok(None);
     }
+    let class = config["architectures"][0].as_str().unwrap_or_default();
+    let generates = GENERATORS.iter().any(|end| class.ends_with(end))
+        && !has_other_purpose
+        && !paths().any(|path| path == "modules.json");
     // The ONNX program cannot generate text with the export of a language model.
     let mut whole: Vec<_> = paths().filter(is_whole).collect();
-    whole.retain(|path| !is_known || path.ends_with(".gguf"));
+    whole.retain(|path| !(is_known || generates) || path.ends_with(".gguf"));
     let named = |name: &&str| whole.iter().find(|path| path.trim_start_matches("onnx/") == *name);
     if let Some(preferred) = onnx_names.iter().find_map(named) {
         return Ok(Some(preferred));
@@ -127,6 +147,10 @@ fn main_file<'a>(
             let files = whole.iter().take(MAX_CHOICES_SHOWN).map(ToString::to_string).collect();
             Error::Ambiguous { repository, files }
         }
+        (_, Some(found)) if generates && !is_known => {
+            Error::Family { repository, found: found.into(), known: families.join(", ") }
+        }
+        _ if has(".onnx") => Error::OnlyOnnx(repository),
         _ if !has(".safetensors") && PICKLES.into_iter().any(has) => Error::Pickle(repository),
         (_, Some(found)) if !is_known => {
             Error::Architecture { repository, found: found.into(), known: families.join(", ") }

@@ -12,7 +12,8 @@ pub struct Source {
 }
 
 impl Source {
-    /// Reads `owner/name[/file][@revision]`, or the address of a repository or of one of its files.
+    /// Reads `owner/name[/file][@revision]`, `hf://[models/]owner/name[@revision][/file]`, or the
+    /// address of a repository or of one of its files.
     pub fn parse(text: &str, settings: &Settings) -> Option<Self> {
         let address = without_scheme(text.trim());
         let own = without_scheme(settings.endpoint.as_str()).trim_end_matches('/');
@@ -20,10 +21,11 @@ impl Source {
         let page = hosts.iter().find_map(|host| address.strip_prefix(host)?.strip_prefix('/'));
         let text = match page {
             Some(page) => page.split(['?', '#']).next()?,
-            None => text.trim().trim_start_matches("hf://"),
+            None => text.trim().trim_start_matches("hf://models/").trim_start_matches("hf://"),
         };
         let (path, revision) = text.split_once('@').unwrap_or((text, "main"));
-        let parts: Vec<_> = path.trim_end_matches('/').split('/').collect();
+        let (revision, last) = split_revision(revision.trim_end_matches('/'));
+        let parts: Vec<_> = path.trim_end_matches('/').split('/').chain(last).collect();
         let ([owner, name], rest) = parts.split_first_chunk()?;
         let (revision, file) = match rest {
             ["tree" | "blob" | "resolve", revision, file @ ..] => (*revision, file),
@@ -46,6 +48,16 @@ impl Source {
             Some(file) => format!("{}/{file}", self.repository),
             None => self.repository.clone(),
         }
+    }
+}
+
+/// Separates a revision from the file after it. Without such a file, a slash is part of a branch.
+fn split_revision(text: &str) -> (&str, Option<&str>) {
+    let is_special = text.starts_with("refs/pr/") || text.starts_with("refs/convert/");
+    let has_file = [".gguf", ".onnx", ".safetensors"].iter().any(|end| text.ends_with(end));
+    match text.match_indices('/').nth(if is_special { 2 } else { 0 }) {
+        Some((at, _)) if has_file => (&text[..at], Some(&text[at + 1..])),
+        _ => (text, None),
     }
 }
 

@@ -25,7 +25,7 @@ fn run(args: &[String]) -> Result<(), Box<dyn Error>> {
         }
     }
     let out_dir = Path::new(out_dir);
-    let mut manifest = model_import::import(source.as_ref(), &settings, out_dir, &|_| {})?;
+    let mut manifest = model_import::import(source.as_ref(), &settings, out_dir, &|_| {})?.manifest;
     for entry in fs::read_dir(out_dir)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();

@@ -15,20 +15,19 @@ pub enum Error {
     #[error("{0}")]
     Unsupported(String),
     #[error(
-        "{} is a pickle file, which can run any code when it is loaded; use the model's \
-         safetensors, GGUF or ONNX form",
+        "{} is a pickle file, which can run any code when it is loaded; use safetensors or GGUF \
+         for a language model, and ONNX for other models",
         .0.display()
     )]
     Pickle(PathBuf),
     #[error("{} is only a Git LFS pointer; run `git lfs pull` in its folder", .0.display())]
     LfsPointer(PathBuf),
     #[error(
-        "{what} would take {} MiB, and the limit is {} MiB; choose a lower precision with \
-         --quantize, or a smaller model",
+        "{what} would take {} MiB, and the limit is {} MiB; {advice}",
         size_bytes.div_ceil(1 << 20),
         max_bytes >> 20
     )]
-    TooLarge { what: String, size_bytes: u64, max_bytes: u64 },
+    TooLarge { what: String, size_bytes: u64, max_bytes: u64, advice: &'static str },
 }
 
 impl Error {
@@ -40,9 +39,14 @@ impl Error {
         }
     }
 
-    pub(crate) fn check_size(what: String, size_bytes: u64, max_bytes: u64) -> Result<(), Self> {
+    pub(crate) fn check_size(
+        what: String,
+        size_bytes: u64,
+        max_bytes: u64,
+        advice: &'static str,
+    ) -> Result<(), Self> {
         if size_bytes > max_bytes {
-            return Err(Self::TooLarge { what, size_bytes, max_bytes });
+            return Err(Self::TooLarge { what, size_bytes, max_bytes, advice });
         }
         Ok(())
     }

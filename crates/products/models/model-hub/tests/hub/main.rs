@@ -3,13 +3,21 @@
 
 mod server;
 
-use model_hub::{Download, Error, Requirements, Settings, Source, download};
+use model_hub::{Download, Error, Importer, Progress, Requirements, Settings, Source, download};
 use server::{COMMIT, Server};
-use std::{cell::Cell, fs, net::TcpListener, path::Path};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    fs,
+    net::TcpListener,
+    path::Path,
+};
 use tempfile::TempDir;
 
 const LLAMA: (&str, &str) = ("config.json", r#"{"model_type":"llama","torch_dtype":"bfloat16"}"#);
 const BERT: (&str, &str) = ("config.json", r#"{"model_type":"bert"}"#);
+const GEMMA: (&str, &str) =
+    ("config.json", r#"{"model_type":"gemma","architectures":["GemmaForCausalLM"]}"#);
 const TOKENIZER: (&str, &str) = ("tokenizer.json", "{}");
 const WEIGHTS: &str = "model.safetensors";
 
@@ -19,6 +27,27 @@ struct World {
     variables: Vec<(&'static str, String)>,
     requirements: Requirements<'static>,
     progress: Cell<(u64, u64)>,
+    /// In seconds, and whether a token was advised.
+    pauses: RefCell<Vec<(u64, bool)>>,
+}
+
+/// Refuses safetensors, with a description of their preview.
+struct FakeImporter;
+
+impl Importer for FakeImporter {
+    fn data_files(&self, _: &Path) -> Result<BTreeSet<String>, String> {
+        Ok(["model.onnx_data".into(), "Constant_7".into()].into())
+    }
+
+    fn check_preview(&self, model: &Path) -> Result<(), String> {
+        if model.is_file() {
+            return Ok(());
+        }
+        assert!(model.join(TOKENIZER.0).exists());
+        let weights = fs::read_to_string(model.join(WEIGHTS)).unwrap();
+        let real_bytes = weights.trim_end_matches('\0').len();
+        Err(format!("in {}: {real_bytes} of {}", model.display(), weights.len()))
+    }
 }
 
 /// 4,000 bytes in which no part equals another.
@@ -39,8 +68,17 @@ impl World {
             max_bytes: 8_000,
             weight_bits: None,
             onnx_names: &["model.onnx"],
+            has_other_purpose: false,
+            importer: &FakeImporter,
         };
-        Self { server, home, variables, requirements, progress: Cell::default() }
+        Self {
+            server,
+            home,
+            variables,
+            requirements,
+            progress: Cell::default(),
+            pauses: RefCell::default(),
+        }
     }
 
     async fn llama() -> Self {
@@ -60,7 +98,13 @@ impl World {
     async fn get(&self, source: &str) -> Result<Download, Error> {
         let settings = self.settings()?;
         let source = Source::parse(source, &settings).unwrap();
-        download(&settings, &source, self.requirements, &|a, b| self.progress.set((a, b))).await
+        let on_progress = |progress| match progress {
+            Progress::Bytes { done, total } => self.progress.set((done, total)),
+            Progress::Waiting { pause, needs_token } => {
+                self.pauses.borrow_mut().push((pause.as_secs(), needs_token));
+            }
+        };
+        download(&settings, &source, self.requirements, &on_progress).await
     }
 
     async fn assert_fails(&self, source: &str, cause: &str) {
@@ -162,7 +206,10 @@ async fn a_silent_hub_and_invalid_variables_are_reported() {
 
 #[tokio::test]
 async fn unsuitable_models_are_refused_before_their_weights_are_requested() {
-    let cases: [(_, &[&str], _, _); 9] = [
+    let cases: [(_, &[&str], _, _); 12] = [
+        (GEMMA, &[WEIGHTS, "onnx/model.onnx"], "ana/tiny", "in any format"),
+        (GEMMA, &["pytorch_model.bin"], "ana/tiny", "in any format"),
+        (LLAMA, &["onnx/model.onnx"], "ana/tiny", "only the ONNX export"),
         (LLAMA, &[WEIGHTS], "ana/other", "no model ana/other"),
         (LLAMA, &[WEIGHTS], "ana/tiny@v2", "no revision v2"),
         (LLAMA, &[WEIGHTS], "ana/tiny/a.gguf", "no file a.gguf"),
@@ -198,10 +245,12 @@ async fn the_size_limit_applies_to_the_converted_weights() {
 
 #[tokio::test]
 async fn an_onnx_file_comes_with_its_data_and_its_tokenizer() {
-    let large = [WEIGHTS, "onnx/model.onnx", "onnx/model.onnx_data", "onnx/small.onnx"];
+    let large =
+        [WEIGHTS, "onnx/model.onnx", "onnx/model.onnx_data", "onnx/Constant_7", "onnx/small.onnx"];
     let world = World::new(&[BERT, TOKENIZER], &large).await;
     let path = world.get("ana/tiny").await.unwrap().path;
     assert!(path.ends_with("onnx/model.onnx"));
+    assert!(path.with_file_name("Constant_7").exists());
     let names = ["model.onnx_data", "../tokenizer.json", "small.onnx", "../model.safetensors"];
     assert_eq!(names.map(|name| path.with_file_name(name).exists()), [true, true, false, false]);
     let address = format!("{}/ana/tiny/blob/main/onnx/small.onnx", world.server.url);
@@ -214,6 +263,10 @@ async fn addresses_mean_the_same_as_names() {
     let parse = |text| Source::parse(text, &settings);
     for (address, name) in [
         ("https://huggingface.co/a/b/", "a/b@main"),
+        ("hf://models/a/b", "a/b"),
+        ("hf://models/a/b@v1/c/d.gguf", "a/b/c/d.gguf@v1"),
+        ("a/b@refs/pr/1/d.onnx", "a/b/d.onnx@refs/pr/1"),
+        ("hf://a/b@new%2Fidea/d.onnx", "a/b/d.onnx@new/idea"),
         ("hf.co/a/b/tree/refs%2Fpr%2F1", "a/b@refs/pr/1"),
         ("https://huggingface.co/a/b/resolve/v1/c/d.gguf?download=true", "hf://a/b/c/d.gguf@v1"),
     ] {
@@ -222,5 +275,32 @@ async fn addresses_mean_the_same_as_names() {
     for text in ["a", "./a", "/a/b", "~/a", "a/b@", "a/b@../c", "a/b/../c", "https://c.example/a/b"]
     {
         assert_eq!(parse(text), None, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn the_importer_refuses_large_weights_by_their_header() {
+    let mut world = World::new(&[LLAMA, TOKENIZER, (WEIGHTS, &"w".repeat(3_000_000))], &[]).await;
+    world.requirements.max_bytes = 1 << 30;
+    world.assert_fails("ana/tiny", "in ana/tiny: 1048576 of 3000000").await;
+    assert!(world.progress.get().0 < 100);
+    assert_eq!(world.server.count("/large/"), 1);
+}
+
+#[tokio::test]
+async fn rate_limits_and_outages_are_waited_out_but_not_for_ever() {
+    let world = World::llama().await;
+    let outage = (503, "ratelimit: \"api\";r=9;t=200\r\nretry-after: 0\r\n");
+    world.server.state().refusals = vec![(429, "ratelimit: \"api\";r=0;t=0\r\n"), outage];
+    world.assert_gets_weights().await;
+    assert_eq!(world.pauses.take(), [(0, false), (1, true)]);
+    for (refusals, cause) in [
+        (vec![outage; 6], "the hub answers 503"),
+        (vec![(429, "retry-after: 86400\r\n")], "limits your requests; set HF_TOKEN"),
+    ] {
+        world.server.state().refusals.clone_from(&refusals);
+        world.assert_fails("ana/other", cause).await;
+        world.server.state().refusals = refusals;
+        assert!(world.assert_gets_weights().await.is_offline);
     }
 }

@@ -4,7 +4,10 @@
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::{
+    io::ErrorKind,
+    sync::{Arc, Mutex, MutexGuard},
+};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::TcpListener,
@@ -22,6 +25,8 @@ pub(crate) struct State {
     pub(crate) requests: Vec<String>,
     /// The next answers of the storage server break after that many bytes, the last number first.
     pub(crate) cuts: Vec<usize>,
+    /// The status and headers of the next answers, the last first.
+    pub(crate) refusals: Vec<(u16, &'static str)>,
     pub(crate) is_gated: bool,
     pub(crate) is_down: bool,
     pub(crate) ignores_ranges: bool,
@@ -66,13 +71,19 @@ async fn serve(listener: TcpListener, state: Arc<Mutex<State>>) {
         let mut head = String::new();
         while stream.read_line(&mut head).await.unwrap() > 2 {}
         let answer = state.lock().unwrap().answer(&head);
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        // A client that wants only a header hangs up.
+        if let Err(error) = stream.write_all(answer.as_bytes()).await {
+            assert!(matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset));
+        }
     }
 }
 
 impl State {
     fn answer(&mut self, head: &str) -> String {
         self.requests.push(head.into());
+        if let Some((status, headers)) = self.refusals.pop() {
+            return reply(status, headers, "");
+        }
         let parts: Vec<_> = head.split(' ').nth(1).unwrap().split('/').skip(1).collect();
         let page = |files: &[_]| Value::from_iter(files.iter().map(entry)).to_string();
         let content =

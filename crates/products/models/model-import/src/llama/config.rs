@@ -1,7 +1,8 @@
 //! Reads a language model from a folder that `transformers` has saved.
 
 use super::{
-    Fields, Published, as_u32, elements, is_known, safetensors, unknown_family, unsupported,
+    Fields, Published, as_u32, elements, is_known, not_for_generation, safetensors, unknown_family,
+    unsupported,
 };
 use crate::{Error, source};
 use model_format::{Llama, RopeScaling, TOKENIZER_FILE};
@@ -16,6 +17,10 @@ pub(super) fn read(folder: &Path) -> Result<Published, Error> {
     let path = folder.join("config.json");
     let mut model = dimensions(&Fields { path: &path, values: &config, prefix: "" })?;
     let mut tensors = safetensors::read(folder)?;
+    // A model without a head has no `model.` in its names, and a classifier's head is `score`.
+    if ["embed_tokens.weight", "score.weight"].iter().any(|name| tensors.contains_key(*name)) {
+        return Err(not_for_generation(&model.family));
+    }
     if config["tie_word_embeddings"] == true {
         if let Some(output) = tensors.remove("output.weight") {
             tensors.entry("token_embd.weight".into()).or_insert(output);

@@ -3,6 +3,10 @@
 use kernels::{Quantization, bf16_to_f32, f16_to_f32, f32_to_bf16, f32_to_f16};
 use model_format::Precision;
 
+/// The values for which the 4-bit integers of the IQ4 types stand.
+const IQ4_LEVELS: [i8; 16] =
+    [-127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
     F32,
@@ -18,6 +22,8 @@ pub(super) enum Encoding {
     Q4K,
     Q5K,
     Q6K,
+    Iq4Nl,
+    Iq4Xs,
 }
 
 impl Encoding {
@@ -35,6 +41,8 @@ impl Encoding {
             12 => Self::Q4K,
             13 => Self::Q5K,
             14 => Self::Q6K,
+            20 => Self::Iq4Nl,
+            23 => Self::Iq4Xs,
             30 => Self::Bf16,
             _ => return None,
         })
@@ -58,7 +66,7 @@ impl Encoding {
             Self::F32 => (1, 4),
             Self::F16 | Self::Bf16 => (1, 2),
             Self::Q8_0 => (32, 34),
-            Self::Q4_0 => (32, 18),
+            Self::Q4_0 | Self::Iq4Nl => (32, 18),
             Self::Q4_1 => (32, 20),
             Self::Q5_0 => (32, 22),
             Self::Q5_1 => (32, 24),
@@ -67,6 +75,7 @@ impl Encoding {
             Self::Q4K => (256, 144),
             Self::Q5K => (256, 176),
             Self::Q6K => (256, 210),
+            Self::Iq4Xs => (256, 136),
         }
     }
 
@@ -117,6 +126,14 @@ impl Encoding {
                 let integer = bits(block, 4, 64, i) + 16.0 * bits(&block[128..], 2, 32, i);
                 scale * f32::from(block[192 + i / 16] as i8) * (integer - 32.0)
             }),
+            Self::Iq4Nl => {
+                self.expand(bytes, [0], |block, [scale], i| scale * iq4_level(&block[2..], i))
+            }
+            Self::Iq4Xs => self.expand(bytes, [0], |block, [scale], i| {
+                let factor =
+                    bits(&block[4..], 4, 1, i / 32) + 16.0 * bits(&block[2..], 2, 1, i / 32);
+                scale * (factor - 32.0) * iq4_level(&block[8..], i)
+            }),
         }
     }
 
@@ -144,6 +161,10 @@ impl Encoding {
 fn bits(bytes: &[u8], width: usize, run: usize, index: usize) -> f32 {
     let bit = index / run * width;
     f32::from(bytes[bit / 8 * run + index % run] >> (bit % 8) & ((1 << width) - 1))
+}
+
+fn iq4_level(bytes: &[u8], index: usize) -> f32 {
+    IQ4_LEVELS[bits(bytes, 4, 16, index) as usize].into()
 }
 
 /// One of eight pairs in twelve bytes.
@@ -193,6 +214,8 @@ mod tests {
             (12, 0xf376_77da_5530_6c8d),
             (13, 0x5aab_6d22_dfc3_bf08),
             (14, 0x81a0_5fde_b548_6056),
+            (20, 0x4894_0e68_214f_2380),
+            (23, 0x104a_2975_217e_cfbc),
         ] {
             let encoding = Encoding::from_gguf(number).expect("a supported type");
             let bytes = (0..2 * encoding.block().1).map(|i| ((i * i * 7 + i * 29 + 1) % 251) as u8);

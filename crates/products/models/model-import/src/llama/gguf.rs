@@ -1,7 +1,8 @@
 //! Reads a language model from a GGUF file, as llama.cpp writes it.
 
 use super::{
-    FAMILIES, Fields, Published, Tensor, gguf_file, gguf_tokenizer, unknown_family, unsupported,
+    FAMILIES, Fields, Published, Tensor, gguf_file, gguf_tokenizer, not_for_generation,
+    unknown_family, unsupported,
 };
 use crate::Error;
 use model_format::{Llama, RopeScaling};
@@ -25,6 +26,9 @@ pub(super) fn read(path: &Path) -> Result<Published, Error> {
     let fields = Fields { path, values: &metadata, prefix: &format!("{family}.") };
     if fields.count("expert_count", Some(0))? > 0 {
         return Err(unsupported("a mixture of experts"));
+    }
+    if fields.get("pooling_type").as_u64() > Some(0) {
+        return Err(not_for_generation(family));
     }
     let width = fields.count("embedding_length", None)?;
     let heads = fields.count("attention.head_count", None)?;

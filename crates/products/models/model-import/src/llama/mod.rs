@@ -8,7 +8,7 @@ mod gguf_tokenizer;
 mod safetensors;
 mod shards;
 
-use crate::{Error, Settings, source};
+use crate::{Caveats, Error, Imported, Settings, source};
 use encoding::Encoding;
 use model_format::{Architecture, FORMAT, Llama, Manifest, Purpose, TOKENIZER_FILE};
 use serde_json::Value;
@@ -27,6 +27,14 @@ struct Published {
     /// By their names in GGUF.
     tensors: BTreeMap<String, Tensor>,
     tokenizer: Value,
+    licence: Option<String>,
+}
+
+/// A model that can run, before the conversion of its weights.
+struct Checked {
+    model: Llama,
+    plan: shards::ShardPlan,
+    tokenizer: String,
     licence: Option<String>,
 }
 
@@ -51,30 +59,12 @@ pub(crate) fn import(
     settings: &Settings,
     out_dir: &Path,
     on_progress: &dyn Fn(u16),
-) -> Result<Manifest, Error> {
-    let Published { mut model, tensors, tokenizer, licence } = read(path)?;
-    if settings.purpose.is_some_and(|purpose| purpose != Purpose::TextGeneration) {
-        return Err(Error::Unsupported(
-            "this language model only generates text; for another purpose, add an ONNX model"
-                .into(),
-        ));
-    }
-    model.check().map_err(|cause| Error::damaged(path, cause))?;
-    model.context_tokens = model.usable_context_tokens();
-    model.end_tokens.sort_unstable();
-    model.end_tokens.dedup();
-    if let Some(kind) = tokenizer["model"].get("type").filter(|kind| *kind != "BPE") {
-        return Err(unsupported(format!("the tokenizer {kind}")));
-    }
-    check_tokenizer(&tokenizer, model.vocabulary).map_err(|cause| Error::damaged(path, cause))?;
-    let tokenizer = tokenizer.to_string();
-
-    let plan = shards::ShardPlan::new(path, &model, tensors, settings.precision)?;
-    plan.check_size(tokenizer.len() as u64)?;
+) -> Result<Imported, Error> {
+    let Checked { mut model, plan, tokenizer, licence } = read(path)?.check(path, settings)?;
     model.weights = plan.write(out_dir, on_progress)?;
     let tokenizer_path = out_dir.join(TOKENIZER_FILE);
     fs::write(&tokenizer_path, tokenizer).map_err(Error::io(&tokenizer_path))?;
-    Ok(Manifest {
+    let manifest = Manifest {
         format: FORMAT,
         source: source::name(path),
         revision: None,
@@ -84,7 +74,42 @@ pub(crate) fn import(
         parameters: plan.parameters(),
         files: Vec::new(),
         architecture: Architecture::Llama(Box::new(model)),
-    })
+    };
+    Ok(Imported { manifest, caveats: Caveats::default() })
+}
+
+pub(crate) fn check(path: &Path, settings: &Settings) -> Result<(), Error> {
+    let mut published = read(path)?;
+    // GGUF keeps these factors among the weights, which a preview lacks.
+    published.model.rope_scaling = None;
+    published.check(path, settings).map(drop)
+}
+
+impl Published {
+    fn check(self, path: &Path, settings: &Settings) -> Result<Checked, Error> {
+        let Self { mut model, tensors, tokenizer, licence } = self;
+        let generates = settings.purpose.map_or_else(
+            || !path.join("modules.json").exists(),
+            |purpose| purpose == Purpose::TextGeneration,
+        );
+        if !generates {
+            return Err(not_for_generation(&model.family));
+        }
+        settings.embedding.check_purpose(Purpose::TextGeneration)?;
+        model.check().map_err(|cause| Error::damaged(path, cause))?;
+        model.context_tokens = model.usable_context_tokens();
+        model.end_tokens.sort_unstable();
+        model.end_tokens.dedup();
+        if let Some(kind) = tokenizer["model"].get("type").filter(|kind| *kind != "BPE") {
+            return Err(unsupported(format!("the tokenizer {kind}")));
+        }
+        check_tokenizer(&tokenizer, model.vocabulary)
+            .map_err(|cause| Error::damaged(path, cause))?;
+        let tokenizer = tokenizer.to_string();
+        let plan = shards::ShardPlan::new(path, &model, tensors, settings.precision)?;
+        plan.check_size(tokenizer.len() as u64)?;
+        Ok(Checked { model, plan, tokenizer, licence })
+    }
 }
 
 fn read(path: &Path) -> Result<Published, Error> {
@@ -136,9 +161,28 @@ fn check_layout(
 
 fn unknown_family(family: &Value) -> Error {
     Error::Unsupported(format!(
-        "the architecture {family} is not supported; use one of the language models {}, or an ONNX \
-         export for embeddings and classification",
+        "the architecture {family} is not supported for generating text, in any format; choose \
+         one of {}. Models for embeddings or classification need an ONNX file",
         FAMILIES.join(", ")
+    ))
+}
+
+/// Why the ONNX export of a language model cannot run, and whether another format would.
+pub(crate) fn onnx_refusal(config: &Value) -> Error {
+    if config["model_type"].is_string() && !is_known(config) {
+        return unknown_family(&config["model_type"]);
+    }
+    Error::Unsupported(format!(
+        "ONNX exports of language models cannot run; to generate text, use safetensors or GGUF \
+         with one of the architectures {}",
+        FAMILIES.join(", ")
+    ))
+}
+
+fn not_for_generation(family: &str) -> Error {
+    Error::Unsupported(format!(
+        "Polity runs {family} models only to generate text, not to embed or classify it; choose \
+         an encoder with an ONNX file, such as one of the bge, e5 or MiniLM models"
     ))
 }
 

@@ -102,12 +102,21 @@ impl ShardPlan {
 
     pub(super) fn check_size(&self, other_bytes: u64) -> Result<(), Error> {
         let size_bytes = other_bytes + self.entries.iter().map(Entry::size_bytes).sum::<u64>();
-        Error::check_size("the model".into(), size_bytes, MAX_MODEL_BYTES)?;
+        // A weight takes 4.5 bits in INT4.
+        let can_shrink =
+            self.precision != Precision::Int4 && self.parameters() * 9 / 16 < MAX_MODEL_BYTES;
+        let advice = match self.precision {
+            _ if !can_shrink => "choose a smaller model",
+            Precision::Int8 => "use --quantize int4, or choose a smaller model",
+            _ => "choose a lower precision with --quantize, or a smaller model",
+        };
+        Error::check_size("the model".into(), size_bytes, MAX_MODEL_BYTES, advice)?;
         self.entries.iter().try_for_each(|entry| {
             Error::check_size(
                 format!("the tensor {}", entry.name),
                 entry.size_bytes(),
                 MAX_FILE_BYTES,
+                advice,
             )
         })
     }

@@ -1,5 +1,6 @@
 //! Imports ONNX models: checks the graph, moves its weights into shards, and finds its purpose.
 
+mod embedding;
 mod graph;
 mod image;
 mod operators;
@@ -10,23 +11,68 @@ mod tests;
 mod weights;
 mod workload;
 
-use crate::{Error, Settings, source};
+use crate::{Caveats, Error, Imported, Settings, source};
+pub use embedding::is_pooled;
 use model_format::{
-    Architecture, FORMAT, GRAPH_FILE, Manifest, Onnx, Precision, Purpose, TOKENIZER_FILE,
+    Architecture, FORMAT, GRAPH_FILE, Manifest, Onnx, PREFIX_FORMAT, Pipeline, Precision, Purpose,
+    TOKENIZER_FILE,
 };
 use pipeline::Published;
 use protobuf::{Message, field};
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
+
+/// A model that can run, before its weights are copied.
+struct Checked {
+    model: Message,
+    weights: weights::Weights,
+    /// Without the shards and the size of the tokenizer.
+    onnx: Onnx,
+    folder: PathBuf,
+    purpose: Purpose,
+    caveats: Caveats,
+}
 
 pub(crate) fn import(
     source: &Path,
     settings: &Settings,
     out_dir: &Path,
     on_progress: &dyn Fn(u16),
-) -> Result<Manifest, Error> {
+) -> Result<Imported, Error> {
+    let Checked { model, weights, mut onnx, folder, purpose, caveats } = read(source, settings)?;
+    onnx.shards = weights.write(out_dir, on_progress)?;
+    write(&out_dir.join(GRAPH_FILE), &model.encode())?;
+    if matches!(purpose, Purpose::TextEmbedding | Purpose::TextClassification) {
+        let tokenizer = source::read_text(&folder.join(TOKENIZER_FILE))?.unwrap_or_default();
+        onnx.workload.tokenizer_bytes = tokenizer.len() as u64;
+        write(&out_dir.join(TOKENIZER_FILE), tokenizer.as_bytes())?;
+    }
+    on_progress(1000);
+    let manifest = Manifest {
+        format: match &onnx.pipeline {
+            Pipeline::TextEmbedding { text, .. } if !text.prefix.is_empty() => PREFIX_FORMAT,
+            _ => FORMAT,
+        },
+        source: source::name(source),
+        revision: None,
+        licence: source::licence(&folder)?,
+        purpose,
+        precision: weights.precision(),
+        parameters: weights.parameters(),
+        files: Vec::new(),
+        architecture: Architecture::Onnx(Box::new(onnx)),
+    };
+    Ok(Imported { manifest, caveats })
+}
+
+pub(crate) fn check(source: &Path, settings: &Settings) -> Result<(), Error> {
+    read(source, settings).map(drop)
+}
+
+fn read(source: &Path, settings: &Settings) -> Result<Checked, Error> {
     let path = if source.is_dir() { choose(source, settings.precision)? } else { source.into() };
     let folder = config_folder(&path)?;
     let mut model = Message::read_model(&path)?;
@@ -45,9 +91,12 @@ pub(crate) fn import(
     let published =
         Published { folder: &folder, config, graph, inputs: &inputs, outputs: &outputs };
     let purpose = settings.purpose.unwrap_or_else(|| published.purpose());
-    let (pipeline, outputs) = published.pipeline(purpose)?;
+    let mut caveats = Caveats::default();
+    let (pipeline, outputs) = published.pipeline(purpose, &settings.embedding, &mut caveats)?;
+    settings.embedding.check_purpose(purpose)?;
 
     let mut walk = graph::Walk::new(&path, opset, pipeline::reads_text(&inputs));
+    walk.weights.is_download = settings.is_download;
     walk.graph(graph)?;
     let precision = walk.weights.precision();
     if let Some(wanted) = settings.precision.filter(|wanted| *wanted != precision) {
@@ -55,27 +104,18 @@ pub(crate) fn import(
     }
     let mut workload = workload::estimate(graph, &walk.shapes);
     workload.weight_bytes = walk.weights.loaded_bytes;
+    walk.weights.check_size()?;
+    let onnx = Onnx { shards: Vec::new(), inputs, outputs, pipeline, workload };
+    Ok(Checked { model, weights: walk.weights, onnx, folder, purpose, caveats })
+}
 
-    let shards = walk.weights.write(out_dir, on_progress)?;
-    write(&out_dir.join(GRAPH_FILE), &model.encode())?;
-    if matches!(purpose, Purpose::TextEmbedding | Purpose::TextClassification) {
-        let tokenizer = source::read_text(&folder.join(TOKENIZER_FILE))?.unwrap_or_default();
-        workload.tokenizer_bytes = tokenizer.len() as u64;
-        write(&out_dir.join(TOKENIZER_FILE), tokenizer.as_bytes())?;
-    }
-    on_progress(1000);
-    let onnx = Onnx { shards, inputs, outputs, pipeline, workload };
-    Ok(Manifest {
-        format: FORMAT,
-        source: source::name(source),
-        revision: None,
-        licence: source::licence(&folder)?,
-        purpose,
-        precision,
-        parameters: walk.weights.parameters(),
-        files: Vec::new(),
-        architecture: Architecture::Onnx(Box::new(onnx)),
-    })
+/// The files beside an ONNX file in which its graph keeps tensors.
+///
+/// # Errors
+/// If the file cannot be read or is damaged.
+pub fn data_files(path: &Path) -> Result<BTreeSet<String>, Error> {
+    let model = Message::read_model(path)?;
+    Ok(model.data_locations().iter().map(|name| name.trim_start_matches("./").into()).collect())
 }
 
 /// The names that publishers give to the ONNX file of a precision, the best first.

@@ -1,11 +1,11 @@
 //! Finds the purpose of a model, and reads the steps around its graph from the publisher's files.
 
 use super::{
-    image,
+    embedding, image,
     protobuf::{Message, field},
 };
-use crate::{Error, source::read_json};
-use model_format::{Classes, Pipeline, Pooling, Port, Purpose, Scoring, TOKENIZER_FILE, TextInput};
+use crate::{Caveats, EmbeddingSettings, Error, llama, source::read_json};
+use model_format::{Classes, Pipeline, Port, Purpose, Scoring, TOKENIZER_FILE, TextInput};
 use serde_json::Value;
 use std::path::Path;
 
@@ -53,18 +53,20 @@ impl Published<'_> {
     }
 
     /// The steps for this purpose, and the outputs that they read.
-    pub(super) fn pipeline(&self, purpose: Purpose) -> Result<(Pipeline, Vec<Port>), Error> {
+    pub(super) fn pipeline(
+        &self,
+        purpose: Purpose,
+        given: &EmbeddingSettings,
+        caveats: &mut Caveats,
+    ) -> Result<(Pipeline, Vec<Port>), Error> {
         let logits =
             || self.output(&["logits"], &[2]).ok_or_else(|| unfit("gives no class scores"));
         let (pipeline, output) = match purpose {
             Purpose::Tensors => return Ok((Pipeline::Tensors, self.outputs.into())),
-            Purpose::TextGeneration => {
-                let advice = "ONNX models cannot generate text; use the safetensors or GGUF form";
-                return Err(Error::Unsupported(advice.into()));
-            }
-            Purpose::TextEmbedding => self.embedding()?,
+            Purpose::TextGeneration => return Err(llama::onnx_refusal(&self.config)),
+            Purpose::TextEmbedding => embedding::pipeline(self, given, caveats)?,
             Purpose::TextClassification => {
-                let (text, classes) = (self.text()?, self.classes(logits()?)?);
+                let (text, classes) = (self.text(None, caveats)?, self.classes(logits()?)?);
                 (Pipeline::TextClassification { text, classes }, logits()?)
             }
             Purpose::ImageClassification => {
@@ -80,14 +82,18 @@ impl Published<'_> {
     }
 
     /// The output with the first of these names, or else the first output, if its rank fits.
-    fn output(&self, names: &[&str], ranks: &[usize]) -> Option<&Port> {
+    pub(super) fn output(&self, names: &[&str], ranks: &[usize]) -> Option<&Port> {
         let named =
             names.iter().find_map(|name| self.outputs.iter().find(|port| port.name == *name));
         let fits = |port: &&Port| port.shape.is_empty() || ranks.contains(&port.shape.len());
         named.or(self.outputs.first()).filter(fits)
     }
 
-    fn text(&self) -> Result<TextInput, Error> {
+    pub(super) fn text(
+        &self,
+        given_tokens: Option<u32>,
+        caveats: &mut Caveats,
+    ) -> Result<TextInput, Error> {
         if let Some(port) = self.inputs.iter().find(|port| !TEXT_INPUTS.contains(&&*port.name)) {
             return Err(unfit(&format!("has the input {:?}, which a text cannot fill", port.name)));
         }
@@ -108,48 +114,29 @@ impl Published<'_> {
         let positions = self.config["max_position_embeddings"].as_u64();
         let positions = positions.map(|count| count.saturating_sub(2 * u64::from(skips)));
         let stated = sentence["max_seq_length"].as_u64().or(tokenizer["model_max_length"].as_u64());
-        let max_tokens = [fixed, positions, stated].into_iter().flatten().min();
+        let own =
+            [fixed, positions, stated].into_iter().flatten().min().unwrap_or(DEFAULT_MAX_TOKENS);
+        let limit = [fixed, positions].into_iter().flatten().fold(MAX_TOKENS, u64::min);
+        if given_tokens.is_some_and(|given| u64::from(given) > limit) {
+            return Err(Error::Unsupported(format!(
+                "this model can read at most {limit} tokens; lower --max-tokens"
+            )));
+        }
+        if given_tokens.is_none() && own > limit {
+            caveats.notes.push(format!(
+                "The model is made for {own} tokens, but Polity reads only the first {limit}."
+            ));
+        }
+        if tokenizer["truncation_side"] == "left" {
+            let note = "The model's library reads the end of a long text, and Polity its start.";
+            caveats.notes.push(note.into());
+        }
         Ok(TextInput {
-            max_tokens: max_tokens.unwrap_or(DEFAULT_MAX_TOKENS).min(MAX_TOKENS) as u32,
+            max_tokens: given_tokens.unwrap_or(own.min(limit) as u32),
+            prefix: String::new(),
             lowercase: sentence["do_lower_case"] == true,
             padding_id: self.config["pad_token_id"].as_u64().unwrap_or_default() as u32,
         })
-    }
-
-    /// Without the files of sentence-transformers, an embedding is the mean, with length 1.
-    fn embedding(&self) -> Result<(Pipeline, &Port), Error> {
-        let text = self.text()?;
-        let names = ["sentence_embedding", "token_embeddings", "last_hidden_state"];
-        let output = self.output(&names, &[2, 3]).ok_or_else(|| unfit("gives no embeddings"))?;
-        let is_pooled = output.name == names[0] || output.shape.len() == 2;
-        let modules = self.json("modules.json")?;
-        let mut normalize = modules.is_null();
-        for module in modules.as_array().into_iter().flatten() {
-            match module["type"].as_str().and_then(|name| name.rsplit('.').next()) {
-                Some("Normalize") => normalize = true,
-                Some("Transformer" | "Pooling") => {}
-                _ if is_pooled => {}
-                _ => return Err(unfit(&format!("lacks its step {} in the graph", module["type"]))),
-            }
-        }
-        let pooling = if is_pooled { Pooling::First } else { self.pooling(!modules.is_null())? };
-        Ok((Pipeline::TextEmbedding { text, pooling, normalize }, output))
-    }
-
-    fn pooling(&self, is_required: bool) -> Result<Pooling, Error> {
-        let config = self.json("1_Pooling/config.json")?;
-        let flags = config.as_object().into_iter().flatten().filter(|(_, value)| **value == true);
-        let modes = flags.filter_map(|(key, _)| key.strip_prefix("pooling_mode_"));
-        match modes.chain(config["pooling_mode"].as_str()).collect::<Vec<_>>()[..] {
-            [] if is_required => {
-                Err(unfit("has modules.json, but no mode in 1_Pooling/config.json"))
-            }
-            [] | ["mean" | "mean_tokens"] => Ok(Pooling::Mean),
-            ["cls" | "cls_token"] => Ok(Pooling::First),
-            ["max" | "max_tokens"] => Ok(Pooling::Max),
-            ["lasttoken"] => Ok(Pooling::Last),
-            ref modes => Err(unfit(&format!("pools by {modes:?}, which is not supported"))),
-        }
     }
 
     fn classes(&self, output: &Port) -> Result<Classes, Error> {

@@ -126,6 +126,16 @@ impl Message {
         })
     }
 
+    /// The `location` of every external tensor below this message.
+    pub(super) fn data_locations(&self) -> Vec<&str> {
+        let own = self.find(field::TENSOR_EXTERNAL, "location");
+        let below = self.0.iter().flat_map(|(_, value)| match value {
+            Value::Message(message) => message.data_locations(),
+            _ => Vec::new(),
+        });
+        below.chain(own.map(|entry| entry.text(field::VALUE))).collect()
+    }
+
     pub(super) fn messages_mut(&mut self, field: u64) -> impl Iterator<Item = &mut Self> {
         self.0.iter_mut().filter_map(move |entry| match entry {
             (number, Value::Message(message)) if *number == field => Some(message),

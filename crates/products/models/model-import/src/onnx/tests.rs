@@ -4,7 +4,7 @@ use super::{
     graph::{new_node, with_int},
     protobuf::{Message, Value, field},
 };
-use crate::Settings;
+use crate::{EmbeddingSettings, Imported, Settings};
 use model_format::{
     Architecture, GRAPH_FILE, Manifest, Pipeline, Pooling, Precision, Purpose, TextInput,
 };
@@ -33,8 +33,17 @@ impl Folder {
     }
 
     fn import(&self, precision: Option<Precision>) -> Result<Manifest, String> {
-        let settings = Settings { precision, purpose: None };
-        crate::import(&self.path(""), &settings, self.0.path(), &|_| {}).map_err(|e| e.to_string())
+        Ok(self.import_with(&Settings { precision, ..Settings::default() })?.manifest)
+    }
+
+    fn import_with(&self, settings: &Settings) -> Result<Imported, String> {
+        crate::import(&self.path(""), settings, self.0.path(), &|_| {}).map_err(|e| e.to_string())
+    }
+
+    fn embedder() -> Self {
+        let folder = Self::with(valid());
+        folder.write("tokenizer.json", r#"{"model": {"vocab": {}}}"#);
+        folder
     }
 
     fn pipeline(&self) -> Pipeline {
@@ -189,11 +198,10 @@ fn a_precision_selects_the_file_of_the_publisher() {
 #[test]
 fn embeddings_follow_the_files_of_sentence_transformers() {
     let expected = |max_tokens, pooling, normalize| {
-        let text = TextInput { max_tokens, lowercase: false, padding_id: 0 };
+        let text = TextInput { max_tokens, lowercase: false, padding_id: 0, prefix: String::new() };
         Pipeline::TextEmbedding { text, pooling, normalize }
     };
-    let folder = Folder::with(valid());
-    folder.write("tokenizer.json", r#"{"model": {"vocab": {}}}"#);
+    let folder = Folder::embedder();
     folder.write("config.json", r#"{"model_type": "roberta", "max_position_embeddings": 130}"#);
     assert_eq!(folder.pipeline(), expected(128, Pooling::Mean, true));
     folder.write("modules.json", r#"[{"type": "models.Pooling"}]"#);
@@ -203,4 +211,76 @@ fn embeddings_follow_the_files_of_sentence_transformers() {
     assert_eq!(folder.pipeline(), expected(64, Pooling::First, false));
     folder.write("modules.json", r#"[{"type": "models.Dense"}]"#);
     folder.is_refused("models.Dense");
+}
+
+#[test]
+fn a_setting_is_a_guess_until_the_user_or_a_file_states_it() -> Result<(), String> {
+    let folder = Folder::embedder();
+    let import = |embedding| folder.import_with(&Settings { embedding, ..Settings::default() });
+    let guessed = import(EmbeddingSettings::default())?;
+    assert_eq!(guessed.caveats.guessed, ["pooling", "max-tokens", "normalize", "prefix"]);
+    let given = EmbeddingSettings {
+        pooling: Some(Pooling::First),
+        max_tokens: Some(64),
+        normalize: Some(false),
+        prefix: Some("doc: ".into()),
+    };
+    let by_user = import(given.clone())?;
+    assert_eq!((guessed.manifest.format, by_user.manifest.format), (1, 2));
+
+    folder.write("modules.json", r#"[{"type": "models.Pooling"}]"#);
+    folder.write("1_Pooling/config.json", r#"{"pooling_mode": ["cls"]}"#);
+    folder.write("sentence_bert_config.json", r#"{"max_seq_length": 64}"#);
+    let prompts = r#"{"prompts": {"a": "doc: ", "b": "ask: "}, "default_prompt_name": "a"}"#;
+    folder.write("config_sentence_transformers.json", prompts);
+    let by_files = import(EmbeddingSettings::default())?;
+    assert_eq!(by_files.manifest, by_user.manifest);
+    assert!(by_files.caveats.guessed.is_empty() && by_user.caveats.guessed.is_empty());
+    assert!(by_files.caveats.notes[0].contains(r#""ask: " for b"#));
+    let too_long = import(EmbeddingSettings { max_tokens: Some(2049), ..given });
+    assert!(too_long.is_err_and(|error| error.contains("at most 2048")));
+    Ok(())
+}
+
+#[test]
+fn differences_from_the_library_are_named() -> Result<(), String> {
+    for (file, content, note) in [
+        ("sentence_bert_config.json", r#"{"max_seq_length": 8192}"#, "only the first 2048"),
+        ("tokenizer_config.json", r#"{"truncation_side": "left"}"#, "the end of a long text"),
+        ("1_Pooling/config.json", r#"{"include_prompt": false}"#, "tokens of a prefix"),
+        ("config_sentence_transformers.json", r#"{"truncate_dim": 8}"#, "first 8 numbers"),
+        ("sentence_bert_config.json", r#"{"tokenizer_args": {"a": 1}}"#, "tokenizer_args"),
+        ("sentence_bert_config.json", r#"{"modality_config": {"message": {"a": 1}}}"#, "message"),
+        ("README.md", "Begin with 'query: '.", r#"such as "query: ""#),
+    ] {
+        let folder = Folder::embedder();
+        folder.write(file, content);
+        let notes = folder.import_with(&Settings::default())?.caveats.notes;
+        assert!(notes.len() == 1 && notes[0].contains(note), "{notes:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_graph_names_its_data_files_and_only_a_download_may_use_any_name() {
+    for (name, is_usual) in [("Constant_7_attr__value", true), ("positions", false)] {
+        let value = Message::named("value").with(field::ATTRIBUTE_TENSOR, external(name, [30, 10]));
+        let constant = new_node("Constant", &[], "c").with(field::NODE_ATTRIBUTE, value);
+        let folder = Folder::with(valid().with(field::GRAPH_NODE, constant));
+        folder.write(name, data());
+        let named = super::data_files(&folder.path("model.onnx")).expect("a graph");
+        assert_eq!(Vec::from_iter(named), [name]);
+        assert_eq!(folder.import(None).is_ok(), is_usual);
+        folder.import_with(&Settings { is_download: true, ..Settings::default() }).expect(name);
+    }
+}
+
+#[test]
+fn another_format_is_advised_only_if_it_would_run() {
+    let folder = Folder::embedder();
+    let settings = Settings { purpose: Some(Purpose::TextGeneration), ..Settings::default() };
+    for (family, runs) in [("qwen3", true), ("smollm3", false)] {
+        folder.write("config.json", format!(r#"{{"model_type": "{family}"}}"#));
+        assert_eq!(folder.import_with(&settings).expect_err(family).contains("GGUF"), runs);
+    }
 }

@@ -14,6 +14,7 @@ const SHARD_BYTES: u64 = 256 << 20;
 const ALIGNMENT_BYTES: u64 = 64;
 /// The program holds the weights in its own 4 GiB of memory.
 const MAX_LOADED_BYTES: u64 = 3 << 30;
+const SIZE_ADVICE: &str = "choose a smaller model, or a quantised file if its publisher has one";
 
 #[derive(Default)]
 pub(super) struct Weights {
@@ -24,6 +25,8 @@ pub(super) struct Weights {
     bytes: u64,
     /// Whether each byte holds two weights.
     pub(super) is_int4: bool,
+    /// See [`crate::Settings::is_download`].
+    pub(super) is_download: bool,
 }
 
 /// A tensor's bytes, and their place in a shard.
@@ -82,12 +85,12 @@ impl Weights {
         };
         let times = |bytes: u64, size: &i64| bytes.checked_mul(u64::try_from(*size).ok()?);
         let size_bytes = shape.iter().try_fold(stored, times).ok_or_else(mismatch)?;
-        let place = take_place(model, tensor, size_bytes)?;
+        let place = take_place(model, tensor, size_bytes, self.is_download)?;
         let placed_bytes = place.as_ref().map_or(0, |(_, range)| range.end - range.start);
         if inline_bytes(tensor, stored).map(|bytes| bytes + placed_bytes) != Some(size_bytes) {
             return Err(mismatch());
         }
-        Error::check_size(format!("the tensor {name:?}"), size_bytes, MAX_FILE_BYTES)?;
+        Error::check_size(format!("the tensor {name:?}"), size_bytes, MAX_FILE_BYTES, SIZE_ADVICE)?;
         *total += size_bytes / stored;
         self.loaded_bytes += size_bytes + size_bytes / stored * copied;
         if let Some((path, range)) = place {
@@ -135,13 +138,21 @@ impl Weights {
         }
     }
 
+    pub(super) fn check_size(&self) -> Result<(), Error> {
+        Error::check_size(
+            "the loaded ONNX model".into(),
+            self.loaded_bytes,
+            MAX_LOADED_BYTES,
+            SIZE_ADVICE,
+        )
+    }
+
     /// Writes the shards, and returns their names.
     pub(super) fn write(
         &self,
         out: &Path,
         on_progress: &dyn Fn(u16),
     ) -> Result<Vec<String>, Error> {
-        Error::check_size("the loaded ONNX model".into(), self.loaded_bytes, MAX_LOADED_BYTES)?;
         let total_bytes: u64 = self.shards.iter().flatten().map(Piece::size_bytes).sum();
         let mut done_bytes = 0;
         let names: Vec<_> = (0..self.shards.len()).map(shard_name).collect();
@@ -188,9 +199,11 @@ fn take_place(
     model: &Path,
     tensor: &mut Message,
     size_bytes: u64,
+    is_download: bool,
 ) -> Result<Option<(PathBuf, Range<u64>)>, Error> {
     let is_external = matches!(tensor.take(field::TENSOR_IS_EXTERNAL)[..], [Value::Int(1)]);
-    let mut place = is_external.then(|| external_place(model, tensor, size_bytes)).transpose()?;
+    let mut place =
+        is_external.then(|| external_place(model, tensor, size_bytes, is_download)).transpose()?;
     tensor.take(field::TENSOR_EXTERNAL);
     for field in [field::TENSOR_RAW, field::TENSOR_FLOATS] {
         for value in tensor.take(field) {
@@ -205,12 +218,14 @@ fn take_place(
 }
 
 /// How exporters end the names of files with external data, apart from a number.
-const DATA_ENDINGS: [&str; 3] = ["data", ".bin", "weights"];
+const DATA_ENDINGS: [&str; 7] =
+    ["data", ".bin", "weights", ".weight", ".bias", "_attr__value", "onnx__MatMul"];
 
 fn external_place(
     model: &Path,
     tensor: &Message,
     size_bytes: u64,
+    is_download: bool,
 ) -> Result<(PathBuf, Range<u64>), Error> {
     let entry = |key| tensor.find(field::TENSOR_EXTERNAL, key).map(|pair| pair.text(field::VALUE));
     let number = |key, default: u64| {
@@ -225,7 +240,7 @@ fn external_place(
     let is_number = |letter: char| letter.is_ascii_digit() || letter == '_';
     let is_data = !name.starts_with('.')
         && DATA_ENDINGS.iter().any(|end| name.trim_end_matches(is_number).ends_with(end));
-    if !is_data || path != folder.join(name) || source::leaves_folder(&path)? {
+    if !(is_data || is_download) || path != folder.join(name) || source::leaves_folder(&path)? {
         return Err(Error::Unsupported(format!(
             "the model reads {location:?}, which is outside its folder or not a data file; \
              export it with its data beside it, in model.onnx.data"

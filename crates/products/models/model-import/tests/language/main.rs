@@ -20,8 +20,8 @@ struct Imported {
 fn import(source: &Path, precision: Option<Precision>) -> Result<Imported, Error> {
     let (out, progress) = (tempfile::tempdir().expect("a temporary directory"), Cell::new(0));
     let on_progress = |permille| assert!(progress.replace(permille) <= permille);
-    let settings = Settings { precision, purpose: None };
-    let manifest = model_import::import(source, &settings, out.path(), &on_progress)?;
+    let settings = Settings { precision, ..Settings::default() };
+    let manifest = model_import::import(source, &settings, out.path(), &on_progress)?.manifest;
     assert_eq!(progress.get(), 1000);
     let Architecture::Llama(model) = manifest.architecture else { panic!("another architecture") };
     let tokenizer = serde_json::from_slice(&read(out.path(), "tokenizer.json")).expect("JSON");
@@ -172,6 +172,8 @@ fn a_model_past_the_limits_is_refused() -> std::io::Result<()> {
             fs::File::options().write(true).open(folder.path().join("model.safetensors"))?;
         sparse.set_len((header.len() + data_bytes) as u64)?;
         assert_refused(folder.path(), None, cause);
+        let preview = model_import::check_preview(folder.path(), &Settings::default());
+        assert!(preview.is_err_and(|error| error.to_string().contains(cause)));
     }
     Ok(())
 }
@@ -191,4 +193,30 @@ fn a_cut_gguf_file_is_refused_and_no_changed_byte_causes_a_panic() {
         import(&path, None).is_err()
     });
     assert!(refused.count() > 333);
+}
+
+#[test]
+fn an_embedding_model_of_a_known_family_is_not_called_damaged() {
+    let marked = folder(json!({}));
+    write(marked.path(), "modules.json", "[]");
+    let headless = folder(json!({}));
+    let header = br#"{"embed_tokens.weight":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}"#;
+    let length = (header.len() as u64).to_le_bytes();
+    write(headless.path(), "model.safetensors", [&length[..], header, &[0; 4]].concat());
+    for folder in [marked, headless] {
+        assert_refused(folder.path(), None, "not to embed or classify");
+        assert!(model_import::check_preview(folder.path(), &Settings::default()).is_err());
+    }
+}
+
+#[test]
+fn the_preview_of_a_good_gguf_file_passes_wherever_it_ends() -> Result<(), Error> {
+    let folder = folder(json!({}));
+    let mut preview = files::gguf();
+    for length in (24..2000).rev().step_by(7) {
+        preview[length..].fill(0);
+        write(folder.path(), "tiny.gguf", &preview);
+        model_import::check_preview(&folder.path().join("tiny.gguf"), &Settings::default())?;
+    }
+    Ok(())
 }
