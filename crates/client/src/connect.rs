@@ -135,7 +135,7 @@ fn is_reachable(api: &ApiEndpoint) -> bool {
 /// The failure to report when no node runs in `data`, with the advice that fits the directory.
 pub fn no_node_failure(data: &DataDir) -> Failure {
     let dir = text::path(data.root());
-    let failure = |what: String| Failure::new(Exit::NoNode, what);
+    let failure = |what: String| Failure::new(Exit::NoNode, what).with_code(api::Code::Unreachable);
     if let Some(pid) = data.holder() {
         let what = format!("the node in {dir} is starting or stopping (pid {pid})");
         return failure(what).next(WAIT);

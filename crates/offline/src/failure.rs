@@ -14,6 +14,8 @@ pub struct Failure {
     pub message: String,
     /// What the user can do about it.
     pub next: Option<String>,
+    /// The code of the API's error, if that is the cause.
+    pub code: Option<Code>,
 }
 
 impl std::fmt::Debug for Failure {
@@ -28,7 +30,7 @@ impl std::fmt::Debug for Failure {
 
 impl Failure {
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into(), next: None }
+        Self { exit, message: message.into(), next: None, code: None }
     }
 
     /// The command line or an input file is invalid.
@@ -58,6 +60,11 @@ impl Failure {
     /// This program or this machine failed.
     pub fn internal(error: impl ToString) -> Self {
         Self::new(Exit::Internal, error.to_string())
+    }
+
+    /// For a failure that rewords an error of the API.
+    pub fn with_code(self, code: Code) -> Self {
+        Self { code: Some(code), ..self }
     }
 
     pub fn next(mut self, next: impl Into<String>) -> Self {
@@ -93,7 +100,7 @@ impl From<ApiError> for Failure {
             _ => None,
         };
         let next = error.next.or_else(|| usual.map(str::to_string));
-        Self { exit, message: error.message, next }
+        Self { exit, message: error.message, next, code: Some(error.code) }
     }
 }
 

@@ -464,10 +464,10 @@ pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     };
     match result {
         Ok(exit) => exit,
-        Err(Failure { exit, message, next }) => {
-            let next = next.map(|next| context.advice(&next));
-            context.out.fail(&Failure { exit, message, next });
-            exit
+        Err(mut failure) => {
+            failure.next = failure.next.map(|next| context.advice(&next));
+            context.out.fail(&failure);
+            failure.exit
         }
     }
 }

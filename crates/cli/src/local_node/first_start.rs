@@ -50,6 +50,7 @@ fn wait(own: &DataDir, timeout: Duration) -> Result<(), Failure> {
         if Instant::now() >= end {
             let message = format!("your own node, in {}, is starting", text::path(own.root()));
             return Err(Failure::new(Exit::NoNode, message)
+                .with_code(api::Code::Unreachable)
                 .next("wait a moment, and read its messages where you started it"));
         }
         thread::sleep(PAUSE);

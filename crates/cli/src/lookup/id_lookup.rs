@@ -52,7 +52,7 @@ pub(crate) fn find_id<T: Display + Ord>(
         }
         None => {
             let message = format!("no {} begins or ends with '{text}'", kind.singular);
-            Err(Failure::usage(message).next(next))
+            Err(Failure::usage(message).with_code(api::Code::NotFound).next(next))
         }
     }
 }

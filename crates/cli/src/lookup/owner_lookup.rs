@@ -22,7 +22,7 @@ pub(crate) fn find(text: &str, names: &BTreeMap<PublicKey, String>) -> Result<Pu
     let shown = text::escape(text);
     match matching(text, names).as_slice() {
         [only] => Ok(*only),
-        [] => Err(Failure::usage(format!("no owner is called '{shown}'")).next(
+        [] => Err(Failure::usage(format!("no owner is called '{shown}'")).with_code(api::Code::NotFound).next(
             "give a name, or enough of either end of a key to identify it; list them with: polity \
              node list",
         )),

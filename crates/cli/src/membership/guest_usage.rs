@@ -12,7 +12,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn usage(node: &impl NodeApi) -> Result<GuestInfo, Failure> {
     let rights = tokio::time::timeout(ANSWER_TIMEOUT, call(node, GetRights {})).await;
-    let rights = rights.map_err(|_| Failure::new(Exit::NoNode, "the node does not answer"))??;
+    let rights = rights.map_err(|_| {
+        Failure::new(Exit::NoNode, "the node does not answer").with_code(api::Code::Unreachable)
+    })??;
     rights.guest.ok_or_else(|| Failure::usage("your grant does not allow jobs"))
 }
 

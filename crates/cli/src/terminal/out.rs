@@ -177,8 +177,9 @@ impl Out {
     /// Prints why a command failed.
     pub(crate) fn fail(&self, failure: &Failure) {
         if self.json {
+            let Failure { exit, message, next, code } = failure;
             let error = serde_json::json!({
-                "error": { "exit": failure.exit.code(), "message": failure.message, "next": failure.next }
+                "error": { "exit": exit.code(), "code": code, "message": message, "next": next }
             });
             return self.print_lines(&error.to_string());
         }

@@ -70,6 +70,6 @@ impl Error {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self { exit: Exit::Usage, next: error.advice(), message: error.to_string() }
+        Self { next: error.advice(), ..Self::new(Exit::Usage, error.to_string()) }
     }
 }

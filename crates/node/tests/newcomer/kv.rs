@@ -65,7 +65,9 @@ fn scripts_share_values_and_take_turns() {
     let mut first = lock(&user, "sleep 600 & echo $POLITY_FENCE; wait");
     let first_fence: u64 = next_line(&mut first.stdout).parse().unwrap();
     ends_with(124, &user, "lock run/job --try -- true");
-    ends_with(3, &user, "set run/job 1");
+    let refusal = ends_with(3, &user, "set run/job 1 --json").stderr;
+    let refusal: serde_json::Value = serde_json::from_slice(&refusal).unwrap();
+    assert_eq!(refusal["error"]["code"], "held");
     let explanation = String::from_utf8(ends_with(0, &user, "explain run/").stdout).unwrap();
     assert!(explanation.contains(&format!("with fence {first_fence} ")), "{explanation}");
     let mut second = lock(&user, "trap 'exit 7' TERM; sleep 600 & echo $POLITY_FENCE; wait");

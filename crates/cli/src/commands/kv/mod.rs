@@ -99,5 +99,5 @@ fn write_failure(error: ApiError) -> Failure {
 }
 
 fn held_failure(exit: Exit, error: ApiError) -> Failure {
-    Failure::new(exit, error.message).next("see why it stays held with: polity kv explain")
+    Failure { exit, ..error.into() }.next("see why it stays held with: polity kv explain")
 }

@@ -229,7 +229,7 @@ fn check_trial(info: &FlowInfo, stage: &str) -> Result<(), Failure> {
         return Ok(());
     };
     let (message, next) = (flow_summary::full_text(failed), failed.next.clone());
-    Err(Failure { exit: Exit::Stopped, message, next })
+    Err(Failure { exit: Exit::Stopped, message, next, code: None })
 }
 
 /// Tells the user which version a stage has after a change.

@@ -80,7 +80,7 @@ impl<'a> FlowDisplay<'a> {
                 }
                 (_, Some(notice)) => {
                     let (message, next) = (flow_summary::full_text(notice), notice.next.clone());
-                    return Err(Failure { exit: Exit::Stopped, message, next });
+                    return Err(Failure { exit: Exit::Stopped, message, next, code: None });
                 }
                 (FlowState::Running | FlowState::Paused, None) => self.show(&info),
             }

@@ -65,6 +65,7 @@ fn only<T: Ord>(
     }
     found.pop_first().ok_or_else(|| {
         Failure::usage(format!("no {kind} is called '{text}'"))
+            .with_code(api::Code::NotFound)
             .next("see the names and keys with: polity trust list")
     })
 }

@@ -118,6 +118,7 @@ fn lock(data: &DataDir) -> Result<File, Failure> {
             let waited = client::text::format_duration(START_TIMEOUT);
             let message = format!("another command has been starting a node in {dir} for {waited}");
             Err(Failure::new(Exit::NoNode, message)
+                .with_code(api::Code::Unreachable)
                 .next("see whether the node runs with: polity status"))
         }
     }

@@ -91,7 +91,9 @@ fn failure(data: &DataDir, before: u64, what: &str) -> Failure {
     let path = data.log();
     let log = tail(&path, before).unwrap_or_else(|error| error.to_string());
     let message = format!("the node in the background did not start: {what}\n{}", log.trim_end());
-    Failure::new(Exit::NoNode, message).next(format!("read its log: {}", text::path(&path)))
+    Failure::new(Exit::NoNode, message)
+        .with_code(api::Code::Unreachable)
+        .next(format!("read its log: {}", text::path(&path)))
 }
 
 /// The log since it had `before` bytes, or the end of that part.

@@ -28,7 +28,9 @@ pub(crate) async fn job(node: &impl NodeApi, data: &DataDir, text: &str) -> Resu
         let own = jobs.iter().filter(|job| !witness_jobs.contains(&job.job));
         let last = own.map(|job| job.recency(now)).chain(command).max();
         return last.map(|(_, _, job)| job).ok_or_else(|| {
-            Failure::usage("your node has no jobs").next("start one with: polity run PROGRAM")
+            Failure::usage("your node has no jobs")
+                .with_code(api::Code::NotFound)
+                .next("start one with: polity run PROGRAM")
         });
     }
     find_id(

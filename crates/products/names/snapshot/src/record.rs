@@ -31,6 +31,7 @@ pub async fn add(node: &Node, entry: &EntryInfo) -> Result<String, Failure> {
     let message = format!("{} is saved, but {state} recorded: {}", entry.reference, error.message);
     let name = text::shell_quote(&entry.reference);
     Err(Failure::new(Exit::Unverified, message)
+        .with_code(error.code)
         .next(format!("{remedy}: polity snapshot record {name}")))
 }
 

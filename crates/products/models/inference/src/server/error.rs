@@ -39,7 +39,7 @@ impl HttpError {
 }
 
 impl From<Failure> for HttpError {
-    fn from(Failure { exit, message, next }: Failure) -> Self {
+    fn from(Failure { exit, message, next, .. }: Failure) -> Self {
         let status = match exit {
             Exit::Usage => StatusCode::BAD_REQUEST,
             Exit::Refused | Exit::NoNode => StatusCode::SERVICE_UNAVAILABLE,
