@@ -26,8 +26,11 @@ def is_address(pattern: object) -> bool:
     return isinstance(pattern, str) and pattern.startswith(_SCHEME)
 
 
-def find(address: str) -> list[tuple[str, StoredFile]]:
-    """The objects that match a pattern, or are at or below a path, with their names as inputs."""
+def find(address: str, *, is_input: bool = False) -> list[tuple[str, StoredFile]]:
+    """The objects that match a pattern, or are at or below a path, with their names as inputs.
+
+    A path that is an input keeps its hidden files, as with `polity run --input`.
+    """
     bucket, _, path = address.removeprefix(_SCHEME).partition("/")
     if not re.fullmatch(r"[a-z0-9][a-z0-9.-]*", bucket):
         raise UsageError(f"{address!r} names no bucket", "write it as 's3://BUCKET/PATH'")
@@ -42,7 +45,11 @@ def find(address: str) -> list[tuple[str, StoredFile]]:
     found = []
     for entry in _objects(node, bucket, "".join(f"{part}/" for part in base)):
         below = entry["key"].split("/")[len(base) :]
-        if below[-1] and _matches(pattern or ["**"], below):
+        if is_input and not pattern:
+            is_wanted = {".git", "__pycache__"}.isdisjoint(below)
+        else:
+            is_wanted = _matches(pattern or ["**"], below)
+        if below[-1] and is_wanted:
             name = below[-1] if pattern else "/".join([[bucket, *base][-1], *below])
             found.append((name, _file(bucket, entry)))
     if not found:

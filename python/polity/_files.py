@@ -78,9 +78,10 @@ def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
         if not files:
             raise UsageError(f"the directory {directory} has no files")
         found |= files
-    for name, file in (entry for address in addresses for entry in _buckets.find(address)):
-        if found.setdefault(name, file) != file:
-            raise UsageError(f"two inputs have the name {name!r}", "rename one")
+    for address in addresses:
+        for name, file in _buckets.find(address, is_input=True):
+            if found.setdefault(name, file) != file:
+                raise UsageError(f"two inputs have the name {name!r}", "rename one")
     return found
 
 

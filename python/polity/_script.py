@@ -117,11 +117,15 @@ def without_secrets(found: dict[str, Path], inputs: Container[str]) -> dict[str,
 
 
 def tree(directory: Path) -> dict[str, Path]:
-    """The files in a directory, by their paths from the one above. Hidden files stay here."""
+    """The files in a directory, by their paths from the one above.
+
+    Hidden files stay here, because they often hold secrets. Only the metadata of Zarr travels.
+    """
     found = {}
     for path in sorted(directory.rglob("*")):
         parts = path.relative_to(directory.parent).parts
-        hidden = any(part.startswith(".") or part == "__pycache__" for part in parts[1:])
+        names = {*parts[1:]} - {".zarray", ".zattrs", ".zgroup", ".zmetadata"}
+        hidden = any(name.startswith(".") or name == "__pycache__" for name in names)
         if path.is_file() and not hidden:
             found["/".join(parts)] = path
     return found

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 import polity
+from polity import _files
 from polity._node import Node
 
 
@@ -26,6 +27,14 @@ def test_a_sweep_reads_the_objects_that_match(bucket, tmp_path):
     assert printed == {"a.csv": "raw/a.csv lib/x\n", "old_a.csv": "raw/old/a.csv lib/x\n"}
     with pytest.raises(polity.UsageError, match="no object matches"):
         polity.run(script, each=f"{bucket}/ra")
+
+
+def test_a_directory_as_an_input_keeps_its_metadata(bucket, tmp_path):
+    assert "raw/.hidden.csv" in _files.shared(f"{bucket}/raw")
+    assert ".hidden.csv" not in {file.name for file in _files.matching(f"{bucket}/raw")}
+    for name in (".zarray", ".env"):
+        (tmp_path / name).touch()
+    assert [*_files.shared(tmp_path)] == [f"{tmp_path.name}/.zarray"]
 
 
 def test_a_call_reads_an_object(bucket):

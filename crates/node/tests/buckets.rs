@@ -158,6 +158,9 @@ fn a_job_reads_a_prefix_and_its_results_are_objects() {
     for key in ["raw/a.csv", "raw/b.txt", "raw/old/a.csv", "rawer/c.csv", "lib/x"] {
         bucket.put(key, key.as_bytes(), None).unwrap();
     }
+    for key in ["raw/.d.csv", "lib/.zarray", "lib/.git/HEAD"] {
+        bucket.put(key, b"hidden", None).unwrap();
+    }
     bucket.put("raw/large.csv", &content(3 << 19), None).unwrap();
     fs::write(machine.path("project/done.wasm"), wat::parse_str(DONE).unwrap()).unwrap();
     polity(
@@ -168,7 +171,7 @@ fn a_job_reads_a_prefix_and_its_results_are_objects() {
     let table = bucket.0.receipt(job.trim().parse().unwrap()).body.table;
     let mut names: Vec<_> = table.inputs().map(|input| input.name.clone()).collect();
     names.sort();
-    assert_eq!(names, ["a.csv", "large.csv", "lib/x", "old_a.csv"]);
+    assert_eq!(names, ["a.csv", "large.csv", "lib/.zarray", "lib/x", "old_a.csv"]);
     polity(&format!("get s3://polity-jobs/{} -o results", job.trim()));
     assert_eq!(read("results/.polity/stdout/old_a.csv"), "done");
     polity("verify results");

@@ -57,20 +57,25 @@ pub(crate) fn replace_by_copies(
 }
 
 fn find_stored(tasks: &mut TaskOptions, context: &Context<'_>) -> Result<(), Failure> {
-    let find = |text: &str| {
+    let find = |text: &str, is_input: bool| {
         block_on_several(async {
-            stored::find(&Arc::new(connect::node(&context.data()?)?), text).await
+            let node = Arc::new(connect::node(&context.data()?)?);
+            if is_input {
+                stored::find_input(&node, text).await
+            } else {
+                stored::find(&node, text).await
+            }
         })
     };
     for pattern in &tasks.each {
         if pattern.starts_with(SCHEME) || begins_with_name(pattern, tasks.dir.as_deref(), context)?
         {
-            tasks.stored.each.extend(find(pattern)?);
+            tasks.stored.each.extend(find(pattern, false)?);
             tasks.names.push(pattern.into());
         }
     }
     for path in tasks.input.extract_if(.., |path| path.to_string_lossy().starts_with(SCHEME)) {
-        tasks.stored.common.extend(find(&path.to_string_lossy())?);
+        tasks.stored.common.extend(find(&path.to_string_lossy(), true)?);
         tasks.names.push(path);
     }
     Ok(())

@@ -11,6 +11,11 @@ use std::{
 /// The deepest directory below the first one. Links can lead in circles.
 const DEPTH: usize = 32;
 
+/// Whether `--input` takes this entry of a directory. A test run or a commit must not change the job.
+pub(super) fn is_input(name: &str) -> bool {
+    name != "__pycache__" && name != ".git"
+}
+
 /// All files at and below `directory`, sorted, with their paths from its parent: `lib/a/b.py`.
 /// Links are followed. `is_wanted` can leave out files and directories by their own names.
 ///

@@ -138,8 +138,7 @@ impl Inputs {
 
     fn add_directories(&mut self, directories: &[PathBuf]) -> Result<(), Failure> {
         for path in directories {
-            // A test run or a commit must not change the job.
-            let files = directory::files(path, |name| name != "__pycache__" && name != ".git")?;
+            let files = directory::files(path, directory::is_input)?;
             if files.is_empty() {
                 let message = format!("{}: this directory has no files", text::path(path));
                 return Err(

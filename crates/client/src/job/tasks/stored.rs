@@ -55,9 +55,26 @@ pub fn split(text: &str) -> (&str, &str) {
 /// # Errors
 /// If there are none, or the node cannot get them.
 pub async fn find(node: &Arc<impl NodeApi>, text: &str) -> Result<Vec<StoredFile>, Failure> {
+    search(node, text, false).await
+}
+
+/// The same for `--input`, where a plain path keeps its hidden files, as a local directory does.
+///
+/// # Errors
+/// If there are none, or the node cannot get them.
+pub async fn find_input(node: &Arc<impl NodeApi>, text: &str) -> Result<Vec<StoredFile>, Failure> {
+    search(node, text, true).await
+}
+
+async fn search(
+    node: &Arc<impl NodeApi>,
+    text: &str,
+    is_input: bool,
+) -> Result<Vec<StoredFile>, Failure> {
     let (base, rest) = split(text);
     let pattern = PathPattern::new(if rest.is_empty() { "**" } else { rest });
-    let mut found = Matches { base, is_plain: rest.is_empty(), pattern, files: Vec::new() };
+    let mut found =
+        Matches { base, is_plain: rest.is_empty(), is_input, pattern, files: Vec::new() };
     match BucketPath::parse(base)? {
         Some(place) => found.in_bucket(&**node, place).await?,
         None => found.below_name(node).await?,
@@ -85,18 +102,26 @@ pub async fn find(node: &Arc<impl NodeApi>, text: &str) -> Result<Vec<StoredFile
 struct Matches<'a> {
     base: &'a str,
     is_plain: bool,
+    is_input: bool,
     pattern: PathPattern,
     files: Vec<StoredFile>,
 }
 
 impl Matches<'_> {
+    fn wants(&self, path: &str) -> bool {
+        if self.is_plain && self.is_input {
+            return path.split('/').all(super::directory::is_input);
+        }
+        self.pattern.matches(path)
+    }
+
     /// Takes the file at `path` below the base, if it matches. The empty path is the base itself.
     fn offer(&mut self, path: &str, cid: Cid, size_bytes: u64) -> Result<(), Failure> {
         let base = self.base.trim_end_matches('/');
         let last = |text: &str| text.rsplit('/').next().unwrap_or_default().to_string();
         let (address, name) = match (path, self.is_plain) {
             ("", true) => (base.to_string(), last(base)),
-            _ if path.is_empty() || !self.pattern.matches(path) => return Ok(()),
+            _ if path.is_empty() || !self.wants(path) => return Ok(()),
             (_, true) => (format!("{base}/{path}"), format!("{}/{path}", last(base))),
             (_, false) => (format!("{base}/{path}"), last(path)),
         };
@@ -158,7 +183,7 @@ impl Matches<'_> {
                     (ContentKind::File, Ok(cid)) => self.offer(&path, cid, entry.bytes)?,
                     (ContentKind::Directory, _) if self.pattern.is_flat() => {}
                     (ContentKind::Directory, Ok(cid)) => pending.push((path + "/", cid)),
-                    (kind, _) if self.pattern.matches(&path) => {
+                    (kind, _) if self.wants(&path) => {
                         let message =
                             format!("{} is not a file: {}", text::escape(&path), kind.label());
                         return Err(Failure::usage(message).next("narrow the pattern"));
