@@ -324,9 +324,17 @@ fn a_lost_or_changed_bundle_is_named_and_never_costs_a_good_copy() {
     network.assert_reads(0, "weather", "weather");
 
     fs::rename(network.path("cold"), network.path("away")).unwrap();
+    // An empty mount point gets no marker, however its path is written.
+    fs::create_dir(network.path("cold")).unwrap();
+    for path in ["./cold", "./cold/"] {
+        network.fails(&format!("storage tier add cold {path} --key-file cold.key"), "mount it");
+    }
+    fs::remove_dir(network.path("cold")).unwrap();
     network.write_files("large", 6, 1 << 20);
     network.fails("put in-large", "the store is full, and the cold tier failed");
     fs::rename(network.path("away"), network.path("cold")).unwrap();
+    fs::remove_file(network.path("cold/polity-tier")).unwrap();
+    network.add_directory("cold");
     let large = network.ok("put in-large");
     network.assert_reads(0, &large, "large");
 }

@@ -210,7 +210,8 @@ impl BundleStore {
         ObjectCodec::new(&self.key, name)
     }
 
-    async fn bundle_ids(&self) -> Result<Vec<BundleId>, ArchiveError> {
+    /// As [`Self::list`], also for a location that is not claimed.
+    pub async fn bundle_ids(&self) -> Result<Vec<BundleId>, ArchiveError> {
         let names = self.archive.list(BUNDLE_PREFIX).await?;
         let ids = names.iter().filter_map(|name| {
             HEXLOWER.decode(name.strip_prefix(BUNDLE_PREFIX)?.as_bytes()).ok()?.try_into().ok()
@@ -242,11 +243,15 @@ impl BundleStore {
         read
     }
 
+    pub async fn is_claimed(&self) -> Result<bool, ArchiveError> {
+        Ok(!self.archive.list(MARKER).await?.is_empty())
+    }
+
     async fn require_marker(&self) -> Result<(), ArchiveError> {
-        if self.archive.list(MARKER).await?.is_empty() {
+        if !self.is_claimed().await? {
             return Err(ArchiveError::Unavailable(format!(
                 "The tier lacks its marker {MARKER:?}, so it is not mounted or was emptied. Mount \
-                 it, or add the tier again with its key."
+                 it. Only if its content is gone for good, remove the tier with --force."
             )));
         }
         Ok(())

@@ -15,7 +15,7 @@ use api::{
     request::list::{ChangeTiers, GetTiers, LocateContent},
     tiers::{Tier, TierChange, TierInfo, TierPolicy, TierReport, TiersInfo},
 };
-use archive::TierKey;
+use archive::{BundleStore, TierKey};
 use concurrency::lock;
 use futures::FutureExt;
 use node_core::{
@@ -170,6 +170,9 @@ impl Tiers {
         if is_directory && self.lies_in_store(tier, &new.address, &bundles).await? {
             return Err(nesting::refusal());
         }
+        // A marker under an empty mount point would let later bundles go there.
+        let is_unchanged = all.get(&tier).is_some_and(|old| old.address == new.address);
+        self.check_location(tier, is_unchanged, &bundles).await?;
         let was_in_use = bundles.claim().await.map_err(|error| tier_error(tier, &error))?;
         if !is_directory && self.lies_in_store(tier, &new.address, &bundles).await? {
             if !was_in_use {
@@ -179,20 +182,37 @@ impl Tiers {
         }
         // A bundle that went to the old location after this check would be lost.
         let _no_eviction = self.pressure.round.lock().await;
-        if all.get(&tier).is_none_or(|old| old.address != new.address) {
-            let needed = self.keys_in(tier, |it| it.live_blocks > 0 && !it.is_damaged).await?;
-            let listed = bundles.list().await.map_err(|error| tier_error(tier, &error))?;
-            if needed.iter().any(|key| listed.binary_search(&bundle_id(*key)).is_err()) {
-                return Err(refused(format!(
-                    "that location lacks bundles of this node's {tier} tier"
-                ))
-                .next("copy all objects of the old location there first"));
-            }
-        }
+        self.check_location(tier, is_unchanged, &bundles).await?;
         self.store.enable_tiers().await.map_err(blob_error)?;
         self.change_settings(&|settings| drop(settings.tiers.insert(tier, new.clone())))?;
         *self.connection(tier) = Default::default();
         Ok(was_in_use)
+    }
+
+    /// Refuses a location that lacks what this node has stored in the tier.
+    async fn check_location(
+        &self,
+        tier: Tier,
+        is_unchanged: bool,
+        bundles: &BundleStore,
+    ) -> Result<()> {
+        let failed = |error| tier_error(tier, &error);
+        if is_unchanged && bundles.is_claimed().await.map_err(failed)? {
+            return Ok(());
+        }
+        let needed = self.keys_in(tier, |it| it.live_blocks > 0 && !it.is_damaged).await?;
+        let listed = bundles.bundle_ids().await.map_err(failed)?;
+        let problem = if is_unchanged && listed.is_empty() {
+            format!("the {tier} tier is not mounted, or was emptied")
+        } else if needed.iter().any(|key| listed.binary_search(&bundle_id(*key)).is_err()) {
+            format!("that location lacks bundles of this node's {tier} tier")
+        } else {
+            return Ok(());
+        };
+        Err(refused(problem).next(format!(
+            "mount it, or copy all objects of the tier there; if they are gone for good, first \
+             run: polity storage tier remove {tier} --force"
+        )))
     }
 
     async fn remove(&self, tier: Tier, force: bool) -> Result<()> {
