@@ -19,6 +19,7 @@ mod recall;
 mod requests;
 mod restore;
 mod settings;
+mod stall;
 
 use api::{
     ApiError, Code, NodeApi, Reply,

@@ -212,8 +212,14 @@ impl Tiers {
 
     async fn read_bundle(&self, key: BundleKey, entries: Vec<Entry>) -> Downloaded {
         let tier = tier_of(key.0);
-        let read = match self.bundle_store(tier).await {
-            Ok(bundles) => self.track(tier, bundles.read(bundle_id(key), entries.clone()).await),
+        let began = Instant::now();
+        let responsive = self.connection(tier).stall.check(began);
+        let read = match responsive.and(self.bundle_store(tier).await) {
+            Ok(bundles) => {
+                self.track(tier, bundles.read(bundle_id(key), entries.clone()).await).inspect_err(
+                    |error| self.connection(tier).stall.note(error, began, Instant::now()),
+                )
+            }
             Err(error) => Err(error),
         };
         let results: Vec<_> = match read {

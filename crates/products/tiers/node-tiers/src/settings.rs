@@ -1,6 +1,6 @@
 //! The tiers and policies of this node on disk, and its connections to the tiers.
 
-use crate::{Result, Tiers, nesting::Trace};
+use crate::{Result, Tiers, nesting::Trace, stall::Stall};
 use anyhow::Context;
 use api::{
     ApiError, Code,
@@ -44,6 +44,7 @@ pub(crate) struct Connection {
     /// Dropped after an error, so that the next request reads the secret again.
     pub(crate) bundles: Option<BundleStore>,
     pub(crate) problem: Option<String>,
+    pub(crate) stall: Stall,
     pub(crate) recalled_bytes: u64,
     /// The digest of the inventory that was written last.
     pub(crate) inventory: Option<Digest>,
