@@ -394,6 +394,7 @@ fn a_kill_in_any_step_of_a_move_loses_nothing_and_leaves_no_bundle_behind() {
     network.ok("storage move weather --to cold");
     network.kill(0);
     network.restart(0);
+    assert!(network.locate("weather").hot_bytes < 1_000);
     network.ok("storage tier sync cold");
     assert_eq!(network.bundles("cold").len(), 2, "one with the files, one with their directory");
     network.assert_reads(0, "weather", "weather");

@@ -24,6 +24,7 @@ pub(super) struct ConcurrentChanges {
     touched: HashSet<Cid>,
     pinned: Vec<(Cid, PinMode)>,
     is_overrun: bool,
+    has_freed: bool,
 }
 
 impl ConcurrentChanges {
@@ -50,7 +51,13 @@ impl Writer {
                 self.collecting = Some(ConcurrentChanges::default());
                 drop(reply.send(Ok(self.tail)));
             }
-            MaintenanceJob::End => self.collecting = None,
+            MaintenanceJob::End => {
+                if self.collecting.take().is_some_and(|changes| changes.has_freed)
+                    && let Err(error) = self.checkpoint()
+                {
+                    tracing::warn!(%error, "the collected garbage may be back after a restart");
+                }
+            }
             MaintenanceJob::Sweep(dead, seen, reply) => drop(reply.send(self.sweep(dead, seen))),
             MaintenanceJob::SweepCold(dead, since_ms, seen, reply) => {
                 drop(reply.send(self.sweep_cold(&dead, since_ms, seen)))
@@ -66,7 +73,7 @@ impl Writer {
         mut dead: Vec<(Cid, Location)>,
         seen: usize,
     ) -> Result<SweepResult, BlobError> {
-        let Some(collecting) = &self.collecting else { return Ok(SweepResult::Overrun) };
+        let Some(collecting) = &mut self.collecting else { return Ok(SweepResult::Overrun) };
         if collecting.is_overrun {
             return Ok(SweepResult::Overrun);
         }
@@ -74,6 +81,7 @@ impl Writer {
             return Ok(SweepResult::Pinned(collecting.pinned[seen..].to_vec()));
         }
         dead.retain(|(cid, _)| !collecting.touched.contains(cid));
+        collecting.has_freed |= !dead.is_empty();
         if self.shared.cold.is_enabled() && !dead.is_empty() {
             self.shared.cold.forget(&dead.iter().map(|(cid, _)| *cid).collect::<Vec<_>>())?;
             self.shared.note_change();
@@ -110,7 +118,15 @@ impl Writer {
             let (pack, offset) = block.position?;
             Some((block.cid, Location { pack, offset, length: block.size_bytes as u32 }))
         });
-        self.forget(&leaves.collect::<Vec<_>>()).map(drop)
+        self.forget(&leaves.collect::<Vec<_>>())?;
+        self.checkpoint()
+    }
+
+    /// Makes removals durable. The packs have no record of them.
+    fn checkpoint(&mut self) -> Result<(), BlobError> {
+        self.shared.index.add(&[], self.tail, true).map_err(IndexError::into_blob_error)?;
+        (self.open_bytes, self.open_blobs) = (0, 0);
+        Ok(())
     }
 
     fn forget(&mut self, dead: &[(Cid, Location)]) -> Result<Reclaimed, BlobError> {
