@@ -367,6 +367,10 @@ fn content_without_tiers_is_in_the_store_and_a_refused_tier_leaves_no_key_or_say
     network.fails("storage tier add cold ./cold", "does not exist");
     assert!(!network.path("polity-cold.key").exists());
     network.add_directory("cold");
+    for (content, is_fixed) in [("weather", false), ("weather/0.bin", true)] {
+        let note = network.run(0, &format!("storage policy {content} --cold-after 1d")).ok().err;
+        assert_eq!(note.contains("holds now"), is_fixed, "{note}");
+    }
     network.fails("storage tier add warm ./cold", "The new key stays in");
     assert!(network.path("polity-warm.key").exists());
 }

@@ -7,6 +7,7 @@ use api::{
     tiers::{Tier, TierChange, TierPolicy},
 };
 use client::{exit::Exit, failure::Failure, names::ContentName, text};
+use objects::Cid;
 use std::time::Duration;
 
 const AFTER: &str = "\
@@ -57,11 +58,20 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 cold_after_ms: args.cold_after,
                 archive_after_ms: args.archive_after,
             };
+            let is_fixed =
+                matches!(name, ContentName::Name(_)) && policy.content.parse::<Cid>().is_ok();
             let change = match is_set {
                 true => TierChange::SetPolicy(policy),
                 false => TierChange::RemovePolicy { content: policy.content },
             };
-            return tier::apply(change, context).await;
+            let exit = tier::apply(change, context).await?;
+            if is_set && is_fixed {
+                context.out.print_message(
+                    "This CID stands for what the path holds now. To cover later content too, set \
+                     the policy for the whole name or bucket.",
+                );
+            }
+            return Ok(exit);
         }
         Some(name) => location::find(&name, context).await?.policies,
         None => call(&connect::node(&context.data()?)?, GetTiers {}).await?.policies,
