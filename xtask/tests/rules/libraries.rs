@@ -16,7 +16,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
     ("redb", &["storage"]),
     ("reqwest", &["archive", "dataflow", "model-hub"]),
     ("rumqttc", &["dataflow"]),
-    ("rusty-s3", &["archive", "dataflow"]),
+    ("rusty-s3", &["archive", "dataflow", "s3-credentials"]),
     ("tokio-postgres", &["dataflow"]),
     ("prio", &["secure-sum"]),
     ("elastic-elgamal", &["secure-sum"]),

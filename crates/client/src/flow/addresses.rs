@@ -208,8 +208,8 @@ fn s3(section: &mut Section<'_>, url: String) -> Result<S3Address, Failure> {
         key => Ok(key),
     })?;
     let secret_key = secret(section, "secret_key")?;
-    if access_key.is_some() != secret_key.is_some() {
-        return Err(section.failure("it needs both access_key and secret_key, or neither"));
+    if access_key.is_some() && secret_key.is_none() {
+        return Err(section.failure("access_key needs a secret_key"));
     }
     Ok(S3Address { url, endpoint, region, access_key, secret_key })
 }

@@ -18,7 +18,7 @@ impl S3Address {
         if name.is_empty() || !is_name || !Self::is_addressable(path) {
             return Err("The URL names no bucket or prefix. Write s3://BUCKET/PREFIX.");
         }
-        if self.access_key.is_some() != self.secret_key.is_some() {
+        if self.access_key.is_some() && self.secret_key.is_none() {
             return Err("Give both an access key and a secret key, or none for a public bucket.");
         }
         if self.region.is_empty() {

@@ -17,7 +17,8 @@ machine: nobody can read the tier without it. To change a tier's address, or to
 restore from it, add it again with the same key file.
 
 Paths, programs and secrets are those of the node's machine. The directory or
-bucket must exist.
+bucket must exist. For temporary credentials, as with SSO or a role, store this
+line as the secret: credential_process = aws configure export-credentials
 
 Examples:
   polity storage tier add warm /mnt/big/polity
@@ -43,7 +44,7 @@ pub(in crate::commands) struct Args {
     /// The file with the tier's key; a new key if it does not exist. Default: polity-TIER.key
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// The secret that holds the bucket's secret key, or that the program gets
+    /// The secret that holds the bucket's secret key or credentials, or that the program gets
     #[arg(long, value_name = "NAME")]
     secret: Option<String>,
     /// The bucket's access key. Default: $AWS_ACCESS_KEY_ID
@@ -65,6 +66,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let path = args.key_file.unwrap_or_else(|| format!("polity-{tier}.key").into());
     let data = context.data()?;
     refuse_within(&path, data.root(), "be lost together with the node's directory")?;
+    if let ArchiveAddress::Bucket(S3Address { access_key: None, secret_key: Some(name), .. }) =
+        &address
+        && data.secret(name)?.is_some_and(|secret| !s3_credentials::is_complete(&secret))
+    {
+        return Err(Failure::usage("the access key that belongs to the secret is missing")
+            .next("add --access-key ID"));
+    }
     connect::node(&data)?;
     if let ArchiveAddress::Directory(directory) = &address {
         refuse_within(&path, directory.as_ref(), "lie beside the content that it protects")?;
@@ -146,13 +154,8 @@ impl Args {
             Failure::usage("the bucket's server is missing")
                 .next("add --endpoint URL; for AWS: --endpoint https://s3.REGION.amazonaws.com --region REGION")
         })?;
-        let access_key = self.secret.as_ref().map(|_| {
-            setting(&self.access_key, "AWS_ACCESS_KEY_ID").ok_or_else(|| {
-                Failure::usage("the access key that belongs to the secret is missing")
-                    .next("add --access-key ID")
-            })
-        });
-        let (access_key, secret_key) = (access_key.transpose()?, self.secret.clone());
+        let secret_key = self.secret.clone();
+        let access_key = secret_key.as_ref().and(setting(&self.access_key, "AWS_ACCESS_KEY_ID"));
         let address = S3Address { url: url.into(), endpoint, region, access_key, secret_key };
         address.bucket_and_prefix().map_err(Failure::usage)?;
         Ok(address)

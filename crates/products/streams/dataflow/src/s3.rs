@@ -5,7 +5,8 @@ use bytes::Bytes;
 use md5::{Digest, Md5};
 use protocol::flow::S3Address;
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
-use rusty_s3::{Credentials, S3Action, UrlStyle, actions::ListObjectsV2};
+use rusty_s3::{S3Action, UrlStyle, actions::ListObjectsV2};
+use s3_credentials::{Provider, RENEWAL_ADVICE};
 use std::{
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -22,7 +23,7 @@ const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
 pub(crate) struct Bucket {
     client: Client,
     bucket: rusty_s3::Bucket,
-    credentials: Option<Credentials>,
+    credentials: Provider,
     /// Whether the store has ignored `start-after`, as those do that lack `ListObjectsV2`.
     lists_by_marker: AtomicBool,
     pub(crate) prefix: String,
@@ -49,8 +50,9 @@ impl Bucket {
 
     pub(crate) async fn open(address: &S3Address, part: &Part) -> Result<Self, Error> {
         let (bucket, prefix) = parse(address)?;
-        let keys = address.access_key.as_ref().zip(part.secret.as_ref());
-        let credentials = keys.map(|(access, secret)| Credentials::new(access, secret.as_str()));
+        let secret = address.secret_key.as_ref().and(part.secret.as_deref()).map(String::as_str);
+        let credentials =
+            Provider::new(address.access_key.as_deref(), secret).map_err(no_credentials)?;
         let client = http::client_for(bucket.base_url()).await?;
         Ok(Self { client, bucket, credentials, lists_by_marker: false.into(), prefix })
     }
@@ -59,7 +61,8 @@ impl Bucket {
     pub(crate) async fn list(&self, after: &str) -> Result<Page, Error> {
         let mut token: Option<String> = None;
         loop {
-            let mut list = self.bucket.list_objects_v2(self.credentials.as_ref());
+            let credentials = self.credentials.current().await.map_err(no_credentials)?;
+            let mut list = self.bucket.list_objects_v2(credentials.as_ref());
             if !self.prefix.is_empty() {
                 list.with_prefix(self.prefix.as_str());
             }
@@ -96,7 +99,8 @@ impl Bucket {
         offset: u64,
         count: usize,
     ) -> Result<Option<Piece>, Error> {
-        let url = self.bucket.get_object(self.credentials.as_ref(), key).sign(SIGNATURE_TIME);
+        let credentials = self.credentials.current().await.map_err(no_credentials)?;
+        let url = self.bucket.get_object(credentials.as_ref(), key).sign(SIGNATURE_TIME);
         let range = format!("bytes={offset}-{}", offset + count as u64 - 1);
         let response = http::send(self.client.get(url).header("Range", range), count).await?;
         let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -126,7 +130,8 @@ impl Bucket {
     pub(crate) async fn put(&self, key: &str, text: Bytes) -> Result<(), Error> {
         // Buckets with Object Lock demand a checksum.
         let checksum = data_encoding::BASE64.encode(&Md5::digest(&text));
-        let mut put = self.bucket.put_object(self.credentials.as_ref(), key);
+        let credentials = self.credentials.current().await.map_err(no_credentials)?;
+        let mut put = self.bucket.put_object(credentials.as_ref(), key);
         put.headers_mut().insert("content-md5", checksum.clone());
         let request = (self.client.put(put.sign(SIGNATURE_TIME)))
             .header("Content-Type", "text/plain; charset=utf-8")
@@ -136,7 +141,8 @@ impl Bucket {
     }
 
     pub(crate) async fn delete(&self, key: &str) -> Result<(), Error> {
-        let url = self.bucket.delete_object(self.credentials.as_ref(), key).sign(SIGNATURE_TIME);
+        let credentials = self.credentials.current().await.map_err(no_credentials)?;
+        let url = self.bucket.delete_object(credentials.as_ref(), key).sign(SIGNATURE_TIME);
         let response = http::send(self.client.delete(url), 0).await?;
         // Google Cloud Storage reports an object that is gone already.
         if response.status().is_success() || response.status() == StatusCode::NOT_FOUND {
@@ -157,6 +163,10 @@ fn parse_listing(text: &str) -> Result<(Page, Option<String>), Error> {
     let token = listing.next_continuation_token;
     let keys = listing.contents.into_iter().map(|object| object.key).collect();
     Ok((Page { keys, is_last: token.is_none() && !content.contains(TRUNCATED) }, token))
+}
+
+fn no_credentials(error: s3_credentials::Error) -> Error {
+    Error::Failed(error.to_string())
 }
 
 fn no_listing(reason: &str) -> Error {
@@ -198,6 +208,7 @@ async fn refusal(response: Response) -> Error {
         status if status == 413 || code == "EntityTooLarge" => {
             return Error::Rejected(format!("{text} Raise its limit for the size of an object."));
         }
+        _ if code == "ExpiredToken" || code == "InvalidToken" => RENEWAL_ADVICE,
         401 | 403 => {
             "Check the access key, its rights and this machine's clock, and set the secret key with \
              `polity secret set`."

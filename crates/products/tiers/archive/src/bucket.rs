@@ -8,7 +8,8 @@ use protocol::{
     port::{Answer, Archive, ArchiveError, MAX_ARCHIVED_BYTES},
 };
 use reqwest::{Client, RequestBuilder, StatusCode};
-use rusty_s3::{Credentials, S3Action, UrlStyle, actions::ListObjectsV2};
+use rusty_s3::{S3Action, UrlStyle, actions::ListObjectsV2};
+use s3_credentials::{Provider, RENEWAL_ADVICE};
 use std::{
     ops::Range,
     sync::atomic::{AtomicBool, Ordering},
@@ -31,7 +32,7 @@ const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
 pub struct Bucket {
     client: Client,
     bucket: rusty_s3::Bucket,
-    credentials: Option<Credentials>,
+    credentials: Provider,
     /// Empty, or ends with a slash.
     prefix: String,
     /// Buckets with Object Lock demand an MD5. Others get none: it is slower than the encryption,
@@ -62,12 +63,13 @@ impl Bucket {
         let bucket = http::parse_url(&address.server_url())
             .and_then(|url| rusty_s3::Bucket::new(url, style, name.to_string(), address.region.clone()).ok())
             .ok_or_else(|| refused("The endpoint is wrong. Write https://HOST or http://HOST:PORT, without a user or a password."))?;
-        let keys = address.access_key.as_deref().zip(secret);
         let parts = prefix.split('/').filter(|part| !part.is_empty());
+        let secret = address.secret_key.as_ref().and(secret);
         Ok(Self {
             client: http::client_for(bucket.base_url()).await?,
             bucket,
-            credentials: keys.map(|(access, secret)| Credentials::new(access, secret)),
+            credentials: Provider::new(address.access_key.as_deref(), secret)
+                .map_err(no_credentials)?,
             prefix: parts.flat_map(|part| [part, "/"]).collect(),
             demands_md5: false.into(),
         })
@@ -81,7 +83,8 @@ impl Bucket {
     /// Reads no content, for which the server might need this very tier.
     pub async fn describe_marker(&self) -> Result<MarkerInfo, ArchiveError> {
         let key = self.key(MARKER)?;
-        let url = self.bucket.head_object(self.credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
+        let credentials = self.credentials.current().await.map_err(no_credentials)?;
+        let url = self.bucket.head_object(credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
         let response = http::send(self.client.head(url), 0).await?;
         Reply { status: response.status(), body: Bytes::new() }.success()?;
         let header = |name: &str| response.headers().get(name)?.to_str().ok();
@@ -97,7 +100,8 @@ impl Bucket {
     }
 
     async fn upload(&self, key: &str, bytes: Bytes, with_md5: bool) -> Result<Reply, ArchiveError> {
-        let mut put = self.bucket.put_object(self.credentials.as_ref(), key);
+        let credentials = self.credentials.current().await.map_err(no_credentials)?;
+        let mut put = self.bucket.put_object(credentials.as_ref(), key);
         let request = if with_md5 {
             let bytes = bytes.clone();
             let md5 =
@@ -147,8 +151,8 @@ impl Archive for Bucket {
     ) -> Answer<'a, Result<Bytes, ArchiveError>> {
         Box::pin(async move {
             let key = self.key(name)?;
-            let url =
-                self.bucket.get_object(self.credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
+            let credentials = self.credentials.current().await.map_err(no_credentials)?;
+            let url = self.bucket.get_object(credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
             let request = http::with_range(self.client.get(url), &range);
             let reply = exchange(request, 0, (range.end - range.start) as usize).await?;
             match reply.status {
@@ -164,7 +168,8 @@ impl Archive for Bucket {
         Box::pin(async move {
             let (mut names, mut token, mut marker) = (Vec::new(), None::<String>, None::<String>);
             for _ in 0..MAX_PAGES {
-                let mut list = self.bucket.list_objects_v2(self.credentials.as_ref());
+                let credentials = self.credentials.current().await.map_err(no_credentials)?;
+                let mut list = self.bucket.list_objects_v2(credentials.as_ref());
                 list.with_prefix(format!("{}{prefix}", self.prefix));
                 if let Some(token) = token {
                     list.with_continuation_token(token);
@@ -195,8 +200,9 @@ impl Archive for Bucket {
     fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, Result<(), ArchiveError>> {
         Box::pin(async move {
             let key = self.key(name)?;
+            let credentials = self.credentials.current().await.map_err(no_credentials)?;
             let url =
-                self.bucket.delete_object(self.credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
+                self.bucket.delete_object(credentials.as_ref(), &key).sign(SIGNATURE_LIFETIME);
             let reply = exchange(self.client.delete(url), 0, REFUSAL_BYTES).await?;
             // Google Cloud Storage reports an object that is gone already.
             if reply.is_missing() { Ok(()) } else { reply.success().map(drop) }
@@ -235,6 +241,7 @@ impl Reply {
                 "The object is in offline storage, such as Glacier. Restore it there, and exempt the tier from that lifecycle rule.",
             )),
             (413, _) | (_, "EntityTooLarge") => Refused(text("Let it accept objects of 128 MiB.")),
+            (_, "ExpiredToken" | "InvalidToken") => Refused(text(RENEWAL_ADVICE)),
             (401 | 403, _) => Refused(text(
                 "Check the access key, its rights and the node's clock, and set the secret key with `polity secret set`.",
             )),
@@ -282,6 +289,10 @@ fn parse_page(text: &str) -> Option<(Vec<String>, Option<String>)> {
         page.contents.into_iter().map(|object| object.key).collect(),
         page.next_continuation_token,
     ))
+}
+
+fn no_credentials(error: s3_credentials::Error) -> ArchiveError {
+    ArchiveError::Refused(error.to_string())
 }
 
 fn not_s3(reason: &str) -> ArchiveError {

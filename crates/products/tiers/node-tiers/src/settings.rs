@@ -41,8 +41,9 @@ pub(crate) struct TierSettings {
 
 #[derive(Default)]
 pub(crate) struct Connection {
-    /// Dropped after an error, so that the next request reads the secret again.
+    /// Dropped after an error, and when the secret changes.
     pub(crate) bundles: Option<BundleStore>,
+    secret: Option<Digest>,
     pub(crate) problem: Option<String>,
     pub(crate) stall: Stall,
     pub(crate) recalled_bytes: u64,
@@ -100,10 +101,18 @@ impl Tiers {
     }
 
     pub(crate) async fn bundle_store(&self, tier: Tier) -> Result<BundleStore> {
+        let settings = self.settings_of(tier)?;
+        // Temporary credentials are replaced before they fail. `connect` reports a missing secret.
+        if let Ok(Some(secret)) = self.secret_of(tier, &settings.address) {
+            let digest = Digest::of("polity tier secret", &[secret.as_bytes()]);
+            let mut connection = self.connection(tier);
+            if connection.secret.replace(digest) != Some(digest) {
+                connection.bundles = None;
+            }
+        }
         if let Some(bundles) = self.connection(tier).bundles.clone() {
             return Ok(bundles);
         }
-        let settings = self.settings_of(tier)?;
         let opened = self.connect(tier, &settings).await;
         let bundles = opened
             .inspect_err(|error| self.connection(tier).problem = Some(error.message.clone()))?;

@@ -1,7 +1,7 @@
 //! The source and the sink for S3.
 
 use crate::{
-    servers::s3::S3,
+    servers::s3::{S3, TEMPORARY},
     support::{Feed, assert_has, batch, failure, numbers, part_with_secret},
 };
 use dataflow::{Part, check_sink, open_sink};
@@ -29,6 +29,11 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
         feed.max_bytes = max_bytes;
         assert_eq!(feed.read_to_end(reopens).await, (objects.into(), vec![]));
     }
+
+    let keyless = S3Address { access_key: None, ..server.address("private/none") };
+    let mut temporary = feed(keyless, false, Format::Lines);
+    temporary.part = part_with_secret(Path::new("/"), TEMPORARY);
+    assert_eq!(temporary.read_to_end(false).await, ("".into(), vec![]));
 
     server.put("bad", "Report,,\n\"a\"x,b,c\n");
     let refused = feed(server.address("public/bad"), false, Format::Csv).next().await;

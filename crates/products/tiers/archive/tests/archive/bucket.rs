@@ -32,6 +32,14 @@ async fn a_bucket_is_an_archive() {
     }
     assert_eq!(open(&address("public/tier")).await.list("").await.unwrap(), ["a"]);
 
+    let keyless =
+        ArchiveAddress::Bucket(S3Address { access_key: None, ..server.address("private/role") });
+    let temporary = archive::open(&keyless, Some(server::TEMPORARY), "".as_ref()).await.unwrap();
+    temporary.put("a", "text".into()).await.unwrap();
+    assert_eq!(temporary.list("").await.unwrap(), ["a"]);
+    assert_eq!(temporary.get("a").await.unwrap(), "text");
+    temporary.delete("a").await.unwrap();
+
     let error = open(&address("absent")).await.get("a").await.unwrap_err();
     assert!(error.to_string().contains("Create the bucket"), "{error}");
     let wrong = archive::open(&address("private"), Some("wrong"), "".as_ref()).await.unwrap();
@@ -45,6 +53,7 @@ async fn a_refusal_names_its_cause_and_is_never_a_loss() {
         (507, "<Code>XMinioStorageFull</Code>", "The bucket is full"),
         (403, "<Code>QuotaExceeded</Code>", "The bucket is full"),
         (403, "<Code>InvalidObjectState</Code>", "offline storage"),
+        (400, "<Code>ExpiredToken</Code>", "credential_process"),
         (404, "<html>a proxy</html>", "Check the endpoint"),
         (200, "everything", "ignores ranges"),
     ] {

@@ -46,6 +46,9 @@ def is_signed(environ: WSGIEnvironment) -> bool:
     path, _, query = environ["RAW_URI"].partition("?")
     parameters = dict(parse_qsl(query, keep_blank_values=True))
     signature = parameters.pop("X-Amz-Signature", None)
+    is_temporary = parameters.get("X-Amz-Credential", "").startswith("ASIA")
+    if is_temporary and parameters.get("X-Amz-Security-Token") != "a/b+c=":
+        return False
     url = f"http://{environ['HTTP_HOST']}{path}"
     request = AWSRequest(environ["REQUEST_METHOD"], url, params=parameters)
     if "content-md5" in parameters.get("X-Amz-SignedHeaders", ""):

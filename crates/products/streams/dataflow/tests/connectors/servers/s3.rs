@@ -8,6 +8,11 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
+/// A secret that gives temporary credentials for the bucket `private`.
+pub(crate) const TEMPORARY: &str = r#"credential_process = echo '{
+    "AccessKeyId": "ASIA1", "SecretAccessKey": "right", "SessionToken": "a/b+c="
+}'"#;
+
 pub(crate) struct S3 {
     server: Child,
     port: u16,
