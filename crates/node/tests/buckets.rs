@@ -237,8 +237,28 @@ fn deleting_an_object_makes_room_in_a_full_store() {
     }
     assert_eq!(bucket.put("more", &content(9_999), None).unwrap_err().code, Code::DiskFull);
     bucket.delete("first");
+    let refusal = until("the deleted object to count as unused", || {
+        let message = bucket.put("more", &content(9_999), None).unwrap_err().message;
+        message.contains("unused content takes 1.0 MiB").then_some(message)
+    });
+    assert!(refusal.contains("--grace 0s"), "{refusal}");
+    let checks = node.polity(&["doctor", "--json"]).out;
+    assert!(checks.contains("Unused content takes 1.0 MiB"), "{checks}");
     collect();
     bucket.put("more", &content(9_999), None).unwrap();
+}
+
+#[test]
+fn a_full_store_frees_old_garbage_for_the_write_that_needs_the_room() {
+    let config = "[storage]\nquota_bytes = 1000000\n[maintenance]\ngrace_ms = 0\n";
+    let mut network = TestNetwork::up(1, |_| config.into());
+    let bucket = Bucket::at(&network.node(0).data);
+    bucket.change(BucketChange::Create, &[]).unwrap();
+    for night in 0..5 {
+        let data = vec![night; 400_000];
+        bucket.put("nightly", &data, None).unwrap();
+        assert!(bucket.get("nightly") == data);
+    }
 }
 
 #[test]

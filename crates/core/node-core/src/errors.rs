@@ -49,7 +49,10 @@ pub fn blob_error(error: BlobError) -> ApiError {
     let code = match &error {
         BlobError::Mismatch(_) => Code::ContentMismatch,
         BlobError::TooLarge { .. } => Code::TooLarge,
-        BlobError::Full { .. } | BlobError::Quota { .. } | BlobError::NoRoom(_) => Code::DiskFull,
+        BlobError::Full { .. }
+        | BlobError::Quota { .. }
+        | BlobError::StillFull { .. }
+        | BlobError::NoRoom(_) => Code::DiskFull,
         BlobError::Corrupt(_) | BlobError::Tier(_) => Code::ObjectUnavailable,
         BlobError::Io(_) => Code::Internal,
     };

@@ -32,7 +32,8 @@ pub use disk::is_exhausted;
 pub use error::Error;
 pub use journal::Journal;
 pub use store::{
-    Access, BlockState, BundleKey, BundleRecord, ColdCopy, CompactOptions, CompactReport,
+    Access, BlockState, BundleKey, BundleRecord, Cleanup, ColdCopy, CompactOptions, CompactReport,
     GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin, PinKey, PinMode, Recalled,
-    RecallingGate, Round, ScrubOptions, ScrubProgress, ScrubReport, Store, Tiering, Walk, open,
+    RecallingGate, Round, ScrubOptions, ScrubProgress, ScrubReport, Shortage, Store, Tiering, Walk,
+    open,
 };

@@ -2,6 +2,7 @@
 //! regularly, fetch damaged blocks again, and delete unneeded ones.
 
 mod roots;
+mod shortage;
 mod transient;
 
 use crate::memory;
@@ -82,6 +83,7 @@ impl Maintenance {
         tokio::join!(
             self.check_records(),
             self.repair_regularly(),
+            self.answer_shortages(),
             self.free_transient_regularly(),
             self.announce_pins(),
             self.release_memory()

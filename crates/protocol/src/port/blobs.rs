@@ -32,9 +32,7 @@ pub enum BlobError {
         reserve_bytes: u64,
     },
     /// The blobs would exceed the quota that the node's owner has set.
-    #[error(
-        "{used_bytes} bytes are kept, {new_bytes} more would exceed the quota of {quota_bytes}; unpin something and collect garbage, or raise quota_bytes"
-    )]
+    #[error("the store is full: {new_bytes} more bytes would exceed quota_bytes = {quota_bytes}")]
     Quota {
         /// Bytes in the store.
         used_bytes: u64,
@@ -43,6 +41,9 @@ pub enum BlobError {
         /// The limit.
         quota_bytes: u64,
     },
+    /// A collection of garbage has not made enough room. `contents` says what fills the store.
+    #[error("{cause}. {contents}")]
+    StillFull { cause: Box<BlobError>, contents: String },
     /// The blob is in a colder tier, which does not deliver it.
     #[error("{0}")]
     Tier(String),

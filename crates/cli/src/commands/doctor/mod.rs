@@ -17,6 +17,7 @@ mod python;
 mod running;
 mod services;
 mod slurm;
+mod store;
 mod tiers;
 mod trust;
 
@@ -144,6 +145,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(in_time(services::checks(&node)).await);
         checks.extend(in_time(holds::check(&node)).await);
         checks.extend(in_time(slurm::checks(&node)).await);
+        checks.extend(in_time(store::check(&node)).await);
         checks.extend(in_time(tiers::checks(&node)).await);
         checks.extend(in_time(accounts::checks(&node)).await);
     }

@@ -24,6 +24,7 @@ mod record;
 mod recover;
 mod scrub;
 mod shared;
+mod shortage;
 mod status;
 mod transient;
 mod writer;
@@ -36,6 +37,7 @@ pub use gc::{GcOptions, GcReport};
 pub use image::{PackImage, PackRecord};
 pub use pin::{Label, Pin, PinKey, PinMode};
 pub use scrub::{ScrubOptions, ScrubProgress, ScrubReport};
+pub use shortage::{Cleanup, Shortage};
 pub use transient::{Hold, Round};
 
 use crate::{Config, Error, data_dir::DataDir, worker_pool::WorkerPool};
@@ -123,6 +125,7 @@ fn open_on(disk: Arc<dyn Disk>, dir: &Path, config: Config, clock: Clock) -> Res
         index,
         cold,
         tiering,
+        shortages: Default::default(),
         recent,
         transient,
         reads_for_peers: 0.into(),

@@ -20,6 +20,7 @@ pub(super) struct StoreState {
     pub(super) index: Index,
     pub(super) cold: ColdIndex,
     pub(super) tiering: tokio::sync::watch::Sender<Option<Weak<dyn Tiering>>>,
+    pub(super) shortages: Mutex<Option<tokio::sync::mpsc::Sender<super::Shortage>>>,
     pub(super) recent: RecentBlobs,
     pub(super) transient: TransientUse,
     pub(super) reads_for_peers: AtomicU64,

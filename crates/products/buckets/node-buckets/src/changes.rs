@@ -2,7 +2,7 @@
 
 use crate::{Buckets, check_write, keys, tree::Trees, write::Write};
 use api::{
-    ApiError,
+    ApiError, Code,
     buckets::{
         ALL_BUCKETS, ATTRIBUTES_BYTES, Attributes, BucketChange, BucketError, DATA_BYTES,
         JOBS_BUCKET, MAX_KEYS, MAX_PARTS, NewObject, ObjectInfo,
@@ -23,9 +23,22 @@ impl Buckets {
     pub(crate) async fn change(
         &self,
         caller: Caller,
+        request: ChangeBucket,
+    ) -> Result<Option<ObjectInfo>, ApiError> {
+        let result = self.try_change(&caller, request.clone()).await;
+        // A collection with a short grace time can make room only between writes.
+        if result.as_ref().is_err_and(|error| error.code == Code::DiskFull) {
+            return self.try_change(&caller, request).await;
+        }
+        result
+    }
+
+    async fn try_change(
+        &self,
+        caller: &Caller,
         ChangeBucket { bucket, change, data }: ChangeBucket,
     ) -> Result<Option<ObjectInfo>, ApiError> {
-        check_write(&caller, &bucket)?;
+        check_write(caller, &bucket)?;
         if bucket == JOBS_BUCKET || bucket == ALL_BUCKETS {
             let reason = format!("the name {bucket} is reserved, and nobody can write there");
             return Err(BucketError::AccessDenied.because(reason));

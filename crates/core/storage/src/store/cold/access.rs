@@ -70,7 +70,7 @@ impl Store {
     }
 
     /// Writes a put, and waits for room if the store is full.
-    pub(in crate::store) async fn write(&self, put: Put) -> Result<(), BlobError> {
+    pub(in crate::store) async fn write_or_evict(&self, put: Put) -> Result<(), BlobError> {
         let Some(tiering) = self.tiering() else { return self.0.write(put).await };
         for blobs in shares(put.blobs, self.step_bytes() as usize, |blob| blob.bytes.len()) {
             let bytes = blobs.iter().map(PreparedBlob::record_bytes).sum();
