@@ -14,8 +14,8 @@ use protocol::{
     Height, Time,
     catalog::Name,
     kv::{
-        Consistency, Entries, Entry, KV_RULES, KvTx, LedgerWrite, Limits, Operation, Outcome,
-        Prefixes, Refresh, Rejection, Table, View,
+        Consistency, Entries, Entry, KV_RULES, KvTx, LOCK_RESERVE_RULES, LedgerWrite, Limits,
+        Operation, Outcome, Prefixes, Refresh, Rejection, Table, View,
     },
     merkle::{self, Inclusion},
     proofs::{
@@ -406,7 +406,11 @@ impl Ledger {
         let acknowledgements = write.acknowledged.len() / ACKNOWLEDGEMENTS_PER_KEY;
         let cost = (write.operation.keys().len().max(1) + acknowledgements) as u64;
         self.charge(self.account(owner), &[(Quota::KeyWrites, cost)], time)?;
-        let limit_bytes = Limits::LEDGER.table_bytes.saturating_sub(self.bytes_of_others(owner));
+        let mut limit_bytes = Limits::LEDGER.table_bytes;
+        if self.rules() >= LOCK_RESERVE_RULES {
+            limit_bytes += Limits::LEDGER.reserve_bytes(&write.operation);
+        }
+        let limit_bytes = limit_bytes.saturating_sub(self.bytes_of_others(owner));
         let outcome = table.apply(write, time, limit_bytes);
         // The version must outlive all keys, or it would be used again.
         if table.size_bytes() == 0 && table.table.state().version == 0 && table.rewinds == 0 {

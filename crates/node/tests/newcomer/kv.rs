@@ -62,6 +62,14 @@ fn scripts_share_values_and_take_turns() {
     drop(watcher.stdout.take());
     assert!(watcher.wait().unwrap().success());
 
+    for key in ["old/a", "old/b/c", "older"] {
+        ends_with(0, &user, &format!("set run/{key} 1"));
+    }
+    ends_with(125, &user, "remove run/old --all");
+    assert_eq!(ends_with(0, &user, "remove run/old/ --all").stdout, b"removed 2 keys\n");
+    ends_with(1, &user, "get run/old/a");
+    ends_with(0, &user, "get run/older");
+
     let mut first = lock(&user, "sleep 600 & echo $POLITY_FENCE; wait");
     let first_fence: u64 = next_line(&mut first.stdout).parse().unwrap();
     ends_with(124, &user, "lock run/job --try -- true");

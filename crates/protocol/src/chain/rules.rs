@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 /// owners that are expelled, bounds for each party, and the rights of a device's owner over its
 /// commands; also CSV sinks and the remarks of steps in a cluster's log, and the engine with
 /// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too. 9:
-/// stricter draws, disputes and admissions, tasks that the validators' owners settle, and the
-/// engine for scripts.
-/// Tasks in segments ([`crate::Checkpoints`]) belong to 9, too.
+/// stricter draws, disputes and admissions, tasks that the validators' owners settle, the engine
+/// for scripts, large files, tasks without limits, and tasks in segments ([`crate::Checkpoints`]).
+/// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]).
 pub const RULES: u32 = 9;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and

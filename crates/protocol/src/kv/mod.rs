@@ -21,3 +21,6 @@ pub use view::{Cursor, PAGE_KEYS, Selection, Updates, View};
 
 /// The first rules under which the ledger, and every member of a cluster, knows keys.
 pub const KV_RULES: u32 = 8;
+
+/// The first rules under which a full table still takes locks.
+pub const LOCK_RESERVE_RULES: u32 = 9;

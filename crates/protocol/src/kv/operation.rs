@@ -33,6 +33,11 @@ impl Limits {
         Self { value_bytes: 256 << 10, table_bytes: 64 << 20, locks: 10_000, removals: 10_000 };
     pub const LEDGER: Self =
         Self { value_bytes: 1 << 10, table_bytes: 1 << 20, locks: 256, removals: 256 };
+
+    /// By how much an operation may exceed `table_bytes`, so that keys cannot crowd out locks.
+    pub fn reserve_bytes(self, operation: &Operation) -> u64 {
+        if matches!(operation, Operation::Acquire { .. }) { self.table_bytes / 16 } else { 0 }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -144,6 +144,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(in_time(trust::checks(&node)).await);
         checks.extend(in_time(services::checks(&node)).await);
         checks.extend(in_time(holds::check(&node)).await);
+        checks.extend(in_time(holds::check_space(&node)).await);
         checks.extend(in_time(slurm::checks(&node)).await);
         checks.extend(in_time(store::check(&node)).await);
         checks.extend(in_time(tiers::checks(&node)).await);

@@ -7,16 +7,16 @@ use crate::{
     terminal::out::{self, Out},
 };
 use api::{
-    kv::{Consistency, KeyInfo, PrefixInfo, text_or_base64},
+    kv::{Consistency, KeyInfo, KeyWrite, PrefixInfo, text_or_base64},
     request::{
         call,
-        list::{CreatePrefix, GetKey, ListPrefixes, RemoveKey, RemovePrefix, SetKey},
+        list::{CommitKeys, CreatePrefix, GetKey, ListPrefixes, RemoveKey, RemovePrefix, SetKey},
     },
 };
 use bytes::Bytes;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{exit::Exit, failure::Failure, text, whole_file};
-use protocol::kv::Limits;
+use protocol::kv::{Limits, MAX_CHANGES};
 use serde_json::json;
 use std::{
     ffi::OsString,
@@ -99,6 +99,9 @@ pub(crate) struct ListArgs {
 pub(crate) struct RemoveArgs {
     /// A key, or a prefix with its slash at the end
     key: String,
+    /// Remove all keys below a path such as run/old/, and keep the prefix
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     conditions: Conditions,
 }
@@ -211,11 +214,14 @@ pub(super) async fn list(args: ListArgs, context: &Context<'_>) -> Result<Exit, 
 }
 
 pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Exit, Failure> {
-    let RemoveArgs { key, conditions: Conditions { if_version, fence } } = args;
+    let RemoveArgs { key, all, conditions: Conditions { if_version, fence } } = args;
     let is_prefix = key.ends_with('/');
     if is_prefix && if_version.or(fence).is_some() {
         return Err(Failure::usage("a prefix has no version and no lock")
             .next("leave out --if-version and --fence"));
+    }
+    if all {
+        return remove_below(&key, context).await;
     }
     let node = connect::node(&context.data()?)?;
     if is_prefix {
@@ -225,4 +231,37 @@ pub(super) async fn remove(args: RemoveArgs, context: &Context<'_>) -> Result<Ex
     }
     let info = call(&node, RemoveKey { key, if_version, fence }).await.map_err(write_failure)?;
     print_written(context.out, &info)
+}
+
+async fn remove_below(path: &str, context: &Context<'_>) -> Result<Exit, Failure> {
+    if !path.ends_with('/') {
+        return Err(
+            Failure::usage("--all removes the keys below a path").next("end the path with a slash")
+        );
+    }
+    let node = connect::node(&context.data()?)?;
+    let keys = client::kv::list_all(&node, path, false).await.map_err(read_failure)?.keys;
+    let has_commits = keys.iter().all(|info| info.consistency.is_strong());
+    let mut removed = 0;
+    for batch in keys.chunks(if has_commits { MAX_CHANGES } else { 1 }) {
+        let result = if has_commits {
+            let removal = |info: &KeyInfo| KeyWrite {
+                key: info.key.clone(),
+                remove: true,
+                ..KeyWrite::default()
+            };
+            call(&node, CommitKeys { changes: batch.iter().map(removal).collect() }).await.map(drop)
+        } else {
+            let request = RemoveKey { key: batch[0].key.clone(), if_version: None, fence: None };
+            call(&node, request).await.map(|info| report::warn(context.out, &info))
+        };
+        result.map_err(|error| Failure {
+            message: format!("stopped after {removed} of {} keys: {error}", keys.len()),
+            ..write_failure(error)
+        })?;
+        removed += batch.len();
+    }
+    let summary = || format!("removed {}", text::plural(removed, "key"));
+    context.out.data(&json!({ "removed_keys": removed }), summary)?;
+    Ok(Exit::Success)
 }

@@ -185,6 +185,26 @@ fn the_invited_owners_of_a_party_share_one_limit() {
 }
 
 #[test]
+fn a_full_table_takes_locks_under_the_new_rules() {
+    for (rules, expected) in [(8, Err(Rejection::Full)), (RULES, Ok(()))] {
+        let mut polity = Polity::with(|params| params.rules = rules);
+        apply(&mut polity, 1, create("a", Consistency::Ledger)).unwrap();
+        let mut numbers = 0..;
+        for (count, bytes) in [(MAX_CHANGES, 1_024), (8, 1_024), (1, 1_024), (1, 0)] {
+            let mut batch = || {
+                let changes = numbers.by_ref().take(count).map(|n| set(&format!("a/{n}"), bytes));
+                Operation::Write(changes.collect())
+            };
+            let refusal = (0..20).find_map(|_| apply(&mut polity, 1, batch()).err());
+            assert_eq!(refusal, Some(Rejection::Full));
+        }
+        let lock =
+            Operation::Acquire { key: name("a/lock"), holder: "holder".into(), lease_ms: 1_000 };
+        assert_eq!(apply(&mut polity, 1, lock).map(drop), expected);
+    }
+}
+
+#[test]
 fn refreshes_use_no_quota_and_do_not_grow_the_state() {
     let mut polity = Polity::with(|params| params.rules = RULES);
     let has_keys =

@@ -62,13 +62,20 @@ pub enum Step {
     },
     /// Drops the locks whose leases have ended.
     EndLeases,
+    /// As `Apply`, with the reserve for locks. Needs [`protocol::kv::LOCK_RESERVE_RULES`].
+    ApplyWithReserve {
+        routes: u64,
+        operation: Operation,
+    },
 }
 
 impl Step {
     /// The size of its keys and values.
     pub fn size_bytes(&self) -> usize {
         match self {
-            Self::Apply { operation, .. } => operation.size_bytes(),
+            Self::Apply { operation, .. } | Self::ApplyWithReserve { operation, .. } => {
+                operation.size_bytes()
+            }
             Self::Prepare { operation, ledger, .. } => {
                 operation.size_bytes() + ledger.operation.size_bytes()
             }
@@ -223,7 +230,12 @@ impl KvTable {
         match step {
             Step::Apply { routes, operation } => {
                 self.admit(routes, &operation)?;
-                self.table.apply(&operation, None, now, self.room_bytes(), LIMITS)
+                self.table.apply(&operation, None, now, self.room_bytes(0), LIMITS)
+            }
+            Step::ApplyWithReserve { routes, operation } => {
+                self.admit(routes, &operation)?;
+                let room_bytes = self.room_bytes(LIMITS.reserve_bytes(&operation));
+                self.table.apply(&operation, None, now, room_bytes, LIMITS)
             }
             Step::Prepare { routes, operation, ledger } => {
                 self.admit(routes, &operation)?;
@@ -257,9 +269,9 @@ impl KvTable {
     }
 
     /// Prepared commits have their room already, so that finishing one cannot fail.
-    fn room_bytes(&self) -> u64 {
+    fn room_bytes(&self, extra_bytes: u64) -> u64 {
         let reserved: u64 = self.prepared.values().map(Prepared::size_bytes).sum();
-        LIMITS.table_bytes.saturating_sub(self.table.state().size_bytes + reserved)
+        (LIMITS.table_bytes + extra_bytes).saturating_sub(self.table.state().size_bytes + reserved)
     }
 
     fn prepare(
@@ -274,7 +286,7 @@ impl KvTable {
         }
         let version = self.table.state().version;
         let plan = match operation {
-            Operation::Write(changes) => self.table.plan(changes, now, self.room_bytes())?,
+            Operation::Write(changes) => self.table.plan(changes, now, self.room_bytes(0))?,
             Operation::RemovePrefix { prefix, .. } => {
                 self.table.check_empty(prefix, now)?;
                 Plan::default()

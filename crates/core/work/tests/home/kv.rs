@@ -216,6 +216,15 @@ fn a_prepared_commit_holds_its_keys_and_its_room() {
     assert_eq!(log.propose(finish(1, Decision::Abort)), Ok(applied), "the first decision holds");
     assert!(log.work.kv().view().state.size_bytes <= Limits::CLUSTER.table_bytes);
     assert_eq!(log.value("a/x").map(<[u8]>::len), Some(Limits::CLUSTER.value_bytes));
+
+    // Only locks get the reserve of a full table.
+    let left_bytes = Limits::CLUSTER.table_bytes - log.work.kv().view().state.size_bytes;
+    let rest = Action::Set(vec![0; left_bytes as usize - 100].into());
+    log.write([Change::new(name("c/x"), rest)]).unwrap();
+    assert_eq!(log.apply(acquire("c/y")), Err(Rejection::Full));
+    let mut with_reserve = |operation| log.propose(Step::ApplyWithReserve { routes: 0, operation });
+    with_reserve(acquire("c/y")).unwrap();
+    assert_eq!(with_reserve(Operation::Write(vec![set("c/z", "v")])), Err(Rejection::Full));
 }
 
 #[test]

@@ -76,7 +76,11 @@ impl Kv {
                     "there is no room: keys may take {cluster} MiB in a cluster, and {ledger} MiB \
                      for each party on the ledger"
                 );
-                (Code::TooLarge, message, "remove keys that you do not need")
+                (
+                    Code::TooLarge,
+                    message,
+                    "remove keys that you do not need: polity kv remove PATH/ --all",
+                )
             }
             Rejection::TooManyLocks => {
                 let (cluster, ledger) = (Limits::CLUSTER.locks, Limits::LEDGER.locks);

@@ -113,7 +113,14 @@ impl Kv {
         operation: Operation,
     ) -> Result<Result<Written, Rejection>, ApiError> {
         if place == Consistency::Cluster {
-            let outcome = self.propose(Step::Apply { routes, operation }).await?;
+            let lock = matches!(operation, Operation::Acquire { .. }).then(|| operation.clone());
+            let mut outcome = self.propose(Step::Apply { routes, operation }).await?;
+            if let Some(operation) = lock
+                && outcome == Err(Rejection::Full)
+                && self.home().require_rules(protocol::kv::LOCK_RESERVE_RULES).await.is_ok()
+            {
+                outcome = self.propose(Step::ApplyWithReserve { routes, operation }).await?;
+            }
             return Ok(outcome.map(|it| Written { cluster: Some(it), ..Written::default() }));
         }
         let (outcome, height) = self.write_ledger(operation).await?;
