@@ -164,7 +164,13 @@ impl HeldLock {
     }
 
     /// Releases the lock. After an error it ends with its lease.
+    ///
+    /// # Errors
+    /// [`Code::LockLost`] if the lock has ended before.
     pub async fn release(self, node: &dyn RequestHandler) -> Result<(), ApiError> {
+        if self.renewed.elapsed() >= self.lease {
+            return Err(ApiError::new(Code::LockLost, "its lease has passed"));
+        }
         let request = ReleaseLock { key: self.info.key, fence: self.info.fence };
         let answer = timeout_at(self.renewed + self.lease, call(node, request)).await;
         answer.map_err(|_| ApiError::new(Code::Unavailable, "the node did not answer in time"))?

@@ -107,3 +107,11 @@ async fn a_watch_reports_the_removals_that_an_expired_cursor_has_hidden() {
     assert_eq!(changes, [key("run/b", 8), key("run/c", 9), key("run/a", 0)]);
     assert_eq!(outage, Some(Code::Cut));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_that_was_frozen_past_its_lease_learns_of_the_loss() {
+    let node = scripted(vec![lease()]);
+    let lock = HeldLock::acquire(&node, &options(None), |_| {}).await.unwrap();
+    tokio::time::advance(options(None).lease).await;
+    assert_eq!(lock.release(&node).await.unwrap_err().code, Code::LockLost);
+}

@@ -88,6 +88,13 @@ fn scripts_share_values_and_take_turns() {
     signal(second.id(), Signal::TERM);
     assert_eq!(second.wait_with_output().unwrap().status.code(), Some(7));
 
+    let mut stuck =
+        spawn(kv(&user, "lock run/job --lease 1h -- sh -c").arg("echo $POLITY_FENCE; cat"));
+    let fence = next_line(&mut stuck.stdout);
+    ends_with(4, &user, &format!("unlock run/job --fence {first_fence}"));
+    ends_with(0, &user, &format!("unlock run/job --fence {fence}"));
+    assert_eq!(stuck.wait_with_output().unwrap().status.code(), Some(126));
+
     // The lock is free again, and a command can read the terminal that `script` creates.
     let line = format!("'{POLITY}' kv lock run/job --try -- sh -c 'read code; exit $code'");
     let arguments = ["--quiet", "--return", "--command", &line, "/dev/null"];

@@ -22,6 +22,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         }
         holds.iter().map(describe_hold).collect::<Vec<_>>().join("\n")
     })?;
+    if !context.out.json && holds.iter().any(|hold| hold.fence.is_some()) {
+        context.out.print_advice("If a holder has died, run: polity kv unlock NAME --fence N");
+    }
     Ok(Exit::Success)
 }
 

@@ -28,7 +28,7 @@ Exit codes:
           119 stands for its codes 120..127
   124     somebody else has the lock, with --try or after --timeout
   125     the command line is wrong, or the command cannot be started
-  126     the lease could not be renewed, so the command was stopped
+  126     the lease was lost; a command that still ran was stopped
 
 Examples:
   polity kv lock run/backup -- ./backup.sh
@@ -92,14 +92,28 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     command.args(&args.command[1..]);
     command.env("POLITY_FENCE", info.fence.to_string()).env("POLITY_LOCK", &info.key);
     let result = run_locked(command, &mut lock, &node, out).await;
-    if let (Err(error), true) = (lock.release(&node).await, result.is_ok()) {
-        out.print_message(format!(
+    let released = lock.release(&node).await;
+    let exit = result?;
+    match released {
+        Ok(()) => {}
+        Err(error) if error.code == Code::LockLost => {
+            let message = format!(
+                "the command ended with {}, but the lease of {} was lost, so another holder may \
+                 have run at the same time",
+                exit.code(),
+                info.key
+            );
+            return Err(Failure::new(Exit::Stopped, message)
+                .with_code(error.code)
+                .next("check its results; a longer --lease outlasts longer pauses"));
+        }
+        Err(error) => out.print_message(format!(
             "{} was not released, and ends with its lease: {}",
             text::escape(&info.key),
             text::escape(&error.message)
-        ));
+        )),
     }
-    result
+    Ok(exit)
 }
 
 /// Neither the command nor its children run when this returns.
@@ -127,6 +141,7 @@ async fn run_locked(
     let message =
         format!("stopped the command, because the lock {key} was not renewed: {}", cause.message);
     Err(Failure::new(Exit::Stopped, message)
+        .with_code(cause.code)
         .next("choose a longer --lease to outlast outages; look for problems with: polity doctor"))
 }
 

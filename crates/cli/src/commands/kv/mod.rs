@@ -7,6 +7,7 @@ mod keys;
 mod lock;
 mod member;
 mod report;
+mod unlock;
 mod watch;
 
 use crate::context::Context;
@@ -56,6 +57,8 @@ pub(super) enum Command {
     Watch(watch::Args),
     /// Run a command while holding a lock
     Lock(lock::Args),
+    /// Free the lock of a holder that has died
+    Unlock(unlock::Args),
     /// Change several keys, all or none
     Commit(commit::Args),
     /// Add, remove and list the members of a set
@@ -75,6 +78,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         Command::Remove(args) => keys::remove(args, context).await,
         Command::Watch(args) => watch::run(args, context).await,
         Command::Lock(args) => lock::run(args, context).await,
+        Command::Unlock(args) => unlock::run(args, context).await,
         Command::Commit(args) => commit::run(args, context).await,
         Command::Member(command) => member::run(command, context).await,
         Command::Explain(args) => explain::run(args, context).await,
