@@ -23,7 +23,13 @@ pub enum AccountChange {
     /// Sets or removes the debt up to which this owner's machines work for the other owner.
     Credit { limit: Option<Amount> },
     /// Records that the other owner has paid. Repeating it changes nothing.
-    Settle { amount: Amount, reference: String },
+    Settle {
+        amount: Amount,
+        reference: String,
+        /// Allows it although the other owner owes nothing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        advance: bool,
+    },
     /// Reports a payment to the other owner, whose node settles it if its payment program confirms
     /// it.
     Paid { amount: Amount, reference: String },

@@ -114,7 +114,7 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     let mut second =
         Node::up(&dir.join("second"), &["--join", "-", "--listen", &listen], Some(&line));
     second.ready(4);
-    run(&second, "account settle @4 0.5 --reference INV-9").ok();
+    run(&second, "account settle @4 0.5 --reference INV-9 --advance").ok();
     until("equal accounts", || (accounts(&second) == accounts(&nodes[1])).then_some(()));
     compare_statements(dir, &nodes, border);
 }
@@ -163,6 +163,7 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
     );
     assert_refused(sweep(debtor, "--verify single --owner @2"), "its price is higher");
 
+    assert_refused(run(debtor, "account settle @2 1 --reference BANK-1"), "owes you nothing");
     let paid = |rest: &str| run(debtor, &format!("account paid {rest}"));
     assert_refused(paid("@3 1 --reference BANK-1"), "no payment program");
     assert_refused(paid("@3 1 --reference BANK-1"), "to run: polity account settle ");
@@ -171,6 +172,7 @@ fn credit_and_payments(nodes: &mut Vec<Node>, task: Sum) {
     for _ in 0..2 {
         paid(&format!("@2 {debt} --reference BANK-1")).ok();
     }
+    run(creditor, &format!("account settle @1 {debt} --reference BANK-1")).ok();
     assert_refused(paid("@2 999999999999 --reference BANK-1"), "already has this reference");
     assert_eq!(account(debtor, 2).balance, Sum::ZERO);
     run(creditor, "account credit @1 999999999999").ok();

@@ -47,7 +47,8 @@ Examples:
 const SETTLE_AFTER: &str = "\
 Your node signs that you were paid, and you cannot take that back. Repeating the
 command with the same amount and reference changes nothing. On a terminal, it
-asks before it signs for more than the owner owes.
+asks before it signs for more than the owner owes. If you are the one who has
+paid, use 'polity account paid'.
 
 Examples:
   polity account settle 'Lab B' 1200 --reference INV-7";
@@ -70,7 +71,13 @@ pub(super) enum Command {
     Credit(CreditArgs),
     /// Record that an owner has paid you
     #[command(after_help = SETTLE_AFTER)]
-    Settle(PaymentArgs),
+    Settle {
+        #[command(flatten)]
+        payment: PaymentArgs,
+        /// Sign even if the owner owes you nothing, for an advance or a correction
+        #[arg(long)]
+        advance: bool,
+    },
     /// Report that you have paid an owner
     #[command(after_help = PAID_AFTER)]
     Paid(PaymentArgs),
@@ -114,8 +121,8 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
             let limit = limit.map_err(|error| Failure::usage(error.to_string()))?;
             (owner, AccountChange::Credit { limit })
         }
-        Command::Settle(PaymentArgs { owner, amount, reference }) => {
-            (owner, AccountChange::Settle { amount, reference: reference.trim().into() })
+        Command::Settle { payment: PaymentArgs { owner, amount, reference }, advance } => {
+            (owner, AccountChange::Settle { amount, reference: reference.trim().into(), advance })
         }
         Command::Paid(PaymentArgs { owner, amount, reference }) => {
             (owner, AccountChange::Paid { amount, reference: reference.trim().into() })
@@ -124,14 +131,15 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
     let node = connect::node(&context.data()?)?;
     let owner = owners::find(&node, &owner).await?;
     // Scripts are not asked, so that they can repeat a settlement that has cleared the debt.
-    if let AccountChange::Settle { amount, .. } = change
+    if let AccountChange::Settle { amount, advance: false, .. } = change
         && stdin().is_terminal()
     {
         let accounts = call(&node, ListAccounts { local: false }).await?;
         let found = accounts.iter().find(|it| it.account.owner == owner);
         let debt = found.map_or(Sum::ZERO, |it| it.account.balance.max(Sum::ZERO));
         let question = format!("This owner owes you {debt}. Sign that you received {amount}?");
-        if !confirmed(debt >= amount.into(), &question, context.out)? {
+        // Without a debt, the node refuses a new settlement.
+        if !confirmed(debt == Sum::ZERO || debt >= amount.into(), &question, context.out)? {
             return Err(Failure::usage("nothing was settled"));
         }
     }

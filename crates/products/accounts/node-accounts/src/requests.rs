@@ -68,7 +68,10 @@ impl AccountService {
                 self.home.require_rules(ACCOUNT_RULES).await?;
                 store.run(move |store| store.set_credit(owner, limit)).await?;
             }
-            AccountChange::Settle { amount, reference } => {
+            AccountChange::Settle { amount, reference, advance } => {
+                if !advance {
+                    self.check_debtor(store, owner, reference.clone()).await?;
+                }
                 store.settle(owner, amount, reference).await?
             }
             AccountChange::Paid { amount, reference } => {
@@ -78,6 +81,29 @@ impl AccountService {
         self.refresh(self.contacts(store, owner)).await;
         let info = store.run(|store| Ok(store.infos())).await?.remove(&owner);
         Ok(info.unwrap_or_else(|| store.info(Account::new(owner))))
+    }
+
+    /// A payer who settles by mistake would raise their own debt, and could not take that back.
+    async fn check_debtor(
+        &self,
+        store: &Arc<AccountStore>,
+        debtor: PublicKey,
+        reference: String,
+    ) -> Result<(), ApiError> {
+        // The latest bills may still be with the other owner.
+        self.refresh(self.contacts(store, debtor)).await;
+        let may_settle = move |store: &AccountStore| {
+            let is_repeated =
+                lock(&store.entries).index.payments.contains_key(&(debtor, reference));
+            let info = store.infos().remove(&debtor);
+            Ok(is_repeated || info.is_some_and(|info| info.account.balance > Sum::ZERO))
+        };
+        if store.run(may_settle).await? {
+            return Ok(());
+        }
+        Err(refused("that owner owes you nothing, and settling signs that they have paid you").next(
+            "for an advance or a correction, add --advance; if you have paid them, use: polity account paid",
+        ))
     }
 
     async fn statement(
