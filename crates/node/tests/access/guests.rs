@@ -86,6 +86,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     assert_refused(ana.north("run copy.wasm --private"), "nothing was sent");
     assert_refused(ana.north("run copy.wasm --priority high"), "cannot go ahead");
     assert_refused(ana.north("run copy.wasm --price 1"), "one task can cost");
+    assert_refused(ana.north("run copy.wasm --price 2 --verify single"), "add --fuel 500,");
     assert_refused(
         ana.north("run copy.wasm --arg {} --each in/*.txt -o first"),
         "budget of your grant is used up",

@@ -69,7 +69,7 @@ pub enum GuestRefusal {
     #[error("the budget of your grant is used up")]
     Budget,
     #[error("at this price one task can cost {cost}, and your grant has {left} left")]
-    TaskCost { cost: Amount, left: Amount },
+    TaskCost { cost: Amount, left: Amount, fuel: u64 },
     #[error("only a grant with a budget can offer a price")]
     PriceWithoutBudget,
     #[error("your uploads and results would exceed the {0} bytes that this node allows a grant")]
@@ -162,7 +162,9 @@ impl Guests {
             // A holder could derive a grant with any budget from one without.
             _ if guest.root.budget.is_none() && !cost.is_zero() => GuestRefusal::PriceWithoutBudget,
             Some(left) if left.is_zero() => GuestRefusal::Budget,
-            Some(left) if cost > left => GuestRefusal::TaskCost { cost, left },
+            Some(left) if cost > left => {
+                GuestRefusal::TaskCost { cost, left, fuel: affordable_fuel(job, left) }
+            }
             _ if self.storage_left_bytes(guest) == 0 => GuestRefusal::Storage(guest.storage_bytes),
             _ => return Ok(()),
         })
@@ -180,6 +182,16 @@ impl Guests {
 
 fn task_cost(price: Amount, fuel: u64, replicas: u64) -> Amount {
     price.for_fuel(fuel).times(replicas, 1)
+}
+
+/// A round limit at which one task takes at most half of `left`, so that others can follow it. 0 if
+/// there is none.
+fn affordable_fuel(job: &Job, left: Amount) -> u64 {
+    let price = job.terms.price.unwrap_or_default();
+    let replicas = u64::from(job.verification.n);
+    let mut limits =
+        (0..19).rev().flat_map(|power| [5, 2, 1].map(|digit| digit * 10_u64.pow(power)));
+    limits.find(|fuel| task_cost(price, *fuel, replicas) <= left.times(1, 2)).unwrap_or(0)
 }
 
 impl Work {

@@ -287,8 +287,12 @@ impl ApiService {
 }
 
 fn at_limit(refusal: GuestRefusal) -> ApiError {
+    if let GuestRefusal::TaskCost { fuel: fuel @ 1.., .. } = refusal {
+        let fuel = client::text::count_arg(fuel);
+        return refused(&refusal).next(format!("add --fuel {fuel}, or give a lower --price"));
+    }
     refused(&refusal).next(match refusal {
-        GuestRefusal::TaskCost { .. } => "give a lower --fuel or --price",
+        GuestRefusal::TaskCost { .. } => "give a lower --price",
         GuestRefusal::PriceWithoutBudget => "leave out --price, or ask for a grant with --budget",
         GuestRefusal::Queue => "wait for one of your jobs, or cancel it: polity job list",
         _ => "ask the owner of the node for a new grant",
