@@ -228,15 +228,13 @@ enum JobCommand {
 }
 
 impl Cli {
-    /// The directory of `--data` or `--network`.
+    /// The directory of `--network`, which has all that a guest needs, or else that of `--data`.
     fn named_directory(&self) -> Result<Option<PathBuf>, Failure> {
         let Some(name) = &self.network else { return Ok(self.data.clone()) };
-        let is_local = !self.command.is_for_guests();
-        if is_local || self.data.is_some() {
-            let other =
-                if is_local { "this command, which uses your own keys or node" } else { "--data" };
-            return Err(Failure::usage(format!("--network cannot be used with {other}"))
-                .next("leave it out"));
+        if !self.command.is_for_guests() {
+            let message =
+                "--network cannot be used with this command, which uses your own keys or node";
+            return Err(Failure::usage(message).next("leave it out"));
         }
         Ok(Some(DataDir::of_network(name)?.root().into()))
     }

@@ -82,6 +82,7 @@ fn a_guest_runs_jobs_within_its_grant_and_sees_only_its_own() {
     ana.add_network(node, "0.000001");
 
     assert_refused(ana.polity("grant accept ana.grant"), "would send all your commands");
+    ana.north("job list --data elsewhere").ok();
     assert_refused(ana.north("storage tier list"), "cannot be used with");
     assert_refused(ana.north("run copy.wasm --private"), "nothing was sent");
     assert_refused(ana.north("run copy.wasm --priority high"), "cannot go ahead");
