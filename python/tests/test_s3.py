@@ -106,10 +106,10 @@ def send(method, url, body=None, headers=None):
         return connection.getresponse().read().decode().split("<Code>")[-1].split("<")[0]
 
 
-def signed(settings, method, url, headers):
+def signed(settings, method, url, headers, region="anywhere"):
     request = AWSRequest(method, url, {"x-amz-content-sha256": "UNSIGNED-PAYLOAD"} | headers)
     key = Credentials(settings["access_key_id"], settings["secret_access_key"])
-    SigV4Auth(key, "s3", "anywhere").add_auth(request)
+    SigV4Auth(key, "s3", region).add_auth(request)
     return dict(request.headers)
 
 
@@ -302,6 +302,15 @@ def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
     # The SDK for Go sends an object of any size as one unsigned chunk.
     assert put_chunk(len(large), large, crc32(large)) == ""
     assert read(s3, **at) == large
+
+
+def test_the_default_region_of_s3cmd_is_answered_with_the_right_one(settings):
+    url = settings["url"] + "/"
+    with contextlib.closing(http.client.HTTPConnection(urlsplit(url).netloc)) as connection:
+        connection.request("GET", "/", headers=signed(settings, "GET", url, {}, "US"))
+        answer = connection.getresponse().read().decode()
+    assert "<Code>AuthorizationHeaderMalformed</Code>" in answer
+    assert "<Region>us-east-1</Region>" in answer
 
 
 def test_stalled_uploads_hold_up_nobody_and_store_nothing(s3, settings, bucket, at):

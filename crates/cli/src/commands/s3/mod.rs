@@ -129,7 +129,8 @@ fn print_settings(url: &str, key: Option<AccessKey>, context: &Context<'_>) -> R
     let lines = format!(
         "{credentials}\n\
          # aws s3 mb s3://data\n\
-         export AWS_ENDPOINT_URL='{url}' AWS_DEFAULT_REGION={REGION}\n\
+         export AWS_ENDPOINT_URL='{url}'\n\
+         export AWS_REGION={REGION} AWS_DEFAULT_REGION={REGION}\n\
          # rclone copy results polity:data/results\n\
          export RCLONE_CONFIG_POLITY_TYPE=s3 RCLONE_CONFIG_POLITY_PROVIDER=Other\n\
          export RCLONE_CONFIG_POLITY_ENV_AUTH=true\n\

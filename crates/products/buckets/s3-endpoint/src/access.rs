@@ -41,7 +41,12 @@ impl Access {
         }
         let key = AccessKey::read(&self.data, id)
             .map_err(|_| s3_error!(InternalError, "the access key cannot be read; {LIST}"))?
-            .ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key; {LIST}"))?;
+            .ok_or_else(|| {
+                s3_error!(
+                    InvalidAccessKeyId,
+                    "this machine has no such access key, and each has its own; {LIST}"
+                )
+            })?;
         let node = Arc::new(Node::new(key, self.pool.clone()));
         Ok(lock(&self.nodes).entry(id.into()).or_insert(node).clone())
     }

@@ -1,8 +1,8 @@
 //! Accepts connections, and limits their number and their idle time.
 
 use crate::{
-    ServerConfig, access::Access, body::BodyMeter, host_names::HostNames, operations::Operations,
-    request_checks, xml,
+    REGION, ServerConfig, access::Access, body::BodyMeter, host_names::HostNames,
+    operations::Operations, request_checks, xml,
 };
 use client::{DataDir, connect::Tcp};
 use hyper::{
@@ -129,7 +129,7 @@ async fn answer(service: S3Service, request: Request<Incoming>) -> io::Result<Ht
 
 /// `s3s` has no message for these common mistakes, and clients then print "Unknown".
 fn explain(response: HttpResponse) -> s3s::S3Result<HttpResponse> {
-    match response.body().bytes() {
+    match response.body().bytes().filter(|_| !response.status().is_success()) {
         Some(xml) if xml.ends_with(b"<Code>SignatureDoesNotMatch</Code></Error>") => {
             Err(s3_error!(
                 SignatureDoesNotMatch,
@@ -146,6 +146,16 @@ fn explain(response: HttpResponse) -> s3s::S3Result<HttpResponse> {
         }
         Some(xml) if xml.ends_with(b"<Code>InvalidURI</Code></Error>") => {
             Err(s3_error!(InvalidURI, "the path must be /BUCKET/KEY, in percent-encoded UTF-8"))
+        }
+        Some(xml)
+            if String::from_utf8_lossy(&xml).contains("<Message>invalid credential region") =>
+        {
+            // s3cmd signs for the region `US` until this answer names another one.
+            let xml = format!(
+                "<Error><Code>AuthorizationHeaderMalformed</Code><Message>use the region \
+                 {REGION}</Message><Region>{REGION}</Region></Error>"
+            );
+            Ok(response.map(|_| xml.into()))
         }
         _ => Ok(response),
     }
