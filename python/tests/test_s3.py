@@ -313,6 +313,48 @@ def test_the_default_region_of_s3cmd_is_answered_with_the_right_one(settings):
     assert "<Region>us-east-1</Region>" in answer
 
 
+def test_headers_that_s3_tolerates_are_taken(s3, settings, bucket, at):
+    url = f"{settings['url']}/{bucket}/object"
+
+    def ask(method, headers, body=None, key=settings):
+        return send(method, url, body, signed(key, method, url, headers))
+
+    date = "Tue, 9 Aug 2022 01:01:01 GMT"
+    assert ask("PUT", {"expires": date}, b"hello") == ""
+    assert s3.head_object(**at)["ResponseMetadata"]["HTTPHeaders"]["expires"] == date
+    assert ask("GET", {"if-unmodified-since": date}) == "PreconditionFailed"
+    presigned = s3.generate_presigned_url("get_object", at)
+    assert send("GET", presigned, headers={"range": "bytes=0-1,3-4"}) == "hello"
+
+    # Signature, rights and checksums count as in any other request.
+    odd = {"expires": "0"}
+    wrong = settings | {"secret_access_key": "wrong"}
+    assert ask("PUT", odd, b"x", wrong) == "SignatureDoesNotMatch"
+    reader = settings | json.loads(command("s3", "key", "add", "--json", "odd", "--read-only"))
+    assert ask("PUT", odd, b"x", reader) == "AccessDenied"
+    command("s3", "key", "remove", "odd")
+    assert ask("PUT", odd | {"x-amz-content-sha256": "0" * 64}, b"x") == "XAmzContentSHA256Mismatch"
+    assert read(s3, **at) == b"hello"
+
+
+def test_an_empty_upload_needs_no_length(s3, settings, bucket, at):
+    path, host = f"/{bucket}/object", urlsplit(settings["url"]).netloc
+    with contextlib.closing(http.client.HTTPConnection(host)) as connection:
+        connection.putrequest("PUT", path)
+        for header in signed(settings, "PUT", settings["url"] + path, {}).items():
+            connection.putheader(*header)
+        connection.endheaders()
+        assert connection.getresponse().status == http.HTTPStatus.OK
+    assert read(s3, **at) == b""
+
+
+def test_a_completed_upload_has_a_whole_url(s3, settings, bucket, at):
+    upload = at | {"UploadId": s3.create_multipart_upload(**at)["UploadId"]}
+    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"x")["ETag"]}
+    done = s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    assert done["Location"] == f"{settings['url']}/{bucket}/object"
+
+
 def test_stalled_uploads_hold_up_nobody_and_store_nothing(s3, settings, bucket, at):
     path, host = f"/{bucket}/stalled", urlsplit(settings["url"]).netloc
     headers = signed(settings, "PUT", settings["url"] + path, {"content-length": "1000"})

@@ -3,6 +3,7 @@
 use crate::{
     AccessKey,
     body::{self, BodyMeter},
+    lenient_headers::Original,
     node::{ConnectionPool, Node},
     request_checks,
 };
@@ -63,7 +64,10 @@ impl S3Auth for Access {
 impl S3Access for Access {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         let unsigned = || s3_error!(AccessDenied, "sign the request with an access key");
-        let node = self.node(&request.credentials().ok_or_else(unsigned)?.access_key)?;
+        let original = request.extensions_mut().get::<Original>();
+        let verified = original.and_then(|original| original.0.credentials.clone());
+        let node = self
+            .node(&request.credentials().or(verified.as_ref()).ok_or_else(unsigned)?.access_key)?;
         if node.key.is_deleted(&self.data) {
             return Err(s3_error!(AccessDenied, "this access key was removed; ask for another"));
         }

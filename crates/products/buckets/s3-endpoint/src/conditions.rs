@@ -7,14 +7,14 @@ use crate::{
 use api::buckets::{ObjectInfo, WriteCondition};
 use hyper::HeaderMap;
 use s3s::{S3Result, s3_error};
+use std::time::SystemTime;
 
 /// Checks the headers `if-match` and so on. Those about the source of a copy have a prefix.
 pub(crate) fn check_read(headers: &HeaderMap, prefix: &str, object: &ObjectInfo) -> S3Result<()> {
     let value = |name| header(headers, &format!("{prefix}{name}"));
     let is_current = |tag: &str| tag == "*" || tag.trim_matches('"') == object.etag;
     let tags = |name| value(name).map(|list| list.split(',').map(str::trim));
-    let unchanged_since =
-        |name| Some(system_time(object.modified) <= httpdate::parse_http_date(value(name)?).ok()?);
+    let unchanged_since = |name| Some(system_time(object.modified) <= parse_date(value(name)?)?);
     let is_expected = tags("if-match").map(|mut tags| tags.any(is_current));
     if is_expected.or_else(|| unchanged_since("if-unmodified-since")) == Some(false) {
         return Err(s3_error!(PreconditionFailed, "the object has changed"));
@@ -34,11 +34,17 @@ pub(crate) fn check_read(headers: &HeaderMap, prefix: &str, object: &ObjectInfo)
     Err(error)
 }
 
+/// Some SDKs write the day with one digit.
+fn parse_date(text: &str) -> Option<SystemTime> {
+    let padded = |_| httpdate::parse_http_date(&text.replacen(", ", ", 0", 1));
+    httpdate::parse_http_date(text).or_else(padded).ok()
+}
+
 /// False if a client resumes the download of an object that has been replaced.
 pub(crate) fn range_applies(headers: &HeaderMap, object: &ObjectInfo) -> bool {
     header(headers, "if-range").is_none_or(|value| {
         value.trim_matches('"') == object.etag
-            || httpdate::parse_http_date(value).ok() == Some(system_time(object.modified))
+            || parse_date(value) == Some(system_time(object.modified))
     })
 }
 

@@ -25,6 +25,7 @@ use tokio_rustls::rustls::{
 /// No server has one of these as its whole name.
 const TOP_LEVEL_DOMAINS: [&str; 5] = ["com", "edu", "gov", "net", "org"];
 
+#[derive(Clone)]
 pub(crate) struct HostNames {
     /// Names in front of which a client may put a bucket.
     domains: Vec<String>,

@@ -15,6 +15,7 @@ mod chunk_splitter;
 mod conditions;
 mod error;
 mod host_names;
+mod lenient_headers;
 mod listing;
 mod multipart;
 mod node;

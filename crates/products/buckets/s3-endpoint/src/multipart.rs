@@ -18,7 +18,7 @@ use api::{
 use bytes::Bytes;
 use data_encoding::{BASE64, HEXLOWER};
 use futures::FutureExt;
-use hyper::HeaderMap;
+use hyper::{HeaderMap, http::uri::Scheme};
 use md5::{Digest, Md5};
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
 use std::{iter, ops::Range, sync::Arc, time::Duration};
@@ -190,9 +190,13 @@ pub(crate) async fn upload_part_copy(
 
 pub(crate) async fn complete_multipart_upload(
     node: &Arc<Node>,
-    S3Request { input, uri, headers, .. }: S3Request<dto::CompleteMultipartUploadInput>,
+    S3Request { input, uri, headers, extensions, .. }: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> Reply<dto::CompleteMultipartUploadOutput> {
     let node = node.clone();
+    let scheme = header(&headers, "x-forwarded-proto").or(extensions.get().map(Scheme::as_str));
+    let location = scheme
+        .zip(header(&headers, "host"))
+        .map(|(scheme, host)| format!("{scheme}://{host}{}", uri.path()));
     let mut completion = async move {
         let object = match complete(&node, &input, &headers).await {
             // A client whose answer was lost asks again.
@@ -208,7 +212,7 @@ pub(crate) async fn complete_multipart_upload(
         let output = dto::CompleteMultipartUploadOutput {
             bucket: Some(input.bucket),
             key: Some(input.key),
-            location: Some(uri.path().into()),
+            location,
             e_tag: Some(etag(&object)),
             checksum_type: object.attributes.get(checksum::TYPE).cloned().map(Into::into),
             ..Default::default()

@@ -15,6 +15,7 @@ macro_rules! operations {
             $(async fn $name(&self, mut request: S3Request<dto::$input>) -> Reply<dto::$output> {
                 let node = request.extensions.remove::<Arc<Node>>();
                 let node = node.ok_or_else(|| s3_error!(AccessDenied))?;
+                crate::lenient_headers::restore(&mut request);
                 crate::$module::$name(&node, request).await
             })+
         }

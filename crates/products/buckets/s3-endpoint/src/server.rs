@@ -2,13 +2,14 @@
 
 use crate::{
     REGION, ServerConfig, access::Access, body::BodyMeter, host_names::HostNames,
-    operations::Operations, request_checks, xml,
+    lenient_headers::LenientHeaders, operations::Operations, request_checks, xml,
 };
 use client::{DataDir, connect::Tcp};
 use hyper::{
     Request, StatusCode,
     body::{Body as _, Incoming},
     header::{self, HeaderValue},
+    http::uri::Scheme,
     server::conn::http1,
     service::service_fn,
 };
@@ -51,10 +52,16 @@ pub async fn serve(
     data: DataDir,
     node: Tcp,
 ) -> Infallible {
-    let (access, mut builder) = (Access::new(data, node), S3ServiceBuilder::new(Operations));
-    builder.set_auth(access.clone());
-    builder.set_access(access);
-    builder.set_host(HostNames::new(domains, tls.as_mut()));
+    let access = Access::new(data, node);
+    let host_names = HostNames::new(domains, tls.as_mut());
+    let [mut builder, second] = [(); 2].map(|()| {
+        let mut builder = S3ServiceBuilder::new(Operations);
+        builder.set_auth(access.clone());
+        builder.set_access(access.clone());
+        builder.set_host(host_names.clone());
+        builder
+    });
+    builder.set_route(LenientHeaders(second.build()));
     let (service, tls) = (builder.build(), tls.map(|tls| TlsAcceptor::from(Arc::new(tls))));
     let (mut connections, mut clients) = (JoinSet::new(), HashMap::<_, IpAddr>::new());
     loop {
@@ -84,11 +91,15 @@ async fn serve_connection(
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
+    let scheme = if tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP };
     let stream: Box<dyn Transport> = match tls {
         Some(tls) => Box::new(timeout(HEAD_TIMEOUT, tls.accept(stream)).await??),
         None => Box::new(stream),
     };
-    let service = service_fn(move |request| Box::pin(answer(service.clone(), request)));
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(scheme.clone());
+        Box::pin(answer(service.clone(), request))
+    });
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)

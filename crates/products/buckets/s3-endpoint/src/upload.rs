@@ -44,7 +44,10 @@ impl Upload {
         }
         let length = if is_chunked { "x-amz-decoded-content-length" } else { "content-length" };
         let size_bytes = header(&headers, length).and_then(|text| text.parse::<u64>().ok());
+        // A request that states neither a length nor an encoding has no body (RFC 9112, section 6.3).
+        let is_empty = !is_chunked && !headers.contains_key("transfer-encoding");
         let size_bytes = size_bytes
+            .or(is_empty.then_some(0))
             .ok_or_else(|| s3_error!(MissingContentLength, "send the header {length}"))?;
         let buffer_bytes = if is_chunked { size_bytes.min(MAX_CHUNK_BYTES) } else { 0 };
         let meter = extensions.remove::<BodyMeter>().unwrap_or_default();
