@@ -5,21 +5,30 @@
 
 use crate::{BootQuote, Error, PCRS, endorsement_key::is_credential, signing_key::ATTRIBUTES};
 use data_encoding::HEXLOWER;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, DirBuilder, File},
     io::{self, ErrorKind},
+    ops::RangeInclusive,
     os::unix::fs::DirBuilderExt,
     path::PathBuf,
     process::{Child, Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
+use x509_cert::der::{Reader, SliceReader};
 
 /// Deriving an RSA key takes a chip many times longer than anything else.
 const RSA_TIMEOUT_FACTOR: u32 = 8;
 const POLL: Duration = Duration::from_millis(5);
 /// The index at which makers store the certificate of the RSA endorsement key.
-const CERTIFICATE_INDEX: &str = "0x1C00002";
+const CERTIFICATE_INDEX: u32 = 0x1C0_0002;
+/// The certificates of its issuers follow each other in these indexes, and may span several.
+const CHAIN_INDEXES: RangeInclusive<u32> = 0x1C0_0100..=0x1C0_01FF;
+/// The operator's copy of a certificate that the maker keeps on its server.
+const CERTIFICATE_FILE: &str = "ek.crt";
+/// Verifiers accept an identity of 8 KiB.
+const MAX_CERTIFICATE_BYTES: usize = 7 << 10;
 
 /// The keys and the certificate that a TPM presents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -27,7 +36,7 @@ const CERTIFICATE_INDEX: &str = "0x1C00002";
 pub struct Identity {
     #[serde(with = "serde_bytes")]
     pub endorsement_key: Vec<u8>,
-    /// Empty if the TPM has none.
+    /// In DER, followed by the certificates of its issuers that the TPM stores. Empty if it has none.
     #[serde(with = "serde_bytes")]
     pub certificate: Vec<u8>,
     #[serde(with = "serde_bytes")]
@@ -53,13 +62,43 @@ impl Tpm {
     pub fn identity(&mut self) -> Result<Identity, Error> {
         self.derive_signing_key()?;
         self.derive_endorsement_key()?;
-        let mut certificate = Vec::new();
-        if self.run("getcap handles-nv-index")?.contains(CERTIFICATE_INDEX) {
-            self.run(&format!("nvread {CERTIFICATE_INDEX} -o ek.der"))?;
-            certificate = self.read("ek.der")?;
-        }
+        let certificate = self.certificates()?;
         let (endorsement_key, signing_key) = (self.read("ek.pub")?, self.read("ak.pub")?);
         Ok(Identity { endorsement_key, certificate, signing_key })
+    }
+
+    fn certificates(&self) -> Result<Vec<u8>, Error> {
+        let listed = self.run("getcap handles-nv-index")?;
+        let parse = |word: &str| u32::from_str_radix(word.strip_prefix("0x")?, 16).ok();
+        let indexes: Vec<u32> = listed.split_whitespace().filter_map(parse).collect();
+        let mut bytes = if self.dir.join(CERTIFICATE_FILE).exists() {
+            let file = self.read(CERTIFICATE_FILE)?;
+            CertificateDer::from_pem_slice(&file).map_or(file, |der| der.to_vec())
+        } else if indexes.contains(&CERTIFICATE_INDEX) {
+            self.read_index(CERTIFICATE_INDEX)?
+        } else {
+            return Ok(Vec::new());
+        };
+        // This drops the padding. The verifier reports a certificate that cannot be read.
+        let first = SliceReader::new(&bytes).and_then(|mut reader| reader.tlv_bytes());
+        let length = first.map_or(bytes.len(), <[u8]>::len);
+        bytes.truncate(length);
+        for index in indexes.into_iter().filter(|index| CHAIN_INDEXES.contains(index)) {
+            match self.read_index(index) {
+                Ok(part) => bytes.extend(part),
+                // An unwritten or locked index must not prevent an enrolment by fingerprint. The
+                // verifier names an issuer that it lacks.
+                Err(Error::Tool { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        bytes.truncate(MAX_CERTIFICATE_BYTES);
+        Ok(bytes)
+    }
+
+    fn read_index(&self, index: u32) -> Result<Vec<u8>, Error> {
+        self.run(&format!("nvread {index:#x} -o index"))?;
+        self.read("index")
     }
 
     /// Gives the secret of a [credential](crate::EndorsementKey::credential).
@@ -70,6 +109,7 @@ impl Tpm {
         self.derive_signing_key()?;
         self.derive_endorsement_key()?;
         fs::write(self.dir.join("credential"), credential)?;
+        // Each tool saves the session before it exits, and the kernel flushes only loaded ones.
         self.run("startauthsession --policy-session -S session")?;
         let activate =
             "activatecredential -Q -c ak.ctx -C ek.ctx -i credential -o secret -P session:session";

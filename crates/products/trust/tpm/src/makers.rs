@@ -6,15 +6,17 @@ use std::time::Duration;
 use x509_cert::{
     Certificate,
     der::{self, AnyRef, Decode, EncodeValue, Reader, SliceReader, oid::ObjectIdentifier},
-    ext::pkix::ExtendedKeyUsage,
+    ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints},
 };
 
 /// `tcg-kp-EKCertificate`.
 const ENDORSEMENT_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.23.133.8.1");
 const INTEGER_TAG: u8 = 2;
+/// Intel stores three.
+const MAX_CHAIN_CERTIFICATES: u8 = 8;
 
-/// Authorities that the verifier trusts to certify only genuine TPMs. A TPM presents no chain, so one
-/// of them must be the direct issuer.
+/// Authorities that the verifier trusts to certify only genuine TPMs. One of them must have issued
+/// the certificate, or the top of the chain that the TPM stores with it.
 pub struct Makers(Vec<Certificate>);
 
 impl Makers {
@@ -44,7 +46,7 @@ impl Makers {
     ) -> Result<String, Error> {
         let refuse = |reason: &str| Err(Error::Certificate(reason.into()));
         if stored.is_empty() {
-            return refuse("is missing; use the TPM's fingerprint instead");
+            return refuse("is missing; its operator can save the maker's copy as tpm/ek.crt");
         }
         let damaged = |error| Error::Certificate(format!("cannot be read: {error}"));
         let (certificate, signed) = read(stored).map_err(damaged)?;
@@ -53,19 +55,67 @@ impl Makers {
             return refuse("belongs to another TPM");
         }
         let usage = fields.get::<ExtendedKeyUsage>().map_err(damaged)?;
+        let has_usage = usage.is_some();
         if usage.is_some_and(|(_, usage)| !usage.0.contains(&ENDORSEMENT_USAGE)) {
             return refuse("was issued for another purpose");
         }
         let (from, until) = (fields.validity.not_before, fields.validity.not_after);
-        if !(from.to_unix_duration()..=until.to_unix_duration()).contains(&now) {
+        if !is_current(&certificate, now) {
             return refuse(&format!("is valid only from {from} to {until}"));
         }
-        let issuer = fields.issuer.to_string();
-        if self.0.iter().any(|maker| has_signed(maker, &certificate, signed) == Ok(true)) {
-            return Ok(issuer);
+        let chain = stored_chain(stored);
+        let (mut top, mut top_signed) = (&certificate, signed);
+        for depth in 0..=MAX_CHAIN_CERTIFICATES {
+            let is_issuer = |issuer: &Certificate| has_signed(issuer, top, top_signed) == Ok(true);
+            let allows_depth =
+                |maker: &Certificate| depth == 0 || may_issue(maker, depth) == Ok(true);
+            if self.0.iter().any(|maker| is_issuer(maker) && allows_depth(maker)) {
+                // The authorities below a maker also certify keys that belong to no TPM.
+                if depth > 0 && !has_usage {
+                    return refuse("does not say that it is for a TPM; give its direct issuer");
+                }
+                return Ok(top.tbs_certificate.issuer.to_string());
+            }
+            let next = chain.iter().find(|(issuer, _)| {
+                is_current(issuer, now) && may_issue(issuer, depth) == Ok(true) && is_issuer(issuer)
+            });
+            let Some((issuer, issuer_signed)) = next else { break };
+            (top, top_signed) = (issuer, *issuer_signed);
         }
-        refuse(&format!("is signed by none of the given makers; it names the issuer '{issuer}'"))
+        let issuer = &top.tbs_certificate.issuer;
+        refuse(&format!("is signed by none of the given makers; it leads to the issuer '{issuer}'"))
     }
+}
+
+/// The readable certificates after the first. Zeros or ones may fill the end of an index.
+fn stored_chain(mut stored: &[u8]) -> Vec<(Certificate, &[u8])> {
+    let mut chain = Vec::new();
+    for _ in 0..MAX_CHAIN_CERTIFICATES {
+        let previous = SliceReader::new(stored).and_then(|mut reader| reader.tlv_bytes());
+        let Ok(previous) = previous else { break };
+        stored = &stored[previous.len()..];
+        while let [0 | 0xff, rest @ ..] = stored {
+            stored = rest;
+        }
+        chain.extend(read(stored).ok());
+    }
+    chain
+}
+
+fn is_current(certificate: &Certificate, now: Duration) -> bool {
+    let validity = &certificate.tbs_certificate.validity;
+    (validity.not_before.to_unix_duration()..=validity.not_after.to_unix_duration()).contains(&now)
+}
+
+/// Whether a certificate may head a chain with `depth` other authorities (RFC 5280, 6.1.4). Limits
+/// on names are not checked, so they are refused.
+fn may_issue(certificate: &Certificate, depth: u8) -> der::Result<bool> {
+    let fields = &certificate.tbs_certificate;
+    let Some((_, constraints)) = fields.get::<BasicConstraints>()? else { return Ok(false) };
+    Ok(constraints.ca
+        && constraints.path_len_constraint.is_none_or(|max| depth <= max)
+        && fields.get::<KeyUsage>()?.is_none_or(|(_, usage)| usage.key_cert_sign())
+        && fields.get::<NameConstraints>()?.is_none())
 }
 
 /// The certificate and its signed bytes. A TPM may store padding after it.

@@ -101,8 +101,9 @@ impl MeasuredBoot {
         let now = Duration::from_millis(self.context.home.clock.now().0);
         let maker = makers.map(|makers| makers.check(&endorsement, &identity.certificate, now));
         let maker = maker.transpose().map_err(|error| {
-            refused(printable(&error.to_string(), 400))
-                .next("give the certificate of the direct issuer, or only the fingerprint")
+            refused(printable(&error.to_string(), 400)).next(
+                "give the issuer's certificate from the maker's site, or only the fingerprint",
+            )
         })?;
         let holder = wire::holder(self.context.home.chain.network(), node);
         let key = SigningKey::parse(&identity.signing_key, &holder).map_err(refused)?;

@@ -8,7 +8,7 @@ use tpm::{BootQuote, Identity};
 pub(super) const BOOT: Protocol = Protocol("/polity/boot/1");
 /// A credential has 336 bytes.
 pub(super) const REQUEST_BYTES: usize = 512;
-/// A certificate has under 2 KiB.
+/// Certificates take up to 7 KiB of it.
 pub(super) const ANSWER_BYTES: usize = 8 << 10;
 
 #[derive(Serialize, Deserialize)]

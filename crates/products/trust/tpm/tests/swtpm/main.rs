@@ -9,6 +9,7 @@ use software_tpm::SoftwareTpm;
 use std::{
     fs,
     os::unix::net::UnixListener,
+    process::Command,
     time::{Duration, UNIX_EPOCH},
 };
 use tpm::{BootQuote, EndorsementKey, Error, Makers, SigningKey, Tpm};
@@ -120,6 +121,64 @@ fn a_certificate_holds_only_for_its_key_its_issuer_and_its_time() {
         assert!(result.unwrap_err().to_string().contains(reason), "{reason}");
     }
     assert!(Makers::from_pem("").is_err() && Makers::from_pem(&issuer[..200]).is_err());
+}
+
+/// Certificates as recent Intel processors have them: three authorities between the maker and the
+/// key, all with P-384. The other files are variants that must be refused.
+const CHAIN: &str = r#"set -e
+authority='basicConstraints=critical,CA:true'
+for name in maker rom kernel ptt; do openssl ecparam -name secp384r1 -genkey -out $name.key; done
+openssl req -x509 -key maker.key -subj /CN=maker -out maker
+issue() {
+    file=$1 name=$2 issuer=$3; printf "$4" > extensions; shift 4
+    openssl req -new -key $name.key -subj /CN=$name | openssl x509 -req -sha384 -set_serial 1 \
+        -CA $issuer -CAkey $issuer.key -extfile extensions -outform der -out $file "$@"
+}
+issue rom rom maker $authority,pathlen:2
+issue short rom maker $authority,pathlen:1
+issue kernel kernel rom $authority
+issue leaf kernel rom basicConstraints=CA:false
+issue signer kernel rom "$authority\nkeyUsage=digitalSignature"
+issue expired kernel rom $authority -days 1
+issue ptt ptt kernel $authority
+cp ptt.key ek.key
+issue ek ek ptt extendedKeyUsage=2.23.133.8.1 -force_pubkey key.pem
+issue other ek ptt basicConstraints=CA:false -force_pubkey key.pem
+openssl x509 -in ek -out ek.crt
+cat ptt kernel rom | split -b 900 -d - part
+"#;
+
+#[test]
+fn a_stored_chain_leads_to_the_maker_only_through_authorities() {
+    let chip = SoftwareTpm::start(None);
+    let mut tpm = open(&chip);
+    let (key, _) = keys(&mut tpm);
+    chip.tool("readpublic -c ek.ctx -f pem -o key.pem");
+    let made = Command::new("sh").args(["-c", CHAIN]).current_dir(&chip.dir).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    // The chain spans two indexes, the second has padding, and the third is unwritten.
+    (0..3).for_each(|at| drop(chip.tool(&format!("nvdefine 0x1c0010{at} -s 900"))));
+    (0..2).for_each(|at| drop(chip.tool(&format!("nvwrite 0x1c0010{at} -i part0{at}"))));
+    let makers = Makers::from_pem(&String::from_utf8(read(&chip, "maker")).unwrap()).unwrap();
+    let now = UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(2 * 86_400);
+    let stored = tpm.identity().unwrap().certificate;
+    assert_eq!(makers.check(&key, &stored, now).unwrap(), "CN=maker");
+
+    let check = |files: &str| {
+        let stored: Vec<u8> = files.split(' ').flat_map(|file| read(&chip, file)).collect();
+        makers.check(&key, &stored, now)
+    };
+    assert_eq!(check("ek rom ptt kernel").unwrap(), "CN=maker");
+    for (files, reason) in [
+        ("ek ptt kernel", "'CN=rom'"),
+        ("ek ptt kernel short", "'CN=rom'"),
+        ("ek ptt leaf rom", "'CN=kernel'"),
+        ("ek ptt signer rom", "'CN=kernel'"),
+        ("ek ptt expired rom", "'CN=kernel'"),
+        ("other ptt kernel rom", "does not say that it is for a TPM"),
+    ] {
+        assert!(check(files).unwrap_err().to_string().contains(reason), "{files}");
+    }
 }
 
 #[test]
