@@ -70,6 +70,8 @@ pub struct Config {
     pub(crate) fleet: node_fleet::Config,
     /// Names for content.
     pub catalog: catalog::Config,
+    /// Workers from a Slurm queue.
+    pub(crate) slurm: node_slurm::Config,
     /// The TPM with which this node proves what it has booted.
     pub(crate) tpm: node_trust::boot::Config,
     /// The judgement of other owners.
@@ -108,6 +110,7 @@ impl Default for Config {
             fleet: node_fleet::Config::default(),
             catalog: catalog::Config::default(),
             trust: node_trust::Config::default(),
+            slurm: node_slurm::Config::default(),
             tpm: node_trust::boot::Config::default(),
             guests: Default::default(),
             accounts: node_accounts::Config::default(),

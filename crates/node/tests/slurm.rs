@@ -98,6 +98,19 @@ impl LoginNode {
         }
     }
 
+    /// Like the first signal of a preemption, `scancel --signal` reaches only the steps of a job.
+    fn a_warning_ends_the_worker(&self) {
+        self.polity("slurm add --max 1 --idle 1h -- --time 1:00:00 --mem 600").ok();
+        self.polity("run count.wasm --fresh --wall 1m -o warned").ok();
+        let job = self.slurm_jobs().remove(0);
+        let steps = || self.run("squeue", "--steps -h -o %j").ok().out;
+        until("the step", || steps().contains("warnings").then_some(()));
+        self.run("scancel", &format!("--signal=USR1 {job}")).ok();
+        let state = || self.run("squeue", &format!("-h -t all -j {job} -o %T")).ok().out;
+        until("the worker's end", || (state() == "COMPLETED\n").then_some(()));
+        self.polity("slurm remove").ok();
+    }
+
     fn set_partition(&self, state: &str) {
         self.run("scontrol", &format!("update PartitionName=short State={state}")).ok();
     }
@@ -149,6 +162,7 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     fs::write(dir.join("count.wasm"), wat::parse_str(COUNT).unwrap()).unwrap();
     let params = protocol::Params { rules: protocol::RULES, ..fast_blocks() };
     let data = found(dir, 1, 1, params).remove(0);
+    fs::write(data.join("config.toml"), "[slurm]\nsqueue_interval_ms = 1000\n").unwrap();
     let login = LoginNode::start(dir);
     let node = login.up(&data);
     login.polity("node cordon").ok();
@@ -185,7 +199,9 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
     assert!(!is_stored("hidden-value"), "POLITY_TOKEN is in the job's environment");
     node.kill();
     let _node = login.up(&data);
-    login.allocator_when("the same allocation", |it| says(&it["reason"], "queued or starting"));
+    login.allocator_when("the same allocation", |it| {
+        it["state"] == "blocked" && says(&it["reason"], "PartitionDown")
+    });
     assert_eq!(login.slurm_jobs(), [first]);
 
     login.set_partition("UP");
@@ -231,5 +247,6 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
 
     login.polity(&format!("job cancel {waiting}")).ok();
     login.set_partition("UP");
+    login.a_warning_ends_the_worker();
     login.follow_guide();
 }

@@ -67,7 +67,7 @@ impl Capabilities {
             Arc::new(trust),
             Arc::new(boot),
             Arc::new(rotation),
-            Arc::new(Allocators::open(context.clone())?),
+            Arc::new(Allocators::open(context.clone(), startup.config.slurm.clone())?),
             accounts,
         ];
         Ok(Self { all: all.into(), fleet, services })

@@ -133,10 +133,12 @@ impl SlurmJob {
     /// Slurm accepts a job beyond the limits of its partition or account, and lets it wait forever.
     /// With several partitions, the reason may apply to only one of them.
     pub(crate) fn never_starts(&self) -> bool {
-        const PERMANENT: [&str; 8] = [
+        const PERMANENT: [&str; 10] = [
+            "BadConstraints",
             "DependencyNeverSatisfied",
             "MaxMemPerLimit",
             "NotAllowed",
+            "PartitionConfig",
             "PartitionTimeLimit",
             "PerJob",
             "PerNode",
@@ -146,6 +148,32 @@ impl SlurmJob {
         self.state == "PENDING"
             && !self.has_several_partitions
             && PERMANENT.iter().any(|part| self.reason.contains(part))
+    }
+
+    /// Whether it waits for a person or a new budget, and not for other jobs to end. It may still
+    /// start, so it keeps its place in the queue.
+    pub(crate) fn is_stalled(&self) -> bool {
+        const STALLED: [&str; 12] = [
+            "AccountingPolicy",
+            "AssociationTimeLimit",
+            "GrpWallLimit",
+            "InvalidAccount",
+            "InvalidQOS",
+            "JobHeld",
+            "JobHold",
+            "PartitionDown",
+            "PartitionInactive",
+            "PartitionNodeLimit",
+            "QOSTimeLimit",
+            "QOSUsageThreshold",
+        ];
+        let has = |part: &str| self.reason.contains(part);
+        // `AssocGrpCPUMinutesLimit` counts past jobs, and `AssocGrpCPURunMinutesLimit` does not.
+        let is_over_budget = has("Grp") && has("Minutes") && !has("RunMinutes");
+        let has_other_partition = self.has_several_partitions && has("Partition");
+        self.state == "PENDING"
+            && !has_other_partition
+            && (is_over_budget || STALLED.into_iter().any(has))
     }
 
     pub(crate) fn describe(&self) -> String {

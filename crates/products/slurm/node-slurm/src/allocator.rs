@@ -264,9 +264,9 @@ impl Allocator {
         } else if backlog.tasks == 0 {
             backlog.obstacle.clone().map_or(Reason::NoTasks, |(job, why)| Reason::Unfit(job, why))
         } else if active >= self.settings.max as usize {
-            Reason::AtMax
+            self.stalled().unwrap_or(Reason::AtMax)
         } else if coming >= backlog.nodes.min(MAX_COMING) {
-            Reason::Coming
+            self.stalled().unwrap_or(Reason::Coming)
         } else if now < self.transient.failed.after_ms(self.retry_ms()) {
             Reason::Retrying
         } else if waited_ms < WAIT_MS {
@@ -276,13 +276,22 @@ impl Allocator {
         }
     }
 
+    /// Slurm may give the cause for only the first of several equal jobs.
+    fn stalled(&self) -> Option<Reason> {
+        let coming = self.allocations.iter().filter(|allocation| allocation.is_coming());
+        let mut jobs = coming.filter_map(|allocation| allocation.job.as_ref());
+        jobs.find(|job| job.is_stalled()).cloned().map(Reason::Stalled)
+    }
+
     pub(crate) fn info(&self) -> AllocatorInfo {
         let cleanup = self.transient.cleanup_error.clone().map(Reason::Blocked);
         let (state, reason) = match cleanup.unwrap_or_else(|| self.transient.reason.clone()) {
             blocked @ Reason::Blocked(_) if self.is_removed => (AllocatorState::Removing, blocked),
             _ if self.is_removed => (AllocatorState::Removing, Reason::Removing),
             _ if self.is_paused() => (AllocatorState::Paused, Reason::Paused),
-            blocked @ Reason::Blocked(_) => (AllocatorState::Blocked, blocked),
+            blocked @ (Reason::Blocked(_) | Reason::Stalled(_)) => {
+                (AllocatorState::Blocked, blocked)
+            }
             reason => match self.transient.last_setback.clone() {
                 // This includes the attempts between the delays, so that an alert keeps firing.
                 Some(message) if self.transient.waiting_tasks > 0 && reason != Reason::Coming => {

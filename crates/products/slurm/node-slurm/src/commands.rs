@@ -11,7 +11,7 @@ const MESSAGE_CHARS: usize = 600;
 /// Prefixes of variables that the commands do not inherit. They would hide jobs from `squeue` and
 /// `scancel`, change what `sbatch` submits, or describe another allocation or node to the worker.
 /// Slurm also stores the environment of a job, so it must not contain a token.
-const HIDDEN_VARIABLES: [&str; 12] = [
+const HIDDEN_VARIABLES: [&str; 13] = [
     "SQUEUE_",
     "SCANCEL_",
     "SBATCH_ARRAY_INX",
@@ -19,6 +19,7 @@ const HIDDEN_VARIABLES: [&str; 12] = [
     "SBATCH_WAIT",
     "SLURM_MEM_PER_",
     "SLURM_CPUS_",
+    "SLURM_TRES_PER_TASK",
     "SLURM_JOB_END_TIME",
     "POLITY_API",
     "POLITY_DATA",
@@ -27,7 +28,7 @@ const HIDDEN_VARIABLES: [&str; 12] = [
 ];
 /// Parts of the errors that go away by themselves, in lower case. `sbatch` exits with 1 for every
 /// error, and does not translate its messages.
-const TRANSIENT_ERRORS: [&str; 20] = [
+const TRANSIENT_ERRORS: [&str; 21] = [
     // The controller is busy, restarting or failing over.
     "timed out",
     "unable to contact slurm controller",
@@ -40,6 +41,7 @@ const TRANSIENT_ERRORS: [&str; 20] = [
     "unexpected message received",
     "protocol authentication error",
     "standby mode",
+    "rate limit exceeded",
     "temporarily",
     "try again later",
     "unable to create job record",

@@ -6,6 +6,7 @@ use crate::{
     allocator::{Allocator, WorkerFacts},
     commands::{self, Submission},
     files::WorkerFiles,
+    polling::Polling,
     reason::Reason,
     worker::WorkerConfig,
 };
@@ -21,24 +22,12 @@ use work::{Backlog, Input, PlannedNode, Work};
 
 /// A round looks at the queue, and submits at most one allocation for each allocator.
 const ROUND: Duration = Duration::from_secs(1);
-/// The pause between two calls of `squeue` doubles up to this while nothing changes.
-const MAX_POLL_PAUSE: Duration = Duration::from_secs(30);
 /// The part of the party's quotas that is reserved for its machines and for revoking its grants.
 const RESERVES: [(Quota, u64); 2] = [(Quota::Nodes, 100), (Quota::Revocations, 10_000)];
 
-/// When to ask Slurm again.
-struct Polling {
-    last: Instant,
-    pause: Duration,
-    /// The allocations that were active in the last round.
-    seen: Vec<Allocation>,
-    error: Option<String>,
-}
-
 impl Allocators {
     pub(crate) async fn drive(self: Arc<Self>, api: Arc<dyn NodeApi>) -> anyhow::Result<()> {
-        let mut polling =
-            Polling { last: Instant::now(), pause: ROUND, seen: Vec::new(), error: None };
+        let mut polling = Polling::new(&self.config);
         loop {
             self.wait_until(|all| !all.is_empty()).await;
             if let Err(error) = self.round(api.as_ref(), &mut polling).await {
@@ -119,18 +108,10 @@ impl Allocators {
 
     /// Asks Slurm about the allocations if that is due, and cancels those that are not wanted.
     async fn poll(&self, polling: &mut Polling) -> Result<(), ApiError> {
-        let active = self.active();
-        if active != polling.seen {
-            (polling.seen, polling.pause) = (active, ROUND);
-        }
-        if polling.seen.is_empty() {
-            polling.error = None;
+        let is_removing = self.snapshot().iter().any(|allocator| allocator.is_removed);
+        if !polling.start_if_due(Instant::now(), self.active(), is_removing) {
             return Ok(());
         }
-        if polling.last.elapsed() < polling.pause {
-            return Ok(());
-        }
-        (polling.last, polling.pause) = (Instant::now(), MAX_POLL_PAUSE.min(2 * polling.pause));
         let jobs = match commands::list().await {
             Ok(jobs) => jobs,
             Err(message) => {

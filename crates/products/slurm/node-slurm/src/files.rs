@@ -84,8 +84,11 @@ impl<'a> WorkerFiles<'a> {
         Ok(RealDisk.replace(&secrets, "invitation", line.to_string().as_bytes())?)
     }
 
-    /// Slurm sends SIGTERM to the shell and the worker. The shell waits, and then deletes the data.
-    /// The other signals are the usual ones for `--signal`.
+    /// Every warning stops the worker. The shell waits for it, and then deletes the data.
+    ///
+    /// The first signal of a preemption, and `--signal` without `B:`, reach only job steps. So an
+    /// idle step passes them on. The worker is not a step itself, because `srun` would bind it to
+    /// the processors of one task, and a site where `srun` fails would get no workers.
     pub(crate) fn script(&self, program: &Path) -> String {
         let secrets = shell_quote(&self.secrets().to_string_lossy());
         let program = shell_quote(&program.to_string_lossy());
@@ -95,10 +98,22 @@ set -e
 umask 077
 data=$(mktemp -d "${{TMPDIR:-/tmp}}/polity.XXXXXXXX")
 trap 'rm -rf "$data"' EXIT
-trap : TERM USR1 USR2
+warnings='HUP INT TERM USR1 USR2 URG XCPU'
+trap exit $warnings
 cp {secrets}/* "$data"
 rm -r {secrets}
-{program} up --data "$data" --join "@$data/invitation"
+{program} up --data "$data" --join "@$data/invitation" &
+worker=$!
+set +e
+trap 'kill $worker' $warnings
+relay="trap 'kill $worker' $warnings; while kill -0 $worker; do sleep 1; done"
+{{
+    error=$(srun --ntasks=1 --mpi=none --cpu-bind=none --job-name=warnings /bin/sh -c "$relay" 2>&1) ||
+        {{ kill -0 $worker 2>/dev/null && echo "no step passes on the warnings of Slurm: $error"; }}
+}} &
+# A signal interrupts the wait.
+while wait $worker; status=$?; [ $status -gt 128 ] && kill -0 $worker 2>/dev/null; do :; done
+exit $status
 "#
         )
     }

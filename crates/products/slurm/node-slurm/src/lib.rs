@@ -13,12 +13,14 @@ mod cleanup;
 mod commands;
 mod driver;
 mod files;
+mod polling;
 mod reason;
 mod requests;
 #[cfg(test)]
 mod tests;
 mod worker;
 
+pub use polling::Config;
 pub use worker::{Resources, SlurmWorker, WorkerConfig, join_in_time};
 
 use allocator::Allocator;
@@ -43,6 +45,7 @@ const STATE_FILE: &str = "slurm.json";
 /// The allocators of this machine. They are not replicated, because only it can run `sbatch`.
 pub struct Allocators {
     context: NodeContext,
+    config: Config,
     /// Read at the start, because the path of a replaced program is no longer valid.
     program: Option<PathBuf>,
     all: watch::Sender<Vec<Allocator>>,
@@ -53,7 +56,7 @@ pub struct Allocators {
 impl Allocators {
     /// # Errors
     /// If the stored allocators cannot be read.
-    pub fn open(context: NodeContext) -> anyhow::Result<Self> {
+    pub fn open(context: NodeContext, config: Config) -> anyhow::Result<Self> {
         let path = context.data.root().join(STATE_FILE);
         let read = || -> anyhow::Result<Vec<Allocator>> {
             let Some(bytes) = if_present(std::fs::read(&path))? else { return Ok(Vec::new()) };
@@ -62,6 +65,7 @@ impl Allocators {
         let all = read().with_context(|| format!("cannot read {}", path.display()))?;
         Ok(Self {
             context,
+            config,
             program: std::env::current_exe().ok(),
             all: watch::Sender::new(all),
             updating: Mutex::default(),

@@ -1,6 +1,6 @@
 //! Why an allocator submits an allocation, or why it does not.
 
-use crate::allocator::Allocator;
+use crate::{allocation::SlurmJob, allocator::Allocator};
 use offline::text;
 use protocol::{Ineligible, JobId};
 use std::time::Duration;
@@ -15,6 +15,7 @@ pub(crate) enum Reason {
     Unfit(JobId, Obstacle),
     AtMax,
     Coming,
+    Stalled(SlurmJob),
     Retrying,
     BackingOff {
         message: String,
@@ -37,6 +38,9 @@ impl Reason {
             }
             Self::AtMax => format!("it has reached --max {}", allocator.settings.max),
             Self::Coming => "it is waiting for allocations that are queued or starting".into(),
+            Self::Stalled(job) => {
+                format!("Slurm does not start job {}: it is {}", job.id, job.describe())
+            }
             Self::Retrying => "the last allocation failed; it tries again in a few seconds".into(),
             Self::BackingOff { message, delay_ms } => {
                 format!("{message}; it tries again after {}", duration(*delay_ms))
@@ -53,6 +57,10 @@ impl Reason {
             Self::Paused => {
                 format!("fix the cause, then run: polity slurm resume {}", allocator.settings.name)
             }
+            Self::Stalled(job) => format!(
+                "check its account and partition, or ask your administrators: scontrol show job {}",
+                job.id
+            ),
             Self::Unfit(_, Obstacle::WallTime { .. }) => format!(
                 "run the job with at most --wall {}, or add an allocator with a longer --time",
                 duration(allocator.span_ms())

@@ -255,6 +255,7 @@ fn only_errors_that_go_away_by_themselves_are_transient() {
         "Unable to contact slurm controller (connect failure)",
         "Slurm backup controller in standby mode",
         "Resource temporarily unavailable",
+        "Rate limit exceeded, please retry momentarily",
         "Required partition not available (inactive or drain)",
         "sbatch timed out after 120 s",
     ] {
@@ -313,7 +314,14 @@ fn limits_partitions_and_clusters_are_read_as_slurm_means_them() {
     let never_starts = |partitions: &str, reason: &str| {
         parse_jobs(&format!(" 1|{partitions}|PENDING|{reason}|a\r\n"))["a"].never_starts()
     };
-    for reason in ["QOSMinGRES", "QOSMaxCpuPerNode", "AssocMaxMemPerJob", "PartitionTimeLimit"] {
+    for reason in [
+        "QOSMinGRES",
+        "QOSMaxCpuPerNode",
+        "AssocMaxMemPerJob",
+        "BadConstraints",
+        "PartitionConfig",
+        "PartitionTimeLimit",
+    ] {
         assert!(never_starts("short", reason) && !never_starts("short,long", reason), "{reason}");
     }
     for reason in ["QOSMaxJobsPerUserLimit", "QOSMaxNodePerUserLimit", "AssocGrpCpuLimit"] {
@@ -325,6 +333,32 @@ fn limits_partitions_and_clusters_are_read_as_slurm_means_them() {
         ["", "one", "a,b", "all"].map(|it| check_clusters(it).is_ok()),
         [true, true, false, false]
     );
+}
+
+#[test]
+fn a_spent_budget_or_a_hold_blocks_it_and_keeps_its_place_in_the_queue() {
+    use AllocatorState::{Active, Blocked};
+    for max in [1, 6] {
+        let mut world = World::new(max);
+        world.run(1, Ok(()));
+        for (reason, state) in [
+            ("AssocGrpCPUMinutesLimit", Blocked),
+            ("AssocGrpCPURunMinutesLimit", Active),
+            ("QOSGrpBillingMinutes", Blocked),
+            ("QOSGrpCpuLimit", Active),
+            ("InvalidAccount", Blocked),
+            ("InvalidQOS", Blocked),
+            ("JobHeldAdmin", Blocked),
+            ("Priority", Active),
+        ] {
+            world.squeue(&[(1, format!("PENDING|{reason}").as_str())]);
+            assert_eq!(world.run(1, Ok(())), 0);
+            let info = world.allocator.info();
+            assert_eq!((info.state, info.failures), (state, 0), "{reason}");
+            assert_eq!(info.reason.contains(reason), state == Blocked, "{reason}");
+            assert!(world.cancelled().is_empty());
+        }
+    }
 }
 
 #[test]
