@@ -25,6 +25,11 @@ impl Ceiling {
         Self { memory_bytes, output_bytes, ..self }
     }
 
+    /// As [`Self::fit_to`], for a run whose output goes to a disk.
+    pub(crate) fn fit_memory_to(self, task_bytes: u64) -> Self {
+        Self { memory_bytes: self.memory_bytes.min(task_bytes), ..self }
+    }
+
     /// The limits to run with. The memory limit stays, because a program can continue after its
     /// heap of exceptions has reached it. The memory limiter applies that ceiling.
     pub(crate) fn limits_for(self, asked: Limits) -> Limits {

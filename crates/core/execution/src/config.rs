@@ -17,7 +17,7 @@ pub struct Config {
     pub programs: usize,
     /// Bytes of compiled programs kept on disk.
     pub cache_bytes: u64,
-    /// Bytes of memory and output that one run may use. A run that needs more has no result.
+    /// Bytes of memory that one run may use. A run that needs more has no result.
     pub task_bytes: u64,
     /// The system interface of programs. No configuration file can set it.
     #[serde(skip)]

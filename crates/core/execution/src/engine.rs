@@ -309,7 +309,10 @@ impl Runner {
         cancel: CancelToken,
     ) -> (RunResult, Option<(UsedStore, TickGuard)>) {
         let asked = request.limits;
-        let ceiling = ceiling.fit_to(self.task_bytes, asked);
+        let ceiling = match request.stored {
+            Some(_) => ceiling.fit_memory_to(self.task_bytes),
+            None => ceiling.fit_to(self.task_bytes, asked),
+        };
         request.limits = ceiling.limits_for(asked);
         let stop = StopCondition::new(cancel, asked.wall_ms, ceiling.memory_bytes, memory);
         if let Some(reason) = stop.reached() {

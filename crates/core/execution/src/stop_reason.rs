@@ -21,6 +21,12 @@ pub(crate) enum StopReason {
     NoResult(NoResult),
 }
 
+impl From<NoResult> for StopReason {
+    fn from(reason: NoResult) -> Self {
+        Self::NoResult(reason)
+    }
+}
+
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "stopped: {self:?}")

@@ -93,11 +93,11 @@ pub(crate) fn run(
     let watcher = request.watcher.clone().inspect(|watcher| watcher.started());
     let limits = request.limits;
     let printed = request.host.as_ref().map(|host| host.printed_until_timeout.clone());
-    let Some(mut context) = WasiContext::with_interface(request, &program.files, interface) else {
+    let context =
+        WasiContext::with_interface(request, &program.files, interface, Some(stop.clone()));
+    let Some(context) = context else {
         return (RunResult::NoResult(NoResult::Refused), None);
     };
-    context.devices.stop = Some(stop.clone());
-    context.budget.share = Some(stop.share.clone());
     let limiter = MemoryLimiter::new(limits.memory_bytes, stop);
     let mut store = Store::new(engine, StoreData::new(context, limiter));
     store.limiter(|data| &mut data.limiter);

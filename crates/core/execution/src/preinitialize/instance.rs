@@ -111,7 +111,8 @@ impl StartedLibrary {
             .instance
             .get_typed_func::<u32, ()>(&mut self.store, "_Py_SetImmortalUntracked")
             .map_err(failed)?;
-        let addresses = std::mem::take(&mut self.store.data_mut().context_mut().stdout);
+        let addresses =
+            std::mem::take(&mut self.store.data_mut().context_mut().stdout).into_bytes();
         for address in addresses.as_chunks().0 {
             keep.call(&mut self.store, u32::from_le_bytes(*address)).map_err(failed)?;
         }
@@ -144,7 +145,8 @@ impl StartedLibrary {
 
     fn failure(&mut self, error: &wasmtime::Error) -> Error {
         let context = self.store.data_mut().context_mut();
-        let printed = String::from_utf8_lossy(&context.stderr).into_owned();
+        let printed =
+            String::from_utf8_lossy(context.stderr.in_memory().unwrap_or_default()).into_owned();
         Error::Library(format!("{error:#}\n{printed}"))
     }
 }

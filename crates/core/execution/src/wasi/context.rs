@@ -6,15 +6,18 @@ use super::{
     descriptor::Descriptor,
     descriptor_table::DescriptorTable,
     errno::Errno,
-    file_tree::{FileTree, ProgramFiles},
+    file_data::{Backing, FileData},
+    file_tree::{FileTree, ProgramFiles, TaskFiles},
     fuel_meter::FuelMeter,
     host_devices::HostDevices,
-    output_budget::{OutputBudget, reserve},
+    output_budget::OutputBudget,
 };
-use crate::{RunOutput, RunRequest, stop_reason::StopReason, watch::OutputWatch};
+use crate::{
+    RunOutput, RunRequest, stop_reason::StopReason, task::StopCondition, watch::OutputWatch,
+};
 use bytes::Bytes;
 use identity::Digest;
-use protocol::{End, InputPlace, limits};
+use protocol::{End, InputPlace, limits, port::SpilledOutputs};
 use wasmtime::component::ResourceTable;
 
 /// The time at which every guest starts and its inputs were created: 2000-01-01T00:00:00Z, in
@@ -35,10 +38,11 @@ pub(crate) struct WasiContext {
     /// Resources to which a component has handles.
     pub(crate) resources: ResourceTable,
     pub(crate) budget: OutputBudget,
-    /// Standard input that the guest has not read yet.
-    pub(crate) stdin: Bytes,
-    pub(crate) stdout: Vec<u8>,
-    pub(crate) stderr: Vec<u8>,
+    pub(crate) stdin: FileData,
+    /// How much of stdin the guest has read.
+    pub(crate) stdin_offset: u64,
+    pub(crate) stdout: FileData,
+    pub(crate) stderr: FileData,
     pub(crate) devices: HostDevices,
     fuel: u64,
     slept_ns: u64,
@@ -50,7 +54,7 @@ impl WasiContext {
     /// The context for a request; `None` if the inputs cannot be files of one directory, or if an
     /// argument or variable contains a zero byte.
     pub(crate) fn new(request: RunRequest, files: &ProgramFiles) -> Option<Self> {
-        Self::with_interface(request, files, files.interface())
+        Self::with_interface(request, files, files.interface(), None)
     }
 
     /// As [`Self::new`], for any version with the same compiled code as that of `files`.
@@ -58,6 +62,7 @@ impl WasiContext {
         mut request: RunRequest,
         files: &ProgramFiles,
         interface: GuestInterface,
+        stop: Option<StopCondition>,
     ) -> Option<Self> {
         // The earlier versions refuse places, because their variables have a zero byte.
         let places = match interface {
@@ -67,14 +72,29 @@ impl WasiContext {
         let env: Vec<_> =
             request.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let zero = request.args.iter().chain(&env).any(|text| text.contains('\0'));
-        if request.inputs.len() > limits::INPUTS || zero {
+        let stored = request.stored.as_ref();
+        let common = stored.map(|stored| &*stored.common);
+        let in_memory = request.inputs.into_iter();
+        let mut own: Vec<_> =
+            in_memory.map(|(name, bytes)| (name, FileData::Shared(bytes))).collect();
+        for input in stored.into_iter().flat_map(|stored| &stored.own) {
+            own.push((input.name.clone(), FileData::stored(input.cid, input.size_bytes)));
+        }
+        let count = own.len() + common.map_or(0, |common| common.files.len());
+        // The changes to a machine's files are returned in memory.
+        if count > limits::INPUTS || zero || (stored.is_some() && request.host.is_some()) {
             return None;
         }
         let mut args = vec![PROGRAM.to_owned()];
         args.extend(request.args);
         let key = Digest::of("polity guest randomness", &[request.seed.as_bytes()]);
-        let mut tree =
-            FileTree::with_host(files, interface, request.inputs, &places, request.host.as_ref())?;
+        let stdin = match stored.and_then(|stored| stored.stdin) {
+            Some((cid, size_bytes)) => FileData::stored(cid, size_bytes),
+            None => FileData::Shared(request.stdin.unwrap_or_default()),
+        };
+        let backing = Backing::new(stored, stop.clone());
+        let task = TaskFiles { own, common, places: &places, host: request.host.as_ref(), backing };
+        let mut tree = FileTree::of_task(files, interface, task)?;
         let host = request.host.unwrap_or_default();
         interface.preopens().iter().for_each(|preopen| tree.hold(preopen.node));
         Some(Self {
@@ -85,11 +105,12 @@ impl WasiContext {
             descriptors: DescriptorTable::new(interface),
             resources: components::resource_table(),
             budget: OutputBudget::new(request.limits.output_bytes),
-            stdin: request.stdin.unwrap_or_default(),
-            stdout: Vec::new(),
-            stderr: Vec::new(),
+            stdin,
+            stdin_offset: 0,
+            stdout: FileData::default(),
+            stderr: FileData::default(),
             fuel: request.limits.fuel,
-            devices: HostDevices { files: host.devices.into_values().collect(), stop: None },
+            devices: HostDevices { files: host.devices.into_values().collect(), stop },
             // The machine's files have real times, so the guest needs the real date beside them.
             slept_ns: host.now_ns.saturating_sub(START_NS),
             random: Random::new(key),
@@ -145,8 +166,7 @@ impl WasiContext {
             watch.printed(error, bytes);
         }
         let stream = if error { &mut self.stderr } else { &mut self.stdout };
-        reserve(stream, bytes.len())?;
-        stream.extend_from_slice(bytes);
+        self.tree.backing.append(stream, bytes)?;
         Ok(())
     }
 
@@ -159,15 +179,33 @@ impl WasiContext {
     }
 
     pub(crate) fn into_output(mut self, end: End, fuel_used: u64) -> RunOutput {
-        RunOutput {
+        let mut output = RunOutput {
             end,
             fuel_used,
-            stdout: self.stdout.into(),
-            stderr: self.stderr.into(),
+            stdout: Bytes::new(),
+            stderr: Bytes::new(),
+            outputs: Vec::new(),
             spilled: None,
             host_changes: self.tree.take_host_changes(),
-            outputs: self.tree.into_outputs(),
+        };
+        let backing = self.tree.backing.clone();
+        let files = self.tree.into_outputs();
+        let is_in_memory = |data: &FileData| data.in_memory().is_some();
+        if files.iter().map(|(_, data)| data).chain([&self.stdout, &self.stderr]).all(is_in_memory)
+        {
+            output.stdout = self.stdout.into_bytes();
+            output.stderr = self.stderr.into_bytes();
+            output.outputs =
+                files.into_iter().map(|(path, data)| (path, data.into_bytes())).collect();
+        } else {
+            let outputs = files.into_iter().map(|(path, data)| (path, backing.output_file(data)));
+            output.spilled = Some(Box::new(SpilledOutputs {
+                stdout: backing.output_file(self.stdout),
+                stderr: backing.output_file(self.stderr),
+                outputs: outputs.collect(),
+            }));
         }
+        output
     }
 }
 

@@ -1,6 +1,7 @@
 //! Error numbers of WASI preview 1, and the error type of host calls.
 
 use crate::stop_reason::StopReason;
+use protocol::NoResult;
 
 /// The error numbers that are in use. Guests see the variant names as debug texts, so they must stay
 /// those of the standard.
@@ -48,6 +49,12 @@ impl From<Errno> for CallError {
 impl From<StopReason> for CallError {
     fn from(stop: StopReason) -> Self {
         Self::Stop(stop)
+    }
+}
+
+impl From<NoResult> for CallError {
+    fn from(reason: NoResult) -> Self {
+        Self::Stop(reason.into())
     }
 }
 

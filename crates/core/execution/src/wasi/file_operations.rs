@@ -99,7 +99,7 @@ impl WasiContext {
             return Err(Errno::Perm.into());
         }
         let name = new.new_name(&self.tree)?;
-        let bytes = self.tree.bytes(node).len() as u64;
+        let bytes = self.tree.size(node);
         self.charge_output(self.tree.uncounted_bytes(node).saturating_add(bytes), meter)?;
         self.tree.link(node, new.directory, name, &mut self.budget)
     }

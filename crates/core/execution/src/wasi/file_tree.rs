@@ -1,9 +1,10 @@
-//! The file system of a guest, in memory: `/in` with the inputs, which is read-only, `/out` for
+//! The file system of a guest: `/in` with the inputs, which is read-only, `/out` for
 //! results, `/tmp` for scratch files, `/dev` with devices, and the inputs once more in `/`,
 //! where the guest may change them.
 //!
 //! Only files have several names, so every directory has one parent and `..` is never ambiguous.
 
+mod common;
 mod contents;
 mod host;
 mod initial;
@@ -18,11 +19,12 @@ use super::{
     cost,
     device::Device,
     errno::{CallResult, Errno},
+    file_data::{Backing, FileData},
     output_budget::OutputBudget,
 };
 use crate::stop_reason::StopReason;
 use identity::Digest;
-pub(crate) use initial::ProgramFiles;
+pub(crate) use initial::{ProgramFiles, TaskFiles};
 use node::{Content, Node};
 pub(crate) use node::{FileTimes, NodeId, NodeKind};
 use protocol::limits;
@@ -37,6 +39,9 @@ pub(crate) const IN: NodeId = NodeId(2);
 pub(crate) const OUT: NodeId = NodeId(3);
 const TMP: NodeId = NodeId(4);
 
+/// Nodes with consecutive numbers that many runs share.
+type Layer = Arc<BTreeMap<NodeId, Node>>;
+
 /// An entry of a directory.
 #[derive(Clone)]
 pub(crate) struct DirectoryEntry {
@@ -50,9 +55,10 @@ pub(crate) struct DirectoryEntry {
 pub(crate) struct FileTree {
     interface: GuestInterface,
     nodes: BTreeMap<NodeId, Node>,
-    /// The nodes that the program carries, which all its runs share. A run copies one to `nodes`
-    /// before it opens or changes it.
-    carried: Arc<BTreeMap<NodeId, Node>>,
+    /// The files of the program, and directories of common inputs, each by its first node. A run
+    /// copies a node to `nodes` before it opens or changes it.
+    layers: BTreeMap<NodeId, Layer>,
+    pub(crate) backing: Backing,
     next: u64,
     /// Number of names of all nodes that count as output. A removed file that is open counts, too.
     created: usize,
@@ -74,7 +80,7 @@ impl FileTree {
     pub(crate) fn kind(&self, id: NodeId) -> NodeKind {
         match self.node(id).content {
             Content::Directory(_) => NodeKind::Directory,
-            Content::Shared(_) | Content::Written(_) => NodeKind::File,
+            Content::File(_) => NodeKind::File,
             Content::Symlink(_) => NodeKind::Symlink,
             Content::Device(_) => NodeKind::Device,
         }
@@ -106,9 +112,15 @@ impl FileTree {
         self.node(directory).parent
     }
 
-    /// The content of a file, or the path of a symbolic link; otherwise empty.
-    pub(crate) fn bytes(&self, id: NodeId) -> &[u8] {
-        self.node(id).content.bytes()
+    /// The size of a file, or of the path of a symbolic link; otherwise 0.
+    pub(crate) fn size(&self, id: NodeId) -> u64 {
+        self.node(id).size()
+    }
+
+    /// The content of a file; empty for any other node.
+    pub(crate) fn data(&self, id: NodeId) -> &FileData {
+        static EMPTY: FileData = FileData::Written(Vec::new());
+        self.node(id).content.data().unwrap_or(&EMPTY)
     }
 
     /// The path to which a symbolic link leads; `None` for any other node.
@@ -311,18 +323,28 @@ impl FileTree {
         if node.links == 0 && node.opens == 0 {
             budget.give_back(node.size() * node.copies());
             self.created -= usize::from(node.counted);
-            self.nodes.remove(&id);
+            if let Some(Content::File(data)) = self.nodes.remove(&id).map(|node| node.content) {
+                self.backing.free(data);
+            }
         }
     }
 
+    fn find(&self, id: NodeId) -> Option<&Node> {
+        self.nodes.get(&id).or_else(|| find_in(&self.layers, id))
+    }
+
     fn node(&self, id: NodeId) -> &Node {
-        let node = self.nodes.get(&id).or_else(|| self.carried.get(&id));
-        node.expect("a node that is named or open exists")
+        self.find(id).expect("a node that is named or open exists")
     }
 
     fn node_mut(&mut self, id: NodeId) -> &mut Node {
-        let copy = || self.carried.get(&id).expect("a node that is named or open exists").clone();
-        self.nodes.entry(id).or_insert_with(copy)
+        self.node_and_backing(id).0
+    }
+
+    fn node_and_backing(&mut self, id: NodeId) -> (&mut Node, &mut Backing) {
+        let copy =
+            || find_in(&self.layers, id).expect("a node that is named or open exists").clone();
+        (self.nodes.entry(id).or_insert_with(copy), &mut self.backing)
     }
 
     fn entries_mut(&mut self, id: NodeId) -> &mut BTreeMap<Arc<str>, NodeId> {
@@ -331,6 +353,10 @@ impl FileTree {
             _ => panic!("only a directory has entries"),
         }
     }
+}
+
+fn find_in(layers: &BTreeMap<NodeId, Layer>, id: NodeId) -> Option<&Node> {
+    layers.range(..=id).next_back()?.1.get(&id)
 }
 
 /// The inode number for a path.

@@ -4,12 +4,13 @@ use super::{
     MODULE, StoreData,
     call::{Call, enter},
     errno::{CallResult, Errno},
+    file_tree::NodeId,
     rights, signature_text,
 };
 use crate::{Config, stop_reason::StopReason, task::StopCondition};
 use kernels::{Form, Kernel, Processor, Refusal, Stopped, Threads};
 use protocol::{KERNEL_MODULE, NoResult};
-use std::{env, sync::Arc, thread};
+use std::{cell::Cell, env, sync::Arc, thread};
 use wasmtime::{Caller, Error, Linker, Result};
 
 /// With this descriptor, `fd_advise` calls a kernel. Earlier versions answer `EBADF`, so one program
@@ -101,12 +102,35 @@ fn choose(
 
 impl Call<'_> {
     fn kernel(&mut self, processor: Option<&Processor>, kernel: Kernel, block: u64) -> CallResult {
+        // Each repetition has loaded one more of the few operands.
+        loop {
+            let unloaded = Cell::new(None);
+            let result = self.try_kernel(processor, kernel, block, &unloaded);
+            match unloaded.get() {
+                Some(node) => self.context.tree.load(node)?,
+                None => return result,
+            }
+        }
+    }
+
+    /// Does nothing but set `unloaded` if an operand is in a file that is not in memory.
+    fn try_kernel(
+        &mut self,
+        processor: Option<&Processor>,
+        kernel: Kernel,
+        block: u64,
+        unloaded: &Cell<Option<NodeId>>,
+    ) -> CallResult {
         let context = &*self.context;
         let file = |descriptor: u64| {
             let fd = u32::try_from(descriptor).ok()?;
             context.descriptors.rights(fd).ok()?.check(rights::FD_READ).ok()?;
-            let file = context.descriptors.get(fd).ok()?.file().ok()?;
-            file.read.then(|| context.tree.bytes(file.node))
+            let file = context.descriptors.get(fd).ok()?.file().ok().filter(|file| file.read)?;
+            let bytes = context.tree.data(file.node).in_memory();
+            if bytes.is_none() {
+                unloaded.set(Some(file.node));
+            }
+            bytes
         };
         let call = kernels::Call::decode(kernel, self.memory.all_mut(), block, &file);
         let call = call.map_err(|refusal| match refusal {

@@ -18,6 +18,7 @@ mod descriptor_table;
 mod device;
 mod environment;
 mod errno;
+mod file_data;
 mod file_operations;
 mod file_tree;
 mod fuel_meter;

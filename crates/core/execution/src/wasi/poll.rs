@@ -99,9 +99,9 @@ impl Call<'_> {
 
     fn readable(&self, fd: u32) -> Result<u64, Errno> {
         match self.context.descriptors.get(fd)? {
-            Descriptor::Stdin => Ok(self.context.stdin.len() as u64),
+            Descriptor::Stdin => Ok(self.context.stdin.size() - self.context.stdin_offset),
             Descriptor::File(file) => {
-                let size = self.context.tree.bytes(file.node).len() as u64;
+                let size = self.context.tree.size(file.node);
                 Ok(size.saturating_sub(file.offset))
             }
             Descriptor::Stdout | Descriptor::Stderr | Descriptor::Directory(_) => Err(Errno::Badf),

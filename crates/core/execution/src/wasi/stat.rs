@@ -92,7 +92,7 @@ impl Call<'_> {
             kind: filetype(tree.kind(node)),
             inode,
             links: tree.link_count(node),
-            size: tree.bytes(node).len() as u64,
+            size: tree.size(node),
             times: tree.times(node),
         };
         Ok(self.memory.put(result, &stat.record())?)

@@ -6,10 +6,10 @@ use super::{
     descriptor::Descriptor,
     device::Device,
     errno::{CallResult, Errno},
+    file_tree::NodeId,
     memory::{Buffers, GuestMemory},
     rights,
 };
-use bytes::Buf;
 
 /// Maximum number of bytes in one write to a device of the machine.
 const JOINED_BYTES: usize = 1 << 16;
@@ -49,10 +49,28 @@ impl Call<'_> {
     }
 
     fn read_stdin(&mut self, buffers: &Buffers) -> CallResult<usize> {
-        let moved = buffers.total.min(self.context.stdin.len());
-        self.charge(moved, 1)?;
-        scatter(&mut self.memory, buffers, &self.context.stdin);
-        self.context.stdin.advance(moved);
+        let moved = self.read_data(None, buffers, self.context.stdin_offset)?;
+        self.context.stdin_offset += moved as u64;
+        Ok(moved)
+    }
+
+    /// Reads from a file, or else from stdin.
+    fn read_data(
+        &mut self,
+        file: Option<NodeId>,
+        buffers: &Buffers,
+        offset: u64,
+    ) -> CallResult<usize> {
+        let context = &*self.context;
+        let data = file.map_or(&context.stdin, |node| context.tree.data(node));
+        let moved = data.size().saturating_sub(offset).min(buffers.total as u64) as usize;
+        self.meter.charge(moved as u64)?;
+        let mut done = 0;
+        for range in &buffers.ranges {
+            let target = self.memory.bytes_mut(range.first(moved - done));
+            context.tree.backing.read(data, offset + done as u64, target)?;
+            done += target.len();
+        }
         Ok(moved)
     }
 
@@ -85,12 +103,7 @@ impl Call<'_> {
         if let Some(device) = self.context.tree.device(node) {
             return self.read_device(device, buffers, offset);
         }
-        let size = self.context.tree.bytes(node).len();
-        let start = usize::try_from(offset).map_or(size, |offset| offset.min(size));
-        let moved = buffers.total.min(size - start);
-        self.charge(moved, 1)?;
-        scatter(&mut self.memory, buffers, &self.context.tree.bytes(node)[start..]);
-        Ok(moved)
+        self.read_data(Some(node), buffers, offset)
     }
 
     pub(crate) fn fd_write(&mut self, fd: u32, at: u32, count: u32, result: u32) -> CallResult {
@@ -101,7 +114,7 @@ impl Call<'_> {
             Descriptor::Stderr => self.print(true, &buffers)?,
             Descriptor::File(file) => {
                 let (node, append) = (file.node, file.appends());
-                let size = self.context.tree.bytes(node).len() as u64;
+                let size = self.context.tree.size(node);
                 let offset = if append { size } else { file.offset };
                 let end = self.write_at(fd, &buffers, offset)?;
                 self.context.descriptors.get_mut(fd)?.file_mut()?.offset = end;
@@ -203,7 +216,7 @@ impl Call<'_> {
     pub(crate) fn fd_seek(&mut self, fd: u32, delta: i64, whence: u32, result: u32) -> CallResult {
         self.memory.range(result, 8)?;
         let node = self.context.descriptors.get(fd)?.file()?.node;
-        let size = self.context.tree.bytes(node).len() as u64;
+        let size = self.context.tree.size(node);
         let file = self.context.descriptors.get_mut(fd)?.file_mut()?;
         let base = match whence {
             0 => 0,
@@ -223,7 +236,7 @@ impl Call<'_> {
         Ok(self.memory.put_u64(result, offset)?)
     }
 
-    /// Files are in memory, so there is nothing to sync.
+    /// No file survives a crash, so there is nothing to sync.
     pub(crate) fn fd_sync(&mut self, fd: u32) -> CallResult {
         self.context.descriptors.get(fd)?;
         Ok(())

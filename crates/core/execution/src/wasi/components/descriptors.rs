@@ -146,11 +146,10 @@ impl Call<'_> {
             }
             _ => {}
         }
-        let size = self.context.tree.bytes(node).len();
-        let start = usize::try_from(offset).map_or(size, |offset| offset.min(size));
-        let len = len.min(READ_BYTES).min((size - start) as u64) as usize;
-        self.charge(len, 1)?;
-        Ok((self.context.tree.bytes(node)[start..start + len].to_vec(), len == 0))
+        let tree = &self.context.tree;
+        let len = len.min(READ_BYTES).min(tree.size(node).saturating_sub(offset));
+        self.meter.charge(len)?;
+        Ok((tree.backing.read_range(tree.data(node), offset..offset + len)?, len == 0))
     }
 
     pub(super) fn write_file(

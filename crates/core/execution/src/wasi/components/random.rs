@@ -2,10 +2,7 @@
 //! request's seed.
 
 use super::{call::Call, interface::interface};
-use crate::{
-    stop_reason::StopReason,
-    wasi::{cost, output_budget::reserve},
-};
+use crate::{stop_reason::StopReason, wasi::cost};
 
 /// Maximum number of bytes in one call.
 pub(crate) const BYTES: u64 = 16 << 20;
@@ -32,7 +29,7 @@ impl Call<'_> {
         let len = len as usize;
         self.charge(len, cost::RANDOM_BYTE)?;
         let mut bytes = Vec::new();
-        reserve(&mut bytes, len)?;
+        bytes.try_reserve(len).map_err(|_| protocol::NoResult::HostOutOfMemory)?;
         bytes.resize(len, 0);
         self.context.fill_random(&mut bytes);
         Ok(bytes)

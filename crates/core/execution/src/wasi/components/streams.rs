@@ -12,11 +12,11 @@ use crate::{
         WasiContext,
         device::Device,
         errno::{CallResult, Errno},
+        file_data::FileData,
         file_tree::NodeId,
         fuel_meter::FuelMeter,
     },
 };
-use bytes::Buf;
 use wasmtime::component::{Resource, WasmList};
 
 /// Maximum number of bytes that one call reads.
@@ -113,11 +113,13 @@ impl Call<'_> {
                 Ok(bytes)
             };
         }
-        let rest = self.rest(&from)?;
-        let len = len.min(READ_BYTES).min(rest.len() as u64) as usize;
-        self.meter.charge(len as u64)?;
-        let bytes = self.rest(&from)?[..len].to_vec();
-        self.advance(&from, len);
+        let (data, offset) = self.rest(&from)?;
+        let len = len.min(READ_BYTES).min(data.size() - offset);
+        self.meter.charge(len)?;
+        let (data, _) = self.rest(&from)?;
+        let bytes = self.context.tree.backing.read_range(data, offset..offset + len);
+        let bytes = bytes.map_err(StopReason::NoResult)?;
+        self.advance(&from, bytes.len());
         Ok(bytes)
     }
 
@@ -125,27 +127,25 @@ impl Call<'_> {
         if matches!(self.get(&from), InputStream::Random | InputStream::Host { .. }) {
             return Ok(self.read(from, len)?.len() as u64);
         }
-        let len = len.min(self.rest(&from)?.len() as u64);
+        let (data, offset) = self.rest(&from)?;
+        let len = len.min(data.size() - offset);
         self.advance(&from, len as usize);
         Ok(len)
     }
 
-    /// The unread rest of a stream. A stream without one is closed.
-    fn rest(&self, from: &Resource<InputStream>) -> Result<&[u8], StreamFailure> {
-        let rest = match *self.get(from) {
-            InputStream::Stdin => &self.context.stdin[..],
-            InputStream::Random | InputStream::Host { .. } => &[],
-            InputStream::File { node, offset } => {
-                let bytes = self.context.tree.bytes(node);
-                usize::try_from(offset).ok().and_then(|offset| bytes.get(offset..)).unwrap_or(&[])
-            }
+    /// The content of a stream, and where its unread rest begins. A stream without one is closed.
+    fn rest(&self, from: &Resource<InputStream>) -> Result<(&FileData, u64), StreamFailure> {
+        let (data, offset) = match *self.get(from) {
+            InputStream::Stdin => (&self.context.stdin, self.context.stdin_offset),
+            InputStream::Random | InputStream::Host { .. } => return Err(StreamFailure::Closed),
+            InputStream::File { node, offset } => (self.context.tree.data(node), offset),
         };
-        if rest.is_empty() { Err(StreamFailure::Closed) } else { Ok(rest) }
+        if offset < data.size() { Ok((data, offset)) } else { Err(StreamFailure::Closed) }
     }
 
     fn advance(&mut self, from: &Resource<InputStream>, len: usize) {
         match self.get_mut(from) {
-            InputStream::Stdin => self.context.stdin.advance(len),
+            InputStream::Stdin => self.context.stdin_offset += len as u64,
             InputStream::Random => {}
             InputStream::File { offset, .. } | InputStream::Host { offset, .. } => {
                 *offset = offset.saturating_add(len as u64);
@@ -183,7 +183,7 @@ impl Call<'_> {
         self.write(to, bytes)
     }
 
-    /// Files are in memory, so there is nothing to flush.
+    /// No file survives a crash, so there is nothing to flush.
     fn flush(&mut self, _to: Resource<OutputStream>) -> Result<(), StreamFailure> {
         Ok(())
     }
@@ -248,7 +248,7 @@ fn put(
             *stream = OutputStream::File { node, offset };
         }
         OutputStream::Append(node) => {
-            let end = context.tree.bytes(node).len() as u64;
+            let end = context.tree.size(node);
             write_at(context, meter, node, end, bytes)?;
         }
     }

@@ -137,7 +137,7 @@ impl DescriptorStat {
         Self {
             kind: tree.kind(node).into(),
             link_count: tree.link_count(node),
-            size: tree.bytes(node).len() as u64,
+            size: tree.size(node),
             accessed: Some(Datetime::from_ns(times.accessed_ns)),
             modified: Some(Datetime::from_ns(times.modified_ns)),
             changed: Some(Datetime::from_ns(times.changed_ns)),

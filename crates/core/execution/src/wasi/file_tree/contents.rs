@@ -1,12 +1,10 @@
 //! Changes the contents of files, which count as output.
 
-use super::{Content, FileTree, NodeId};
-use crate::{
-    stop_reason::StopReason,
-    wasi::{
-        errno::{CallResult, Errno},
-        output_budget::{OutputBudget, reserve},
-    },
+use super::{FileTree, NodeId};
+use crate::wasi::{
+    errno::{CallResult, Errno},
+    file_data::{Backing, FileData},
+    output_budget::OutputBudget,
 };
 
 impl FileTree {
@@ -19,25 +17,26 @@ impl FileTree {
 
     /// Number of bytes that must be copied before the guest can change a file.
     pub(crate) fn shared_bytes(&self, id: NodeId) -> u64 {
-        match &self.node(id).content {
-            Content::Shared(bytes) => bytes.len() as u64,
-            _ => 0,
-        }
+        if self.data(id).is_shared() { self.size(id) } else { 0 }
     }
 
     /// Copies the bytes of a file that shares them, so that the guest can change them.
     pub(crate) fn unshare(&mut self, id: NodeId, budget: &mut OutputBudget) -> CallResult {
-        let node = self.node(id);
-        let Content::Shared(bytes) = &node.content else { return Ok(()) };
-        if !node.writable {
+        if !self.data(id).is_shared() {
+            return Ok(());
+        }
+        if !self.is_writable(id) {
             return Err(Errno::Rofs.into());
         }
-        let mut own = Vec::new();
-        reserve(&mut own, bytes.len())?;
-        own.extend_from_slice(bytes);
         self.count(id, budget)?;
-        self.node_mut(id).content = Content::Written(own);
-        Ok(())
+        let (data, backing) = self.file_mut(id).ok_or(Errno::Inval)?;
+        Ok(backing.unshare(data)?)
+    }
+
+    /// Moves a file into memory. The guest cannot tell.
+    pub(crate) fn load(&mut self, id: NodeId) -> CallResult {
+        let (data, backing) = self.file_mut(id).ok_or(Errno::Inval)?;
+        Ok(backing.load(data)?)
     }
 
     /// Number of bytes by which the output grows if a file is extended to `size` bytes.
@@ -54,16 +53,12 @@ impl FileTree {
         budget: &mut OutputBudget,
     ) -> CallResult {
         let growth = self.growth(id, size);
-        let Content::Written(bytes) = &mut self.node_mut(id).content else {
-            return Err(Errno::Rofs.into());
-        };
-        if size <= bytes.len() as u64 {
+        let (data, backing) = self.own_file_mut(id).ok_or(Errno::Rofs)?;
+        if size <= data.size() {
             return Ok(());
         }
         budget.take(growth)?;
-        let size = usize::try_from(size).map_err(|_| StopReason::OutputLimit)?;
-        reserve(bytes, size - bytes.len())?;
-        bytes.resize(size, 0);
+        backing.extend(data, size)?;
         self.touch(id);
         Ok(())
     }
@@ -75,24 +70,14 @@ impl FileTree {
         size: u64,
         budget: &mut OutputBudget,
     ) -> CallResult {
-        let node = self.node_mut(id);
+        let (node, backing) = self.node_and_backing(id);
         if !node.writable {
             return Err(Errno::Rofs.into());
         }
         let Some(less) = node.size().checked_sub(size).filter(|less| *less > 0) else {
             return Ok(());
         };
-        let size = usize::try_from(size).map_err(|_| Errno::Fbig)?;
-        match &mut node.content {
-            Content::Written(bytes) => {
-                bytes.truncate(size);
-                bytes.shrink_to_fit();
-            }
-            Content::Shared(bytes) => bytes.truncate(size),
-            Content::Directory(_) | Content::Symlink(_) | Content::Device(_) => {
-                return Err(Errno::Inval.into());
-            }
-        }
+        backing.truncate(node.content.data_mut().ok_or(Errno::Inval)?, size)?;
         budget.give_back(less * node.copies());
         self.touch(id);
         self.count(id, budget)
@@ -100,13 +85,23 @@ impl FileTree {
 
     /// Overwrites existing bytes of a file.
     pub(crate) fn overwrite(&mut self, id: NodeId, offset: u64, new: &[u8]) -> CallResult {
-        let Content::Written(bytes) = &mut self.node_mut(id).content else {
+        let Some((data, backing)) = self.own_file_mut(id) else {
             return if new.is_empty() { Ok(()) } else { Err(Errno::Rofs.into()) };
         };
-        let start = usize::try_from(offset).map_err(|_| Errno::Fbig)?;
-        let held = bytes.get_mut(start..start.saturating_add(new.len())).ok_or(Errno::Fbig)?;
-        held.copy_from_slice(new);
+        if offset.saturating_add(new.len() as u64) > data.size() {
+            return Err(Errno::Fbig.into());
+        }
+        backing.write(data, offset, new)?;
         self.touch(id);
         Ok(())
+    }
+
+    fn file_mut(&mut self, id: NodeId) -> Option<(&mut FileData, &mut Backing)> {
+        let (node, backing) = self.node_and_backing(id);
+        Some((node.content.data_mut()?, backing))
+    }
+
+    fn own_file_mut(&mut self, id: NodeId) -> Option<(&mut FileData, &mut Backing)> {
+        self.file_mut(id).filter(|(data, _)| !data.is_shared())
     }
 }

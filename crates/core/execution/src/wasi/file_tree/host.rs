@@ -1,7 +1,7 @@
 //! The files of the machine in the tree: places their copies, and finds the guest's changes.
 
 use super::{Content, FileTimes, FileTree, IN, NodeId, NodeKind, OUT, ROOT};
-use crate::wasi::device::Device;
+use crate::wasi::{device::Device, file_data::FileData};
 use protocol::{
     fleet::is_within,
     port::{HostChange, HostContent, HostEntry, HostView},
@@ -95,7 +95,9 @@ impl FileTree {
                     HostContent::Directory
                 }
                 Content::Symlink(target) => HostContent::Symlink(target.to_string()),
-                file => HostContent::File(file.share().expect("no device is writable")),
+                file => HostContent::File(
+                    file.data_mut().expect("no device is writable").share().into_bytes(),
+                ),
             };
             let origin = origins.get(&id).cloned();
             if origin.as_ref() == Some(&path) && !node.counted {
@@ -111,7 +113,7 @@ impl FileTree {
 fn content_of(entry: &HostEntry) -> Content {
     match &entry.content {
         HostContent::Directory => Content::Directory(BTreeMap::new()),
-        HostContent::File(bytes) => Content::Shared(bytes.clone()),
+        HostContent::File(bytes) => Content::File(FileData::Shared(bytes.clone())),
         HostContent::Symlink(target) => Content::Symlink(target.as_str().into()),
     }
 }

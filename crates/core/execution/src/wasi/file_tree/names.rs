@@ -28,7 +28,7 @@ impl FileTree {
     ) -> CallResult<NodeId> {
         let content = match kind {
             NodeKind::Directory => Content::Directory(BTreeMap::new()),
-            _ => Content::Written(Vec::new()),
+            _ => Content::File(Default::default()),
         };
         self.check_new_name(directory, name, 0)?;
         self.count_names(1)?;

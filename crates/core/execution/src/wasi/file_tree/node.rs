@@ -1,8 +1,7 @@
 //! A file, directory or symbolic link of the file tree.
 
-use crate::wasi::{device::Device, errno::Errno};
-use bytes::Bytes;
-use std::{collections::BTreeMap, mem, sync::Arc};
+use crate::wasi::{device::Device, errno::Errno, file_data::FileData};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Identifies a node of the tree. It is the inode number that the guest sees, and never 0, which
 /// means an unknown number to a C library.
@@ -41,32 +40,23 @@ impl FileTimes {
 #[derive(Clone)]
 pub(super) enum Content {
     Directory(BTreeMap<Arc<str>, NodeId>),
-    /// The bytes of an input or of the program, which are copied when the guest changes them.
-    Shared(Bytes),
-    Written(Vec<u8>),
+    File(FileData),
     /// The path to which a symbolic link leads.
     Symlink(Arc<str>),
     Device(Device),
 }
 
 impl Content {
-    /// The bytes of a file, or the path of a symbolic link; otherwise empty.
-    pub(super) fn bytes(&self) -> &[u8] {
+    pub(super) fn data(&self) -> Option<&FileData> {
         match self {
-            Self::Directory(_) | Self::Device(_) => &[],
-            Self::Shared(bytes) => bytes,
-            Self::Written(bytes) => bytes,
-            Self::Symlink(path) => path.as_bytes(),
+            Self::File(data) => Some(data),
+            _ => None,
         }
     }
 
-    /// The bytes of a file without a copy; `None` if it is not a file.
-    pub(super) fn share(&mut self) -> Option<Bytes> {
-        if let Self::Written(bytes) = self {
-            *self = Self::Shared(mem::take(bytes).into());
-        }
+    pub(super) fn data_mut(&mut self) -> Option<&mut FileData> {
         match self {
-            Self::Shared(bytes) => Some(bytes.clone()),
+            Self::File(data) => Some(data),
             _ => None,
         }
     }
@@ -94,7 +84,11 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn size(&self) -> u64 {
-        self.content.bytes().len() as u64
+        match &self.content {
+            Content::Directory(_) | Content::Device(_) => 0,
+            Content::File(data) => data.size(),
+            Content::Symlink(path) => path.len() as u64,
+        }
     }
 
     /// How often the bytes count as output: once for each name, because each can be a result.

@@ -1,7 +1,7 @@
 //! The results of a guest: the files that it has created or changed.
 
-use super::{Content, FileTree, GuestInterface, IN, NodeId, NodeKind, OUT, ROOT, TMP};
-use bytes::Bytes;
+use super::{Content, FileTree, GuestInterface, IN, Node, NodeId, NodeKind, OUT, ROOT, TMP};
+use crate::wasi::file_data::FileData;
 use std::collections::BTreeSet;
 
 /// A directory whose files are collected.
@@ -17,7 +17,8 @@ impl FileTree {
     /// The files under `/out`, by path relative to it, and all others that the guest has created or
     /// changed outside `/tmp`, by path relative to `/`. Where two would have the same path, or one
     /// would be a directory of the other, the one under `/out` counts. The paths are sorted.
-    pub(crate) fn into_outputs(mut self) -> Vec<(String, Bytes)> {
+    pub(crate) fn into_outputs(mut self) -> Vec<(String, FileData)> {
+        self.copy_directories_above_changes();
         let with_files = self.directories_with_files(OUT);
         let mut found = Vec::new();
         for (node, preferred) in [(OUT, None), (ROOT, Some(OUT))] {
@@ -26,8 +27,22 @@ impl FileTree {
                 self.collect(&directory, &with_files, &mut open, &mut found);
             }
         }
-        found.sort_unstable();
+        found.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         found
+    }
+
+    /// Makes every changed node reachable without a walk through the layers.
+    fn copy_directories_above_changes(&mut self) {
+        let may_have_changed =
+            |node: &&Node| node.counted || (node.writable && node.entries().is_ok());
+        let changed = self.nodes.values().filter(may_have_changed);
+        let parents: BTreeSet<_> = changed.map(|node| node.parent).collect();
+        for mut above in parents {
+            // The former parent of a node may be gone.
+            while !self.nodes.contains_key(&above) && self.find(above).is_some() {
+                above = self.node_mut(above).parent;
+            }
+        }
     }
 
     /// Adds the results in a directory to `found`, and the directories in it to `open`.
@@ -36,15 +51,13 @@ impl FileTree {
         directory: &OpenDirectory,
         with_files: &BTreeSet<NodeId>,
         open: &mut Vec<OpenDirectory>,
-        found: &mut Vec<(String, Bytes)>,
+        found: &mut Vec<(String, FileData)>,
     ) {
         let entries = self.node(directory.node).entries().into_iter().flatten();
+        // The nodes of layers are unchanged, and so is everything below them.
+        let entries = entries.filter(|(_, node)| self.nodes.contains_key(*node));
         let entries: Vec<_> = entries.map(|(name, &node)| self.described(name, node)).collect();
         for entry in entries.into_iter().filter(|entry| ![IN, OUT, TMP].contains(&entry.node)) {
-            // Carried directories are read-only, so there are no results below them.
-            if !self.nodes.contains_key(&entry.node) {
-                continue;
-            }
             let slash = if directory.path.is_empty() { "" } else { "/" };
             let path = format!("{}{slash}{}", directory.path, entry.name);
             let preferred = directory
@@ -63,8 +76,8 @@ impl FileTree {
             let replaced = preferred_kind == Some(NodeKind::File)
                 || preferred.is_some_and(|node| with_files.contains(&node));
             let node = self.node_mut(entry.node);
-            if let (true, false, Some(bytes)) = (node.counted, replaced, node.content.share()) {
-                found.push((path, bytes));
+            if let (true, false, Some(data)) = (node.counted, replaced, node.content.data_mut()) {
+                found.push((path, data.share()));
             }
         }
     }

@@ -1,17 +1,45 @@
 //! Tests of the file tree.
 
-use super::{Content, FileTree, IN, NodeId, NodeKind, OUT, ProgramFiles, ROOT, TMP, inode};
+use super::{
+    Content, FileTree, IN, NodeId, NodeKind, OUT, ProgramFiles, ROOT, TMP, TaskFiles, inode,
+};
 use crate::{
     stop_reason::StopReason,
     wasi::{
         GuestInterface,
         errno::{CallError, CallResult, Errno},
+        file_data::{self, Backing, FileData},
         output_budget::OutputBudget,
     },
 };
 use bytes::Bytes;
 use proptest::{collection::vec, prelude::any, prop_assert_eq, proptest};
-use protocol::{InputPlace, limits};
+use protocol::{Input, InputPlace, limits, port::CommonInputs};
+
+impl FileTree {
+    pub(crate) fn new(
+        interface: GuestInterface,
+        inputs: Vec<(String, Bytes)>,
+        carried: &[(String, Bytes)],
+    ) -> Option<Self> {
+        Self::with_places(&ProgramFiles::new(interface, carried)?, interface, inputs, &[])
+    }
+
+    fn with_places(
+        files: &ProgramFiles,
+        interface: GuestInterface,
+        inputs: Vec<(String, Bytes)>,
+        places: &[InputPlace],
+    ) -> Option<Self> {
+        let own = inputs.into_iter().map(|(name, bytes)| (name, FileData::Shared(bytes))).collect();
+        let task = TaskFiles { own, common: None, places, host: None, backing: Backing::default() };
+        Self::of_task(files, interface, task)
+    }
+
+    fn bytes(&self, id: NodeId) -> &[u8] {
+        self.data(id).in_memory().unwrap()
+    }
+}
 
 fn budget() -> OutputBudget {
     OutputBudget::new(1 << 20)
@@ -54,11 +82,11 @@ fn child(tree: &FileTree, directory: NodeId, name: &str) -> NodeId {
 }
 
 fn outputs(tree: FileTree) -> Vec<(String, Bytes)> {
-    tree.into_outputs()
+    tree.into_outputs().into_iter().map(|(path, data)| (path, data.into_bytes())).collect()
 }
 
 fn names(tree: FileTree) -> Vec<String> {
-    outputs(tree).into_iter().map(|(path, _)| path).collect()
+    tree.into_outputs().into_iter().map(|(path, _)| path).collect()
 }
 
 fn fails<T>(answer: CallResult<T>) -> CallError {
@@ -344,7 +372,7 @@ fn an_inode_number_depends_only_on_the_path() {
 
 /// Changes the tree in a random way. Most changes fail.
 fn change(tree: &mut FileTree, [action, from, to, size]: [u8; 4], budget: &mut OutputBudget) {
-    let nodes = tree.nodes.keys().copied();
+    let nodes = tree.below(ROOT).map(|(id, _)| id);
     let directories: Vec<_> = nodes.filter(|id| tree.kind(*id) == NodeKind::Directory).collect();
     let place = |choice: u8| {
         let directory = directories[usize::from(choice / 4) % directories.len()];
@@ -411,7 +439,7 @@ fn placed(names: &[&str], places: &[(&str, Option<&str>)]) -> FileTree {
     };
     let places: Vec<_> = places.iter().map(place).collect();
     let files = ProgramFiles::new(GuestInterface::V4, &[("/usr/lib.csv".into(), "x".into())]);
-    FileTree::with_host(&files.unwrap(), GuestInterface::V6, inputs, &places, None).unwrap()
+    FileTree::with_places(&files.unwrap(), GuestInterface::V6, inputs, &places).unwrap()
 }
 
 /// The paths that a walk from a directory finds. Modules and components list the same.
@@ -465,7 +493,7 @@ fn earlier_versions_ignore_places() {
     let files = ProgramFiles::new(GuestInterface::V4, &[]).unwrap();
     let places = [InputPlace { name: "a".into(), path: Some("data/a".into()) }];
     let inputs = vec![("a".into(), "A".into())];
-    let tree = FileTree::with_host(&files, GuestInterface::V5, inputs, &places, None).unwrap();
+    let tree = FileTree::with_places(&files, GuestInterface::V5, inputs, &places).unwrap();
     let listed: Vec<_> = tree.listing(ROOT).unwrap().iter().map(|it| it.name.to_string()).collect();
     assert_eq!(listed, ["a", "dev", "in", "out", "tmp"]);
 }
@@ -521,4 +549,82 @@ fn an_input_whose_place_is_taken_keeps_its_name() {
     }
     let tree = placed(&["a", "b"], &[("a", Some("x/c")), ("b", Some("x/c"))]);
     assert_eq!(walk(&tree, ROOT), ["b", "x/c"]);
+}
+
+fn stored_input(name: String) -> Input {
+    let cid = objects::Cid::of(objects::Codec::Raw, name.as_bytes());
+    Input { cid, size_bytes: name.len() as u64, name }
+}
+
+/// Two directories with this many files each, and some more.
+fn common_inputs(count: usize) -> CommonInputs {
+    let many = (0..count).flat_map(|number| [format!("b/c/{number}"), format!("d/{number}")]);
+    let names = many.chain(["b/a", "b/c/d", "d/b", "e"].map(String::from));
+    CommonInputs { files: names.map(stored_input).collect(), ..CommonInputs::default() }
+}
+
+fn stored_tree(
+    own: &[Input],
+    common: Option<&CommonInputs>,
+    places: &[InputPlace],
+) -> Option<FileTree> {
+    let data = |input: &Input| (input.name.clone(), FileData::stored(input.cid, input.size_bytes));
+    let own = own.iter().map(data).collect();
+    let task = TaskFiles { own, common, places, host: None, backing: file_data::tests::backing() };
+    FileTree::of_task(&ProgramFiles::new(GuestInterface::V4, &[])?, GuestInterface::V6, task)
+}
+
+/// Everything that a guest can see of a tree after some changes, and then its results.
+fn observed(mut tree: FileTree, changes: &[[u8; 4]]) -> Vec<String> {
+    let mut budget = budget();
+    changes.iter().for_each(|each| change(&mut tree, *each, &mut budget));
+    let mut lines = vec![format!("{} {}", tree.next, tree.movable_count())];
+    for (id, _) in tree.below(ROOT) {
+        let node = tree.node(id);
+        let place = (id, node.parent, &node.name, node.path_bytes, tree.is_listed(id));
+        lines.push(format!("{place:?} {} {} {:?}", node.size(), node.writable, node.times));
+    }
+    lines.extend(names(tree));
+    lines
+}
+
+const PATHS: [&str; 12] =
+    ["a", "b", "b.x", "b/a", "b/c", "b/x", "c", "c/a", "c/b", "d", "d/a", "out/a"];
+
+proptest! {
+    #![proptest_config(proptest::prelude::ProptestConfig::with_cases(96))]
+
+    #[test]
+    fn common_directories_give_the_same_tree_as_single_files(
+        tasks in vec(0..PATHS.len(), 3),
+        places in vec((0..5_usize, 0..=PATHS.len()), 0..4),
+        changes in vec(any::<[u8; 4]>(), 0..20),
+    ) {
+        let place = |(name, path): (usize, usize)| InputPlace {
+            name: ["a", "b", "d", "e", "b/c"][name].into(),
+            path: PATHS.get(path).map(|path| path.to_string()),
+        };
+        let places: Vec<_> = places.into_iter().map(place).collect();
+        let common = common_inputs(16);
+        for task in tasks {
+            let mut own = vec![stored_input(PATHS[task].into())];
+            let shared = stored_tree(&own, Some(&common), &places);
+            own.extend(common.files.clone());
+            let single = stored_tree(&own, None, &places);
+            let observe = |tree| observed(tree, &changes);
+            prop_assert_eq!(shared.map(observe), single.map(observe));
+        }
+    }
+}
+
+#[test]
+fn ten_thousand_common_files_are_placed_once_for_all_tasks() {
+    let common = common_inputs(5_000);
+    let places = [InputPlace { name: "d".into(), path: Some("raw/d".into()) }];
+    let [first, second] = ["s1", "s2"]
+        .map(|name| stored_tree(&[stored_input(name.into())], Some(&common), &places).unwrap());
+    assert!(second.nodes.len() < 20);
+    for path in ["in/b/c/4999", "d/0", "raw/d/7"] {
+        assert!(std::ptr::eq(first.node(at(&first, path)), second.node(at(&second, path))));
+    }
 }
