@@ -108,6 +108,17 @@ impl Blobs for BlockFile {
         self.run(move |inner, index| inner.read(index, &cids, limit_bytes).map_err(failed))
     }
 
+    fn check_room(&self, new_bytes: u64) -> Answer<'static, Result<(), BlobError>> {
+        self.run(move |inner, _| inner.check_room(new_bytes))
+    }
+
+    fn sizes(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<Option<u64>>, BlobError>> {
+        self.run(move |_, index| {
+            let index = lock(index);
+            Ok(cids.iter().map(|cid| index.get(cid).map(|(_, size)| *size as u64)).collect())
+        })
+    }
+
     fn has(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<bool>, BlobError>> {
         let look_up = move |index: &Index| {
             let index = lock(index);

@@ -25,6 +25,8 @@ const MAX_BATCH_BYTES: u64 = 4 * MIN_BATCH_BYTES;
 /// How many other members may send at the same time, and how many are asked in total.
 const MAX_HOLDERS: usize = 3;
 const MAX_CANDIDATES: usize = 16;
+/// A larger fetch first asks the store whether it has room.
+const UNCHECKED_BYTES: u64 = 16 << 20;
 
 struct Batch {
     cids: Vec<Cid>,
@@ -49,6 +51,10 @@ impl Fetcher {
             if !is_here && seen.insert(cid) {
                 missing.push((cid, size_bytes.min(MAX_BATCH_BYTES)));
             }
+        }
+        let new_bytes: u64 = missing.iter().map(|(_, size_bytes)| size_bytes).sum();
+        if new_bytes > UNCHECKED_BYTES {
+            self.blobs.check_room(new_bytes).await?;
         }
         let _tracked = self.progress.as_ref().map(|progress| progress.track(&missing));
         let batches = batches(&missing);

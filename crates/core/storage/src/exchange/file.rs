@@ -4,7 +4,12 @@ use super::{FetchError, Fetcher, arrivals::Goal, session::Session};
 use bytes::{Bytes, BytesMut};
 use identity::PublicKey;
 use objects::{Cid, Codec, FileWalker};
-use std::collections::HashMap;
+use protocol::port::BlobError;
+use std::{collections::HashMap, ops::Range};
+
+/// The blocks of one file, or of the files of one task: 64 GiB in blocks of 64 KiB. A few blocks
+/// that link to each other many times could otherwise cause any amount of work.
+pub const MAX_FILE_BLOCKS: usize = 1 << 20;
 
 impl Fetcher {
     /// Makes sure that all blocks of a file of at most `limit_bytes` are in the store. Returns the
@@ -25,7 +30,7 @@ impl Fetcher {
     }
 
     /// As [`Self::fetch_file`], for a caller that reads the file afterwards, which checks its blocks.
-    /// If the store has all blocks of a file with one level, only its root is read. If it lacks many,
+    /// Raw leaves that the store has are not read. If it lacks many,
     /// they also come from connected members that are not in `from`.
     ///
     /// # Errors
@@ -38,20 +43,84 @@ impl Fetcher {
     ) -> Result<u64, FetchError> {
         let block = self.fetch(root, from).await?;
         let mut walker = FileWalker::new(root, limit_bytes);
-        walker.give(root, block)?;
-        let leaves: Vec<Cid> = walker.upcoming().collect();
-        if let Some(size_bytes) = walker.size_bytes()
-            && leaves.iter().all(|leaf| leaf.codec() == Codec::Raw)
-        {
-            let mean_bytes = size_bytes / leaves.len().max(1) as u64;
-            let leaves: Vec<_> = leaves.into_iter().map(|leaf| (leaf, mean_bytes)).collect();
-            match self.fetch_sized(&leaves, from, size_bytes).await {
-                // Reading the file shows which block is too large.
-                Err(FetchError::Content(_)) => {}
-                fetched => return fetched.map(|()| size_bytes),
+        walker.give_unchecked(root, block)?;
+        let size_bytes = walker.size_bytes().expect("the root has the size");
+        if walker.wanted().is_some() {
+            self.fetch_files(&[(root, size_bytes)], from).await?;
+        }
+        Ok(size_bytes)
+    }
+
+    /// As [`Self::fetch_file_unchecked`], for files that must have exactly these sizes. If the store
+    /// has no room for all their leaves, it fetches none of them.
+    ///
+    /// # Errors
+    /// As [`Self::fetch_file`].
+    pub async fn fetch_files(
+        &self,
+        files: &[(Cid, u64)],
+        from: &[PublicKey],
+    ) -> Result<(), FetchError> {
+        let limit_bytes = files.iter().fold(0, |sum: u64, file| sum.saturating_add(file.1));
+        let mut leaves = Vec::new();
+        let mut nodes = 0;
+        for &(root, size_bytes) in files {
+            if root.codec() == Codec::Raw {
+                leaves.push((root, size_bytes));
+                continue;
+            }
+            let mut walker = FileWalker::new(root, size_bytes);
+            while let Some(cid) = walker.wanted() {
+                if cid != root && self.blobs.has(vec![cid]).await? == [false] {
+                    let ahead: Vec<_> =
+                        walker.upcoming().take(self.inner.config.fetch_window).collect();
+                    self.fetch_all(&ahead, from).await?;
+                }
+                walker.give_unchecked(cid, self.fetch(cid, from).await?)?;
+                check_size(root, walker.size_bytes(), size_bytes)?;
+                leaves.extend(walker.skip_leaves()?);
+                nodes += 1;
+                if nodes + leaves.len() > MAX_FILE_BLOCKS {
+                    return Err(FetchError::TooLarge {
+                        root,
+                        limit_blocks: MAX_FILE_BLOCKS,
+                        limit_bytes,
+                    });
+                }
             }
         }
-        self.fetch_file(root, from, limit_bytes).await
+        self.fetch_sized(&leaves, from, limit_bytes).await?;
+        let cids = leaves.iter().map(|(cid, _)| *cid).collect();
+        let sizes = self.blobs.sizes(cids).await?;
+        leaves
+            .into_iter()
+            .zip(sizes)
+            .try_for_each(|((cid, stated), size)| check_size(cid, size, stated))
+    }
+
+    /// Reads a part of a file, from the store or from peers.
+    ///
+    /// # Errors
+    /// As [`Self::fetch_file`].
+    pub async fn read_range(
+        &self,
+        root: Cid,
+        from: &[PublicKey],
+        range: Range<u64>,
+    ) -> Result<Bytes, FetchError> {
+        let mut walker = FileWalker::range(root, u64::MAX, range);
+        let mut content = Bytes::new();
+        while let Some(cid) = walker.wanted() {
+            let part = walker.give_unchecked(cid, self.fetch(cid, from).await?)?;
+            content = if content.is_empty() {
+                part
+            } else {
+                let mut joined = BytesMut::from(content);
+                joined.extend_from_slice(&part);
+                joined.freeze()
+            };
+        }
+        Ok(content)
     }
 
     /// As [`Self::fetch_file`], and returns the content of the file.
@@ -90,8 +159,17 @@ impl Fetcher {
                 session.is_bulk = cid != root;
                 ready = session.get(&wants, Goal::Read).await?;
             }
-            on_part(&walker.give(cid, ready[&cid].clone())?);
+            on_part(&walker.give_unchecked(cid, ready[&cid].clone())?);
         }
         Ok(())
     }
+}
+
+fn check_size(cid: Cid, size_bytes: Option<u64>, stated_bytes: u64) -> Result<(), FetchError> {
+    let size_bytes = size_bytes.ok_or(BlobError::Corrupt(cid))?;
+    if size_bytes == stated_bytes {
+        return Ok(());
+    }
+    let reason = format!("it has {size_bytes} bytes instead of {stated_bytes}");
+    Err(objects::Error::Malformed { cid, reason }.into())
 }

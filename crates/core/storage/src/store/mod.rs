@@ -233,6 +233,18 @@ impl Blobs for Store {
         Box::pin(self.clone().read_some(some))
     }
 
+    fn check_room(&self, new_bytes: u64) -> Answer<'static, Result<(), BlobError>> {
+        let store = self.clone();
+        Box::pin(async move {
+            // Tiers make room as the blobs arrive.
+            if store.tiering().is_some() {
+                return Ok(());
+            }
+            let status = store.status().await.map_err(|error| BlobError::Io(error.to_string()))?;
+            status.check_room(new_bytes)
+        })
+    }
+
     fn sizes(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<Option<u64>>, BlobError>> {
         let store = self.clone();
         Box::pin(async move {
