@@ -1,6 +1,6 @@
 //! Runs tasks on this machine without a node or a network.
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use client::verify::RerunOrder;
 use concurrency::lock;
 use execution::{Engine, GuestInterface, RunResult};
@@ -8,7 +8,7 @@ use futures::StreamExt;
 use identity::Digest;
 use node_core::{
     engine_settings::{engine_fingerprint, with_packaged_programs},
-    worker::describe,
+    worker::OutputBlocks,
 };
 use protocol::{
     Outcome,
@@ -80,19 +80,22 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         args: order.args,
         inputs: order.inputs,
         stdin: order.stdin,
-        stored: None,
+        stored: Some(order.stored),
         env: order.env,
         seed: order.seed,
         limits: order.limits,
         host: None,
         watcher: None,
     };
-    match engine.run(request).await {
+    let outcome = match engine.run(request).await {
         RunResult::Done(done) => {
-            Ok(describe(job, task, &done, Engine::fingerprint_with(interface)).0)
+            OutputBlocks::new(job, task, done, Engine::fingerprint_with(interface))
+                .into_outcome()
+                .await
         }
-        RunResult::NoResult(reason) => bail!("this machine has no result of the task: {reason}"),
-    }
+        RunResult::NoResult(reason) => Err(reason),
+    };
+    outcome.map_err(|reason| anyhow!("this machine has no result of the task: {reason}"))
 }
 
 /// Runs programs whose outcome is the same on every sound machine, and returns the digest of the

@@ -188,6 +188,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
                 .chain(scripts.iter().map(|dir| dir.path().into()))
                 .collect(),
             tasks: args.tasks.clone(),
+            spill_dir: rerun_files::spill_dir(&checked),
             interpreters: interpreter::all_installed(),
         };
         let saved = rerun_files::saved_in(args.outputs.as_deref().unwrap_or(directory));

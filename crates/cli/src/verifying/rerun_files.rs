@@ -15,7 +15,11 @@ use client::{
 use model_format::MAX_FILE_BYTES;
 use objects::Codec;
 use protocol::TaskTable;
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 use tempfile::TempDir;
 
 pub(crate) use client::model::saved_inputs::saved_in;
@@ -52,6 +56,16 @@ pub(crate) async fn save(
     Ok(())
 }
 
+/// `None` for a model, whose weights are loaded before its wall time begins.
+pub(crate) fn spill_dir(checked: &Checked) -> Option<PathBuf> {
+    checked.tables().into_iter().all(|table| manifest_of(table).is_none()).then(large_temp_dir)
+}
+
+/// The usual temporary directory may be in memory.
+fn large_temp_dir() -> PathBuf {
+    machine::cache_dir().unwrap_or_else(std::env::temp_dir)
+}
+
 /// Adds the files of a model's job that `inputs` lacks, as temporary copies from the user's node.
 /// If that fails, the rerun lists the missing files.
 pub(crate) fn complete(
@@ -74,8 +88,7 @@ pub(crate) fn complete(
     if missing.is_empty() {
         return Ok(None);
     }
-    // The usual temporary directory may be in memory, and too small for a model.
-    let cache = machine::cache_dir().unwrap_or_else(std::env::temp_dir);
+    let cache = large_temp_dir();
     let dir = fs::create_dir_all(&cache).and_then(|()| TempDir::with_prefix_in("rerun-", &cache));
     let dir = dir.map_err(|error| Failure::file(&cache, &error))?;
     let copied = block_on(async {

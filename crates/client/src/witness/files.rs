@@ -65,7 +65,7 @@ impl TaskFiles {
             } else if is_private(&root) {
                 let path = self.copies.path().join(root.to_string());
                 let files = JobFiles { node, private: Some(original.report.job) };
-                let copied = fetch::to_file(&files, root, limits::TASK_INPUT_BYTES, &path).await;
+                let copied = fetch::to_file(&files, root, limits::LARGE_INPUT_BYTES, &path).await;
                 copied.map_err(|failure| missing(plan, root, &failure))?;
                 self.local.insert(root, path.clone());
                 Content::File(path)

@@ -18,11 +18,12 @@ pub(super) fn of_tasks(machine_bytes: u64) -> Ceiling {
 }
 
 pub(super) fn of_reruns(params: &Params, machine_bytes: u64) -> Ceiling {
-    let Limits { fuel, memory_bytes, output_bytes, .. } = params.rerun_limits();
-    if of_tasks(machine_bytes).memory_bytes < memory_bytes + output_bytes {
+    let Limits { fuel, memory_bytes, .. } = params.rerun_limits();
+    if of_tasks(machine_bytes).memory_bytes <= memory_bytes {
         tracing::warn!("this machine has too little memory to audit or rule on the largest tasks");
     }
-    Ceiling { fuel, memory_bytes, output_bytes }
+    // Output goes to the disk.
+    Ceiling { fuel, memory_bytes, ..Ceiling::UNLIMITED }
 }
 
 #[cfg(test)]

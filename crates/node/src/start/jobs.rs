@@ -38,6 +38,7 @@ pub(super) fn create_executor(
         .with_reruns(rerun_engine, memory)
         .with_foreign_fetcher(fetcher.with_blobs(Arc::new(hot)), is_foreign)
         .with_private(parts.private.clone(), &startup.key)
+        .with_rules_of(parts.chain.clone())
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
         (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);

@@ -1,21 +1,20 @@
 //! Finds local files by their content, whatever their names are.
 
+use super::local_reader::LocalReader;
 use crate::{content::Content, failure::Failure, read::read_bounded, text};
 use bytes::Bytes;
 use objects::{Cid, Codec};
-use protocol::limits::PROGRAM_BYTES;
+use protocol::limits::{FILE_BYTES, PROGRAM_BYTES};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::Read,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 /// The maximum number of files that are indexed.
 const FILES: usize = 100_000;
 /// The deepest directory.
 const DEPTH: usize = 32;
-/// The largest input file.
-const INPUT_BYTES: u64 = 1 << 30;
 
 /// A file that a task needs: its name in the job, and its CID.
 pub(super) type NeededFile = (String, Cid);
@@ -24,6 +23,7 @@ pub(super) type NeededFile = (String, Cid);
 #[derive(Debug, Default)]
 pub(super) struct FileIndex {
     pub(super) files: BTreeMap<Cid, PathBuf>,
+    pub(super) reader: Arc<LocalReader>,
 }
 
 impl FileIndex {
@@ -34,12 +34,14 @@ impl FileIndex {
             collect(path, 0, &mut paths)?;
         }
         let mut files = BTreeMap::new();
+        let mut reader = LocalReader::default();
         for path in paths {
             let named = Content::File(path.clone()).compute_cids();
             let named = named.map_err(|error| Failure::file(&path, &error))?;
-            files.insert(named.root.cid, path);
+            files.insert(named.root.cid, path.clone());
+            reader.insert(path, named);
         }
-        Ok(Self { files })
+        Ok(Self { files, reader: Arc::new(reader) })
     }
 
     /// Adds the installed interpreter with this CID, so that users need not name it. Does nothing
@@ -75,15 +77,8 @@ impl FileIndex {
             return Ok(Bytes::new());
         }
         let path = self.path(cid)?;
-        let failed = |error: std::io::Error| Failure::file(path, &error);
-        let file = std::fs::File::open(path).map_err(failed)?;
-        let mut bytes = Vec::new();
-        file.take(INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
-        if bytes.len() as u64 > INPUT_BYTES {
-            return Err(Failure::usage(format!("{}: more than 1 GiB", text::path(path)))
-                .next("rerun only tasks with smaller inputs: --task NAME"));
-        }
-        check_unchanged(cid, path, bytes.into())
+        let read = read_bounded(path, FILE_BYTES);
+        check_unchanged(cid, path, read.map_err(|error| Failure::file(path, &error))?.into())
     }
 
     /// Reads the program with this CID.

@@ -7,6 +7,7 @@ mod command;
 mod evidence;
 mod file_index;
 mod files;
+mod local_reader;
 mod owners;
 mod pins;
 mod proof;

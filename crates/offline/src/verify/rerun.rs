@@ -10,13 +10,19 @@ use bytes::Bytes;
 use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
-    Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, StatementIds, TaskIndex, TaskSpec,
+    Input, Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, SizeCaps, StatementIds,
+    TaskIndex, TaskSpec,
+    port::{SpillDir, StoredInputs},
 };
 use serde_json::{Value, json};
 use std::{borrow::Cow, path::PathBuf};
 
 /// The maximum number of items of a printed list.
 const LISTED: usize = 20;
+/// How much of its inputs a task gets in memory with [`RerunInputs::spill_dir`].
+const MEMORY_BYTES: u64 = 64 << 20;
+/// The outputs of a rerun leave this much of the disk free.
+const RESERVE_BYTES: u64 = 256 << 20;
 
 /// The local files that a rerun may need, and the tasks to run.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +33,9 @@ pub struct RerunInputs {
     pub tasks: Vec<String>,
     /// The files of the installed interpreters, one of which may be the program.
     pub interpreters: Vec<PathBuf>,
+    /// Where large outputs go. If it is given, only small inputs are in [`RerunOrder::inputs`];
+    /// otherwise all are, up to [`SizeCaps::IN_MEMORY`].
+    pub spill_dir: Option<PathBuf>,
 }
 
 impl RerunInputs {
@@ -79,6 +88,8 @@ pub struct RerunOrder {
     pub inputs: Vec<(String, Bytes)>,
     /// The content of stdin. If `None`, stdin is empty.
     pub stdin: Option<Bytes>,
+    /// The inputs that are read from their files as the program runs.
+    pub stored: StoredInputs,
     pub env: Vec<(String, String)>,
     pub seed: Digest,
     pub task: TaskIndex,
@@ -209,6 +220,7 @@ impl RerunTask {
 struct RerunContext<'a> {
     run_task: RunTask<'a>,
     files: FileIndex,
+    spill_dir: Option<PathBuf>,
     job: &'a Job,
     tables: JobTables<'a>,
     /// The ids in the outcomes of the tasks.
@@ -237,7 +249,14 @@ impl<'a> RerunContext<'a> {
         }
         let missing = files.missing(needed);
         if missing.is_empty() {
-            return Ok(Self { run_task, files, job, tables, ids });
+            return Ok(Self {
+                run_task,
+                files,
+                spill_dir: inputs.spill_dir.clone(),
+                job,
+                tables,
+                ids,
+            });
         }
         if let Some(program) = &inputs.program
             && missing.iter().any(|(_, cid)| *cid == job.program)
@@ -280,11 +299,34 @@ impl<'a> RerunContext<'a> {
     fn run(&self, task: TaskIndex) -> Result<Outcome, Failure> {
         let spec = self.spec(task)?;
         let (table, _) = self.tables.find(task).ok_or_else(|| no_task(task))?;
+        let reader = &self.files.reader;
+        let caps = SizeCaps::IN_MEMORY;
+        let mut room_bytes = if self.spill_dir.is_some() { MEMORY_BYTES } else { caps.input_bytes };
+        let mut size_if_stored = |cid: &Cid| {
+            let size_bytes = reader.size_bytes(cid)?;
+            if size_bytes > room_bytes.min(caps.file_bytes) {
+                return Some(size_bytes);
+            }
+            room_bytes -= size_bytes;
+            None
+        };
+        let path = self.spill_dir.clone().unwrap_or_else(std::env::temp_dir);
+        let mut stored = StoredInputs {
+            reader: reader.clone(),
+            own: Vec::new(),
+            common: Default::default(),
+            stdin: spec.stdin.and_then(|cid| Some((cid, size_if_stored(&cid)?))),
+            spill_dir: SpillDir { path, reserve_bytes: RESERVE_BYTES },
+        };
         let mut inputs = Vec::new();
         for input in &spec.inputs {
-            inputs.push((input.name.clone(), self.files.input(&input.cid)?));
+            match size_if_stored(&input.cid) {
+                Some(size_bytes) => stored.own.push(Input { size_bytes, ..input.clone() }),
+                None => inputs.push((input.name.clone(), self.files.input(&input.cid)?)),
+            }
         }
-        let stdin = spec.stdin.map(|cid| self.files.input(&cid)).transpose()?;
+        let stdin = spec.stdin.filter(|_| stored.stdin.is_none());
+        let stdin = stdin.map(|cid| self.files.input(&cid)).transpose()?;
         let order = RerunOrder {
             job: self.ids.get(task).ok_or_else(|| no_task(task))?,
             engine: self.job.engine,
@@ -294,13 +336,17 @@ impl<'a> RerunContext<'a> {
             args: table.args_of(&spec),
             inputs,
             stdin,
+            stored,
             env: table.request_env_of(&spec),
             seed: table.seed_of(&self.job.seed, &spec),
             task,
         };
         (self.run_task)(order).map_err(|error| {
+            if let Some(cause) = reader.failure.get() {
+                return Failure::usage(cause.clone()).next("try again when nothing writes to it");
+            }
             Failure::internal(format!("{}: no result on this machine: {error}", spec.name))
-                .next("try it on a faster machine, or one with more memory")
+                .next("try it on a faster machine, or one with more memory or disk space")
         })
     }
 }

@@ -70,6 +70,7 @@ impl Home {
                 Err(work::Error::NotNext { .. }) if first.is_none() => continue,
                 checked => checked.map_err(refusal)?,
             }
+            self.check_input_sizes(protocol::Kind::Standing, &table).await?;
             let mut objects = table.roots();
             for root in objects.iter().filter(|_| files == Files::Unchecked) {
                 self.check_file(*root).await?;

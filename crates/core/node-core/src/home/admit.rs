@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use identity::{PublicKey, Signed};
 use ledger::Refusal;
-use objects::{Cid, FileWalker};
+use objects::Cid;
 use protocol::{
     Job, JobId, KERNEL_RULES, TaskTable, Time, Tx,
     fleet::Undo,
@@ -412,6 +412,7 @@ impl Home {
                 "the task table gives inputs other paths, which only the engine for scripts does",
             ));
         }
+        self.check_input_sizes(job.kind, &table).await?;
         let is_public =
             |root: &Cid| table.private().is_none_or(|terms| terms.public.contains(root));
         let mut roots = table.roots();
@@ -427,34 +428,6 @@ impl Home {
         }
         roots.insert(job.table);
         Ok(roots.into_iter().partition(is_public))
-    }
-
-    /// Checks that every block of a file is here.
-    pub(crate) async fn check_file(&self, root: Cid) -> Result<(), ApiError> {
-        if futures::FutureExt::boxed(self.is_cold_file(root, super::MAX_FILE_BYTES)).await? {
-            return Ok(());
-        }
-        self.check_file_in(&self.store, root).await
-    }
-
-    async fn check_file_in(&self, store: &dyn Blobs, root: Cid) -> Result<(), ApiError> {
-        if let Some(blocks) = self.large_files.blocks(&root) {
-            let present = store.has(blocks.to_vec()).await.map_err(blob_error)?;
-            let absent = blocks.iter().zip(present).find(|(_, present)| !present);
-            return absent.map_or(Ok(()), |(cid, _)| Err(missing(cid)));
-        }
-        let mut blocks = Vec::new();
-        let mut walker = FileWalker::new(root, super::MAX_FILE_BYTES);
-        while let Some(cid) = walker.wanted() {
-            let bytes = store.get(cid).await.map_err(blob_error)?;
-            let bytes = bytes.ok_or_else(|| missing(&cid))?;
-            walker
-                .give(cid, bytes)
-                .map_err(|error| ApiError::new(Code::Refused, error.to_string()))?;
-            blocks.push(cid);
-        }
-        self.large_files.insert(root, blocks);
-        Ok(())
     }
 
     /// Puts the order into the replicated log. From here on the job survives this process.
@@ -534,7 +507,7 @@ fn block_time_ahead(block: Time, clock: Time) -> ApiError {
     )
 }
 
-fn missing(cid: &Cid) -> ApiError {
+pub(super) fn missing(cid: &Cid) -> ApiError {
     ApiError::new(Code::MissingObject, format!("{cid} did not come with the job and is not here"))
         .next("submit again with all program, table and input blocks")
 }

@@ -2,7 +2,6 @@
 //! know their executors, and would search the network.
 
 use super::Home;
-use bytes::Bytes;
 use concurrency::lock;
 use objects::{Cid, Codec, links};
 use protocol::port::{BlobError, Blobs};
@@ -57,16 +56,28 @@ impl Home {
     pub async fn wait_for_delayed_output(&self, cid: Cid) -> Result<bool, BlobError> {
         let fetches = lock(&self.incoming_outputs.0).clone();
         for (root, mut fetch) in fetches {
-            let block =
-                if root.codec() == Codec::Raw { None } else { self.store.get(root).await? };
-            let has_part =
-                |block: Bytes| links(root, &block).is_ok_and(|parts| parts.contains(&cid));
-            if root == cid || block.is_some_and(has_part) {
+            if root == cid || self.has_part(root, cid).await? {
                 while fetch.changed().await.is_ok() {}
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Whether the stored nodes of an output link to a block. An output has at most three levels.
+    async fn has_part(&self, root: Cid, part: Cid) -> Result<bool, BlobError> {
+        let parts = self.stored_links(root).await?;
+        for node in parts {
+            if node == part || self.stored_links(node).await?.contains(&part) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn stored_links(&self, cid: Cid) -> Result<Vec<Cid>, BlobError> {
+        let block = if cid.codec() == Codec::Raw { None } else { self.store.get(cid).await? };
+        Ok(block.and_then(|block| links(cid, &block).ok()).unwrap_or_default())
     }
 
     /// Waits for those of `cids` that the store lacks and that are on their way.

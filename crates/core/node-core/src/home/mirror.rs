@@ -270,7 +270,7 @@ pub(super) async fn copy_from(
     // Most objects are one block, and one request fetches many of them.
     fetcher.fetch_all(roots, from).await?;
     for root in roots.iter().filter(|root| root.codec() == Codec::DagPb) {
-        fetcher.fetch_file(*root, from, super::MAX_FILE_BYTES).await?;
+        fetcher.fetch_file_unchecked(*root, from, super::MAX_FILE_BYTES).await?;
     }
     Ok(())
 }

@@ -11,9 +11,9 @@ mod effects;
 mod event_replay;
 mod guest_outputs;
 mod incoming_outputs;
+mod input_files;
 mod job_errors;
 mod jobs_in_progress;
-mod large_files;
 mod leader_tasks;
 mod lease;
 mod ledger_txs;
@@ -65,7 +65,6 @@ use cluster::{Applied, Cluster, Leading};
 use concurrency::Interrupted;
 use effects::EffectRunner;
 use identity::{PublicKey, SecretKey};
-use large_files::LargeFiles;
 use protocol::{
     ToHome,
     port::{Clock, StreamError, Streams},
@@ -116,7 +115,6 @@ pub struct Home {
     job_errors: Arc<JobErrors>,
     incoming_outputs: Arc<incoming_outputs::IncomingOutputs>,
     pub output_downloads: Downloads,
-    large_files: Arc<LargeFiles>,
     excused: Arc<cold_inputs::ExcusedReplicas>,
     read_counts: Arc<cached_copies::ReadCounts>,
     /// Shared while content is stored that no root names yet. A collection whose grace time is too
@@ -125,7 +123,7 @@ pub struct Home {
 }
 
 /// The maximum size of a program, an input or an output.
-const MAX_FILE_BYTES: u64 = 1 << 30;
+const MAX_FILE_BYTES: u64 = protocol::limits::LARGE_INPUT_BYTES;
 /// How long a client waits while the cluster has no leader.
 const LEADER_TIMEOUT_MS: u64 = 10_000;
 /// Pause before another try of an operation that needs a leader.
@@ -237,7 +235,6 @@ impl Home {
             job_errors: Arc::default(),
             incoming_outputs: Arc::default(),
             output_downloads: Downloads::default(),
-            large_files: Arc::default(),
             excused: Arc::default(),
             read_counts: Arc::default(),
             collection_lock: Arc::default(),

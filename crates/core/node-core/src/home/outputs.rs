@@ -5,7 +5,7 @@ use api::Step;
 use futures::future::join_all;
 use identity::PublicKey;
 use objects::{Cid, Codec};
-use protocol::{JobId, Outcome};
+use protocol::{JobId, Outcome, limits};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -121,11 +121,8 @@ impl Home {
             for root in outcome.objects().filter(|root| !is_complete(root)) {
                 let download = self.output_downloads.begin(job);
                 let fetcher = fetcher.reporting_to(download.progress());
-                let fetch = async {
-                    fetcher.fetch_file_unchecked(root, from, super::MAX_FILE_BYTES).await?;
-                    fetcher.fetch_file(root, from, super::MAX_FILE_BYTES).await
-                };
-                if let Err(error) = fetch.await {
+                let limit_bytes = self.max_output_bytes(&job);
+                if let Err(error) = fetcher.fetch_file_unchecked(root, from, limit_bytes).await {
                     tracing::warn!(%job, %task, %root, %error, "an output could not be fetched yet");
                     failed = Some(format!("an output of task {task}: {error}"));
                     unreachable.extend(unreachable_peers(error));
@@ -138,6 +135,14 @@ impl Home {
         }
         unreachable.retain(|node| !self.is_local(node));
         unreachable
+    }
+
+    /// An outcome does not state the sizes of stdout and stderr, so only the order bounds them.
+    fn max_output_bytes(&self, job: &JobId) -> u64 {
+        let (asked, _) = self.cluster.read_local(|work| {
+            work.job(job).map(|record| record.order().payload.limits.output_bytes)
+        });
+        asked.unwrap_or(limits::LARGE_OUTPUT_BYTES).max(limits::TASK_OUTPUT_BYTES)
     }
 
     /// Whether one of these nodes can be reached within [`MAX_OUTAGE`].

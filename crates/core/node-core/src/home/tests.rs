@@ -107,7 +107,6 @@ async fn world(input_bytes: usize) -> World {
         job_errors: Arc::default(),
         output_downloads: Default::default(),
         incoming_outputs: Arc::default(),
-        large_files: Arc::default(),
         accounting: Default::default(),
         excused: Arc::default(),
         read_counts: Arc::default(),

@@ -1,19 +1,24 @@
 //! Executes a replica: fetches its program and inputs, runs it, and stores its outputs.
 
 use super::{
-    Compilations, Replica, Runs, UnrevealedOutputs, describe,
+    Compilations, OutputBlocks, Replica, Runs, UnrevealedOutputs,
+    common_files::{CommonFiles, RecentCommonFiles},
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::{PreparingJobs, Stage},
-    shared_inputs::{SharedFiles, SharedInputs, SpillDir},
+    shared_inputs::{SharedFiles, SharedInputs},
+    store_reader::StoreReader,
     task_inputs::{
         FetchedInputs, INPUT_MEMORY_KIB, fetch_inputs, first_blocks, has_many_blocks, kib_of,
+        read_inputs, reads_in_place,
     },
-    task_sources::{MAX_FILE_BYTES, Sources},
+    task_sources::Sources,
     task_tables::TaskTables,
 };
 use crate::{
+    chain::Chain,
     downloads::Downloads,
+    engine_settings::script_fingerprint,
     private::{PrivateStore, PrivateStores},
 };
 use bytes::Bytes;
@@ -23,9 +28,9 @@ use futures::future::try_join;
 use identity::{Digest, PublicKey, SecretKey, Signed};
 use objects::Cid;
 use protocol::{
-    Addition, Job, JobId, Kind, NoResult, Outcome, TaskIndex, TaskSource, TaskSpec, TaskTable,
-    limits,
-    port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime},
+    Addition, Job, JobId, Kind, LARGE_FILE_RULES, NoResult, Outcome, SizeCaps, TaskIndex,
+    TaskSource, TaskSpec, TaskTable, limits,
+    port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime, SpillDir, StoredInputs},
 };
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use storage::{Store, exchange::Fetcher};
@@ -52,7 +57,7 @@ pub struct Execution {
     pub hidden_blocks: Vec<Cid>,
 }
 
-/// A task with its inputs in memory.
+/// A task that is ready to run.
 pub struct LoadedTask<'a> {
     pub request: RunRequest,
     pub _memory: InputMemory<'a>,
@@ -108,6 +113,9 @@ pub struct Executor {
     downloads: Downloads,
     tables: TaskTables,
     shared_inputs: SharedInputs,
+    common_files: RecentCommonFiles,
+    /// Without it, the newest rules apply.
+    chain: Option<Chain>,
 }
 
 impl Executor {
@@ -135,6 +143,8 @@ impl Executor {
             downloads: Downloads::default(),
             tables: TaskTables::default(),
             shared_inputs: SharedInputs::new(shared_bytes),
+            common_files: RecentCommonFiles::default(),
+            chain: None,
         }
     }
 
@@ -182,8 +192,22 @@ impl Executor {
         Self { private: Some(stores), program_secret, ..self }
     }
 
-    /// Lets shared inputs that find no room in memory go to a disk, as long as `reserve_bytes` stay
-    /// free.
+    /// Refuses large inputs until this chain has rules under which all validators accept them.
+    pub fn with_rules_of(self, chain: Chain) -> Self {
+        Self { chain: Some(chain), ..self }
+    }
+
+    fn caps_of(&self, job: &Job) -> SizeCaps {
+        let has_rules = |chain: &Chain| chain.ledger().rules_of_next_block() >= LARGE_FILE_RULES;
+        // Every node with the engine for scripts takes large files.
+        SizeCaps::of(
+            job.kind,
+            self.chain.as_ref().is_none_or(has_rules) || job.engine == script_fingerprint(),
+        )
+    }
+
+    /// Lets outputs and shared inputs that find no room in memory go to this disk, as long as
+    /// `reserve_bytes` stay free.
     pub fn with_spill_dir(mut self, path: PathBuf, reserve_bytes: u64) -> Self {
         self.shared_inputs.spill_dir = Some(SpillDir { path, reserve_bytes });
         self
@@ -239,8 +263,12 @@ impl Executor {
         let _waiting = self.preparing_jobs.enter(Stage::Waiting(*id));
         let fetch = async {
             let table = self.table(*id, job, from).await?;
-            let specs = tasks.iter().filter_map(|task| table.task_of(*task));
-            let mut roots: Vec<_> = specs.flat_map(|spec| first_blocks(&spec)).collect();
+            let mut roots = first_blocks(&self.common_files.of(job, &table).others, None);
+            for task in tasks {
+                if let Some(row) = table.row_of(task.0 as usize) {
+                    roots.extend(first_blocks(&row.inputs, row.stdin));
+                }
+            }
             roots.retain(|(_, size_bytes)| *size_bytes <= MAX_PREFETCHED_BYTES);
             let program = job.program_for(&table);
             let name = from.runtime_name(program, &self.program_secret);
@@ -261,7 +289,7 @@ impl Executor {
         let mut roots = self.table(job.id(), job, from).await?.roots();
         roots.insert(job.program);
         for root in roots {
-            from.fetch_file(root, MAX_FILE_BYTES).await?;
+            from.fetch_file(root, self.caps_of(job).file_bytes).await?;
         }
         Ok(())
     }
@@ -307,16 +335,10 @@ impl Executor {
         };
         let (done, fingerprint) =
             self.run(&self.replicas, &source, replica.task, from, edit).await?;
-        let (outcome, blocks) = describe(replica.job, replica.task, &done, fingerprint);
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
         let is_short = order.kind != Kind::Box && done.fuel_used < SHORT_TASK_FUEL;
-        match outputs.store_all(blocks, private, is_sweep && is_short).await {
-            Ok(hidden_blocks) => Ok(Execution { outcome, hidden_blocks }),
-            Err(error) => {
-                tracing::error!(%error, "the outputs cannot be stored");
-                Err(NoResult::HostFailure)
-            }
-        }
+        let blocks = OutputBlocks::new(replica.job, replica.task, done, fingerprint);
+        outputs.store(blocks, private, is_sweep && is_short).await
     }
 
     /// The jobs whose tasks wait for data, or until their program is prepared.
@@ -362,7 +384,7 @@ impl Executor {
         let edit: fn(&mut RunRequest) = |request| request.limits.wall_ms = limits::TASK_WALL_MS;
         let (done, fingerprint) =
             self.run(pool, &source, task, from, edit).instrument(span).await?;
-        Ok(describe(source.id, task, &done, fingerprint).0)
+        OutputBlocks::new(source.id, task, done, fingerprint).into_outcome().await
     }
 
     /// Also returns the fingerprint for the outcome.
@@ -378,12 +400,14 @@ impl Executor {
         let runtime = self.runtime_of(pool, job)?;
         let waiting = self.preparing_jobs.enter(Stage::Waiting(id));
         let table = self.table(id, job, from).await?;
-        let spec = table.task_of(index).ok_or(NoResult::MissingObject)?;
+        let row = table.row_of(index.0 as usize).ok_or(NoResult::MissingObject)?;
+        let common = self.common_files.of(job, &table);
         let program = || self.program_in(&*runtime, job.program_for(&table), from);
-        let (run, inputs) = try_join(program(), fetch_inputs(job, &table, &spec, from)).await?;
+        let inputs = fetch_inputs(job, self.caps_of(job), &common, &row, from);
+        let (run, inputs) = try_join(program(), inputs).await?;
         let _ready = self.preparing_jobs.enter(Stage::Ready(id, task));
         drop(waiting);
-        let load = || self.load(pool, job, &table, &spec, &inputs, from);
+        let load = || self.load(pool, job, &table, &row, &inputs, from);
         let with_fingerprint = |done: RunOutput| (done, job.fingerprint_for(&table));
         let turn = if job.kind == Kind::Box { None } else { Some(pool.turn.read().await) };
         match run_loaded(run, load().await, edit).await {
@@ -403,17 +427,19 @@ impl Executor {
         }
     }
 
-    /// Fetches the inputs of a task, and reads them into memory.
+    /// Fetches the inputs of a command's task, and reads them into memory. `row` is from
+    /// [`TaskTable::row_of`].
     pub async fn load_task(
         &self,
         job: &Job,
         table: &TaskTable,
-        spec: &TaskSpec,
+        row: &TaskSpec,
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
         let from = self.sources(from);
-        let inputs = fetch_inputs(job, table, spec, from).await?;
-        self.load(&self.replicas, job, table, spec, &inputs, from).await
+        let common = CommonFiles::new(Vec::new(), table.common().inputs.clone());
+        let inputs = fetch_inputs(job, self.caps_of(job), &common, row, from).await?;
+        self.load(&self.replicas, job, table, row, &inputs, from).await
     }
 
     async fn load<'a>(
@@ -421,31 +447,44 @@ impl Executor {
         pool: &'a RunPool,
         job: &Job,
         table: &TaskTable,
-        spec: &TaskSpec,
-        FetchedInputs { shared, own_kib }: &FetchedInputs,
+        row: &TaskSpec,
+        fetched: &FetchedInputs,
         from: Sources<'_>,
     ) -> Result<LoadedTask<'a>, NoResult> {
+        let FetchedInputs { shared, own_kib, .. } = fetched;
         let read = |cid, size_bytes| from.read_file(cid, size_bytes);
         let shared = self.shared_inputs.load(shared, &pool.memory, read).await?;
         let permit =
             pool.free_input_kib.acquire_many(*own_kib).await.map_err(|_| NoResult::Cancelled)?;
         // The size of a stdin of one block is known only once it is read.
-        let has_small_stdin = spec.stdin.is_some_and(|root| !has_many_blocks(&root));
+        let has_small_stdin = row.stdin.is_some_and(|root| !has_many_blocks(&root));
         let guessed_bytes = if has_small_stdin { limits::BLOB_BYTES as u64 } else { 0 };
         let share = pool.memory.reserve(u64::from(*own_kib) * 1024 - guessed_bytes)?;
-        let (inputs, stdin) = self.read_task_input(spec, &shared, from).await?;
+        let inputs = read_inputs(&fetched.in_memory, &shared, from).await?;
+        let stdin = match (row.stdin, fetched.stored_stdin) {
+            (Some(cid), None) => Some(from.read_file(cid, limits::FILE_BYTES).await?),
+            _ => None,
+        };
         if let Some(stdin) = stdin.as_ref().filter(|_| has_small_stdin) {
             share.grow(stdin.len() as u64)?;
         }
+        let temp_dir = || SpillDir { path: std::env::temp_dir(), reserve_bytes: 0 };
+        let stored = reads_in_place(job).then(|| StoredInputs {
+            reader: Arc::new(StoreReader::new(from)),
+            own: fetched.stored.clone(),
+            common: fetched.stored_common.clone(),
+            stdin: fetched.stored_stdin,
+            spill_dir: self.shared_inputs.spill_dir.clone().unwrap_or_else(temp_dir),
+        });
         let request = RunRequest {
             program: from.runtime_name(job.program_for(table), &self.program_secret),
             bytes: Bytes::new(),
-            args: table.args_of(spec),
+            args: table.args_of(row),
             inputs,
             stdin,
-            stored: None,
-            env: table.request_env_of(spec),
-            seed: table.seed_of(&job.seed_for(table), spec),
+            stored,
+            env: table.request_env_of(row),
+            seed: table.seed_of_row(&job.seed_for(table), row),
             limits: job.limits,
             host: None,
             watcher: None,
@@ -506,7 +545,7 @@ impl Executor {
             }
         }
         // All tasks fetch at the same time. If no peer has the program, they also fail together.
-        let size_bytes = from.fetch_file(program, MAX_FILE_BYTES).await?;
+        let size_bytes = from.fetch_file(program, limits::FILE_BYTES).await?;
         let _turn = self.preparations.turn(name).await;
         if let Some(prepared) = runtime.prepared(name).await {
             return Ok(prepared);
@@ -518,38 +557,7 @@ impl Executor {
         // The runtime may have dropped it again for other programs.
         runtime.prepared(name).await.ok_or(NoResult::Busy)
     }
-
-    /// Reads the inputs and stdin of a task into memory. An input whose size differs from the one
-    /// in the task table is refused, because memory was reserved by the size in the table.
-    async fn read_task_input(
-        &self,
-        spec: &TaskSpec,
-        shared: &SharedFiles,
-        from: Sources<'_>,
-    ) -> Result<TaskInput, NoResult> {
-        let mut inputs = Vec::with_capacity(spec.inputs.len());
-        for input in &spec.inputs {
-            let bytes = match shared.get(&input.cid) {
-                Some(bytes) => bytes,
-                None => from.read_file(input.cid, input.size_bytes).await?,
-            };
-            if bytes.len() as u64 != input.size_bytes {
-                tracing::info!(root = %input.cid, claimed = input.size_bytes, bytes = bytes.len(),
-                    "refused an input whose size differs from the one in the job");
-                return Err(NoResult::Refused);
-            }
-            inputs.push((input.name.clone(), bytes));
-        }
-        let stdin = match spec.stdin {
-            Some(cid) => Some(from.read_file(cid, MAX_FILE_BYTES).await?),
-            None => None,
-        };
-        Ok((inputs, stdin))
-    }
 }
-
-/// Named inputs, and stdin.
-type TaskInput = (Vec<(String, Bytes)>, Option<Bytes>);
 
 async fn run_loaded(
     run: PreparedProgram,

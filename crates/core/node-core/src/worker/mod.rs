@@ -4,6 +4,7 @@
 mod billing;
 mod box_outcomes;
 mod commitment_log;
+mod common_files;
 mod compilations;
 mod control;
 mod executor;
@@ -18,6 +19,7 @@ mod run_outcome;
 mod runs;
 mod shared_inputs;
 mod statement_sender;
+mod store_reader;
 mod task_inputs;
 mod task_sources;
 mod task_tables;
@@ -33,7 +35,7 @@ pub use executor::{Execution, Executor, LoadedTask, RerunPool};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
-pub use run_outcome::describe;
+pub use run_outcome::{OutputBlocks, describe};
 pub use runs::{RunProgress, Runs};
 #[cfg(test)]
 pub(crate) use statement_sender::tests::sample_order;

@@ -1,11 +1,14 @@
 //! Writes the outputs of programs to the store, those of many tasks in one write to disk. Peers
 //! cannot fetch the outputs before they are revealed.
 
-use super::UnrevealedOutputs;
+use super::{Execution, OutputBlocks, UnrevealedOutputs};
 use crate::private::PrivateStore;
 use bytes::Bytes;
 use objects::{Block, Cid};
-use protocol::port::{BlobError, Blobs};
+use protocol::{
+    NoResult,
+    port::{BlobError, Blobs},
+};
 use std::{collections::HashSet, sync::Arc, time::Duration};
 use storage::Store;
 use tokio::{
@@ -43,7 +46,17 @@ struct WriteRequest {
 pub(super) struct OutputWriter {
     requests: mpsc::Sender<WriteRequest>,
     in_progress: watch::Sender<usize>,
+    unrevealed: Arc<UnrevealedOutputs>,
     _writer: JoinSet<()>,
+}
+
+/// Blocks of a task whose other blocks are not stored yet. Dropping them ends their hold.
+struct HiddenBlocks<'a>(&'a UnrevealedOutputs, Vec<Cid>);
+
+impl Drop for HiddenBlocks<'_> {
+    fn drop(&mut self) {
+        self.0.withdraw(&self.1);
+    }
 }
 
 /// Counts a task as in progress until it is dropped.
@@ -63,6 +76,7 @@ impl OutputWriter {
         let (sender, mut requests) = mpsc::channel(MAX_WAITING);
         let (in_progress, mut count) = watch::channel(0);
         let mut writer = JoinSet::new();
+        let kept = unrevealed.clone();
         writer.spawn(async move {
             let mut batch = Vec::new();
             while requests.recv_many(&mut batch, MAX_BATCH).await > 0 {
@@ -78,7 +92,7 @@ impl OutputWriter {
                 }
             }
         });
-        Self { requests: sender, in_progress, _writer: writer }
+        Self { requests: sender, in_progress, unrevealed: kept, _writer: writer }
     }
 
     pub(super) fn expect_outputs(&self) -> ExpectedOutputs<'_> {
@@ -91,12 +105,35 @@ impl OutputWriter {
 }
 
 impl ExpectedOutputs<'_> {
-    /// Stores blocks durably and returns those that were not in the store before. Peers cannot
-    /// fetch the returned blocks yet. `can_wait` is for the short tasks of a sweep.
+    /// Stores the outputs of a task durably. `can_wait` is for the short tasks of a sweep.
     ///
     /// # Errors
-    /// If the store fails. Then no block is held back.
-    pub(super) async fn store_all(
+    /// If the disk fails. Then no block is held back.
+    pub(super) async fn store(
+        self,
+        mut outputs: OutputBlocks,
+        private: Option<Arc<PrivateStore>>,
+        can_wait: bool,
+    ) -> Result<Execution, NoResult> {
+        let writer = self.0;
+        let mut expected = Some(self);
+        let mut hidden = HiddenBlocks(&writer.unrevealed, Vec::new());
+        while !outputs.is_empty() {
+            let (blocks, rest) = outputs.take_batch().await?;
+            outputs = rest;
+            let expected = expected.take().unwrap_or_else(|| writer.expect_outputs());
+            let stored = expected.store_batch(blocks, private.clone(), can_wait).await;
+            hidden.1.extend(stored.map_err(|error| {
+                tracing::error!(%error, "the outputs cannot be stored");
+                NoResult::HostFailure
+            })?);
+        }
+        let outcome = outputs.into_outcome().await?;
+        Ok(Execution { outcome, hidden_blocks: std::mem::take(&mut hidden.1) })
+    }
+
+    /// Returns the blocks that were not in the store before. Peers cannot fetch them yet.
+    async fn store_batch(
         self,
         blocks: Vec<Block>,
         private: Option<Arc<PrivateStore>>,

@@ -1,16 +1,24 @@
 //! Turns a program's output into an outcome.
 
+use concurrency::blocking;
 use identity::Digest;
-use objects::Block;
-use protocol::{JobId, Outcome, Output, TaskIndex, port::RunOutput};
+use objects::{Block, CHUNK_BYTES, FileBuilder, FileRoot};
+use protocol::{
+    JobId, NoResult, Outcome, Output, TaskIndex,
+    port::{OutputFile, RunOutput, SpilledOutputs},
+};
+use std::mem;
 
-/// The outcome of a run, and the blocks of its outputs.
+const BATCH_BYTES: usize = 8 << 20;
+
+/// The outcome of a run whose outputs are in memory, and their blocks.
 pub fn describe(
     job: JobId,
     task: TaskIndex,
     done: &RunOutput,
     fingerprint: Digest,
 ) -> (Outcome, Vec<Block>) {
+    assert!(done.spilled.is_none(), "outputs on a disk need `OutputBlocks`");
     let mut blocks: Vec<Block> = Vec::new();
     let mut outputs = Vec::with_capacity(done.outputs.len());
     for (path, bytes) in &done.outputs {
@@ -33,4 +41,91 @@ pub fn describe(
         stderr: stderr.cid,
     };
     (outcome, blocks)
+}
+
+/// Turns outputs of any size into blocks, a batch at a time, and then into the outcome.
+pub struct OutputBlocks {
+    outcome: Outcome,
+    ready: Vec<Block>,
+    /// The next one last.
+    files: Vec<(OutputName, OutputFile)>,
+    builder: FileBuilder,
+    offset: u64,
+}
+
+enum OutputName {
+    Stdout,
+    Stderr,
+    Path(String),
+}
+
+impl OutputBlocks {
+    pub fn new(job: JobId, task: TaskIndex, mut done: RunOutput, fingerprint: Digest) -> Self {
+        let mut files = Vec::new();
+        if let Some(spilled) = done.spilled.take() {
+            let SpilledOutputs { stdout, stderr, outputs } = *spilled;
+            files.extend([(OutputName::Stdout, stdout), (OutputName::Stderr, stderr)]);
+            files.extend(
+                outputs.into_iter().rev().map(|(path, file)| (OutputName::Path(path), file)),
+            );
+        }
+        let (outcome, ready) = describe(job, task, &done, fingerprint);
+        Self { outcome, ready, files, builder: FileBuilder::new(), offset: 0 }
+    }
+
+    /// Whether all blocks were taken.
+    pub fn is_empty(&self) -> bool {
+        self.ready.is_empty() && self.files.is_empty()
+    }
+
+    /// Returns the next blocks, and the rest.
+    ///
+    /// # Errors
+    /// If an output cannot be read from the disk.
+    pub async fn take_batch(mut self) -> Result<(Vec<Block>, Self), NoResult> {
+        if !self.files.is_empty() {
+            self = blocking(move || self.read_batch()).await.map_err(|_| NoResult::Cancelled)??;
+        }
+        Ok((mem::take(&mut self.ready), self))
+    }
+
+    /// Discards the remaining blocks.
+    ///
+    /// # Errors
+    /// As [`Self::take_batch`].
+    pub async fn into_outcome(mut self) -> Result<Outcome, NoResult> {
+        while !self.is_empty() {
+            self = self.take_batch().await?.1;
+        }
+        Ok(self.outcome)
+    }
+
+    fn read_batch(mut self) -> Result<Self, NoResult> {
+        let mut buffer = vec![0; CHUNK_BYTES];
+        let mut batch_bytes = 0;
+        while batch_bytes < BATCH_BYTES
+            && let Some((name, file)) = self.files.last()
+        {
+            let len = (file.size_bytes - self.offset).min(CHUNK_BYTES as u64) as usize;
+            (file.read_at)(self.offset, &mut buffer[..len])?;
+            self.builder.push(&buffer[..len], &mut self.ready);
+            self.offset += len as u64;
+            batch_bytes += len;
+            if self.offset < file.size_bytes {
+                continue;
+            }
+            let FileRoot { cid, size_bytes, .. } =
+                mem::take(&mut self.builder).finish(&mut self.ready);
+            match name {
+                OutputName::Stdout => self.outcome.stdout = cid,
+                OutputName::Stderr => self.outcome.stderr = cid,
+                OutputName::Path(path) => {
+                    self.outcome.outputs.push(Output { path: path.clone(), cid, size_bytes });
+                }
+            }
+            self.files.pop();
+            self.offset = 0;
+        }
+        Ok(self)
+    }
 }

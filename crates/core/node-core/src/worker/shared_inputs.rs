@@ -7,10 +7,9 @@ use bytes::Bytes;
 use concurrency::{lock, try_blocking};
 use execution::{MemoryBudget, MemoryShare};
 use objects::Cid;
-use protocol::{Input, NoResult};
+use protocol::{Input, NoResult, port::SpillDir};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -21,7 +20,7 @@ use tokio::{
 };
 
 /// Each task reads smaller files by itself. Jobs that differ only in those share one set.
-const LARGE_BYTES: u64 = 4 << 20;
+pub(super) const LARGE_BYTES: u64 = 4 << 20;
 /// How long a set stays after a task last asked for it, unless another set needs its memory.
 const IDLE_TIME: Duration = Duration::from_secs(120);
 
@@ -33,13 +32,6 @@ type Reservation = (OwnedSemaphorePermit, MemoryShare);
 pub(super) fn large_files(common: &[Input]) -> FileSet {
     let large = common.iter().filter(|input| input.size_bytes >= LARGE_BYTES);
     large.map(|input| (input.cid, input.size_bytes)).collect()
-}
-
-/// Where mapped files go, and how much of that disk must stay free.
-#[derive(Clone)]
-pub(super) struct SpillDir {
-    pub(super) path: PathBuf,
-    pub(super) reserve_bytes: u64,
 }
 
 pub(super) struct SharedInputs {

@@ -4,13 +4,14 @@ use crate::{downloads::DownloadGuard, private::PrivateStore};
 use bytes::Bytes;
 use identity::{Digest, PublicKey};
 use objects::Cid;
-use protocol::{Job, NoResult, TaskTable, port::MEMORY_ONLY_CODEC};
+use protocol::{
+    Job, NoResult, TaskTable,
+    port::{BlobError, MEMORY_ONLY_CODEC},
+};
 use std::{sync::Arc, time::Duration};
 use storage::exchange::{FetchError, Fetcher};
 use tokio::time::{Instant, timeout_at};
 
-/// The largest program, input or stdin, in bytes.
-pub(super) const MAX_FILE_BYTES: u64 = 1 << 30;
 /// Their CIDs stay in memory while the job runs. A model has a few dozen.
 const MAX_PUBLIC_FILES: usize = 1_024;
 
@@ -43,14 +44,24 @@ impl<'a> Sources<'a> {
     /// Fetches a whole file into the store and returns its size. [`Self::read_file`] checks it
     /// later.
     pub(super) async fn fetch_file(self, root: Cid, limit_bytes: u64) -> Result<u64, NoResult> {
-        let limit_bytes = limit_bytes.min(MAX_FILE_BYTES);
         let fetcher = self.fetcher_of(&root);
         self.await_fetch(root, fetcher.fetch_file_unchecked(root, self.nodes, limit_bytes)).await
     }
 
+    /// Fetches whole files into the store, and checks that they have these sizes.
+    pub(super) async fn fetch_files(self, files: &[(Cid, u64)]) -> Result<(), NoResult> {
+        let (private, public): (Vec<_>, Vec<_>) =
+            files.iter().copied().partition(|(root, _)| self.store_of(root).is_some());
+        for files in [private, public] {
+            let Some((first, _)) = files.first() else { continue };
+            let fetcher = self.fetcher_of(first);
+            self.await_fetch(*first, fetcher.fetch_files(&files, self.nodes)).await?;
+        }
+        Ok(())
+    }
+
     /// Reads a whole file, from the store or from peers.
     pub(super) async fn read_file(self, root: Cid, limit_bytes: u64) -> Result<Bytes, NoResult> {
-        let limit_bytes = limit_bytes.min(MAX_FILE_BYTES);
         let read = self.fetcher_of(&root).read_file(root, self.nodes, limit_bytes).await;
         read.map_err(|error| no_result_of(root, &error))
     }
@@ -90,7 +101,7 @@ impl<'a> Sources<'a> {
         self.private.filter(|store| !store.public.get().is_some_and(|all| all.contains(root)))
     }
 
-    fn fetcher_of(self, root: &Cid) -> Fetcher {
+    pub(super) fn fetcher_of(self, root: &Cid) -> Fetcher {
         let fetcher = match self.store_of(root) {
             Some(store) => store.fetcher.with_patience(self.patience),
             None => self.fetcher.passing_on().with_patience(self.patience),
@@ -114,13 +125,16 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// The result to report for an object that could not be fetched: nobody had it, or its content is
-/// invalid.
-fn no_result_of(root: Cid, error: &FetchError) -> NoResult {
+/// The result to report for an object that could not be fetched.
+pub(super) fn no_result_of(root: Cid, error: &FetchError) -> NoResult {
     match error {
         FetchError::Content(_) | FetchError::TooLarge { .. } => {
             tracing::info!(%root, %error, "refused an object with invalid content");
             NoResult::Refused
+        }
+        FetchError::Store(BlobError::Full { .. } | BlobError::Quota { .. } | BlobError::Io(_)) => {
+            tracing::warn!(%root, %error, "this node cannot store or read an input");
+            NoResult::HostFailure
         }
         _ => {
             tracing::info!(%root, %error, "none of the nodes that were asked has the object");

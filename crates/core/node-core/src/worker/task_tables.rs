@@ -8,7 +8,7 @@ use std::{
 };
 
 /// Jobs whose tables stay in memory. A table has at most `limits::TABLE_BYTES`.
-const MAX_RECENT_JOBS: usize = 8;
+pub(super) const MAX_RECENT_JOBS: usize = 8;
 
 /// The tables in memory, newest first.
 #[derive(Default)]

@@ -56,7 +56,7 @@ impl Device {
         }
         let from = self.fleet.sources(job.home);
         let table = self.executor.fetch_table(record.job, job, &from).await?;
-        let spec = table.task(0).ok_or(NoResult::Refused)?;
+        let spec = table.row_of(0).ok_or(NoResult::Refused)?;
         let args = table.args_of(&spec);
         let call = match &command.launch {
             Launch::Native(path) => Some(NativeCall { path, args: &args }),
