@@ -74,8 +74,18 @@ impl Hasher {
 
     /// Adds one part, preceded by its length.
     pub fn part(&mut self, part: &[u8]) {
-        self.0.update((part.len() as u64).to_be_bytes());
-        self.0.update(part);
+        self.begin_part(part.len() as u64);
+        self.extend_part(part);
+    }
+
+    /// Begins a part whose bytes follow in pieces.
+    pub fn begin_part(&mut self, size_bytes: u64) {
+        self.0.update(size_bytes.to_be_bytes());
+    }
+
+    /// Adds a piece. The pieces must add up to the size in [`Self::begin_part`].
+    pub fn extend_part(&mut self, piece: &[u8]) {
+        self.0.update(piece);
     }
 
     /// The digest of everything added.

@@ -118,6 +118,7 @@ pub use message::{
 pub use neighbours::NeighbourRule;
 pub use receipts::contest::{Contest, MAJORITY_RULES, Side};
 pub use receipts::cover::{AgreedTask, Cover, UnrecordedPart};
+pub use receipts::file::{ReceiptDraft, ReceiptWriter};
 pub use receipts::membership::{AdmittedNode, MembershipProof};
 pub use receipts::not_agreed::NotAgreed;
 pub use receipts::receipt::{Body, Part, Receipt, Report, Ruled, Seal, SettledTask, Warning};

@@ -14,8 +14,13 @@ pub(crate) enum FileError {
 
 /// Writes a file.
 pub(crate) fn encode<T: Serialize>(magic: &[u8; 8], value: &T) -> Vec<u8> {
+    encode_with(magic, |bytes| bytes.extend(canonical::encode(value)))
+}
+
+/// Writes a file whose content `append` adds.
+pub(crate) fn encode_with(magic: &[u8; 8], append: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = magic.to_vec();
-    bytes.extend(canonical::encode(value));
+    append(&mut bytes);
     let digest = Digest::plain(&bytes);
     bytes.extend(digest.as_bytes());
     bytes
@@ -27,6 +32,15 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     limit_bytes: usize,
 ) -> Result<T, FileError> {
+    canonical::decode(content(magic, bytes, limit_bytes)?, limit_bytes).map_err(FileError::Content)
+}
+
+/// The content of an intact file, still encoded.
+pub(crate) fn content<'a>(
+    magic: &[u8; 8],
+    bytes: &'a [u8],
+    limit_bytes: usize,
+) -> Result<&'a [u8], FileError> {
     let rest = bytes.strip_prefix(magic).ok_or(FileError::Format("it does not begin like one"))?;
     if rest.len() < 32 {
         return Err(FileError::Format("it is cut short"));
@@ -35,5 +49,9 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(
     if Digest::plain(&bytes[..bytes.len() - 32]).as_bytes() != digest {
         return Err(FileError::Format("its checksum does not match"));
     }
-    canonical::decode(content, limit_bytes).map_err(FileError::Content)
+    let size_bytes = content.len();
+    if size_bytes > limit_bytes {
+        return Err(FileError::Content(identity::Error::TooLarge { size_bytes, limit_bytes }));
+    }
+    Ok(content)
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod checksummed_file;
 pub mod json_object;
+pub(crate) mod long_lists;
 pub mod merkle;
 pub mod pairs;
 pub(crate) mod printable;

@@ -5,27 +5,36 @@
 //! share batches. The reader computes all of these, so a task takes some 200 bytes. A value that
 //! differs from the computed one is written to the file. So every receipt can be encoded, even an
 //! invalid one.
+//!
+//! The long lists of a file are read and written item by item (decision 95).
 
+mod computed;
 mod pack;
 #[cfg(test)]
 mod tests;
 mod unpack;
 
+pub(crate) use pack::{Packer, PartIndex, pack};
+pub(crate) use unpack::{unpack, unpack_abridged, unpack_without_parts};
+
 use crate::{
     Addition, Admission, Attempt, Axis, Common, Contest, End, Finality, Genesis, HandOver, Header,
-    Height, HomeSignature, Job, JobId, JobTables, KeyChange, Member, MembershipProof, NotAgreed,
-    Outcome, OutcomeDigest, Reveal, RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex,
-    TaskTable, UnrecordedPart, Verdicts, commitment_of, draw::Skip, merkle::Inclusion, set_digest,
+    Height, HomeSignature, Job, JobId, JobTables, KeyChange, MembershipProof, NotAgreed,
+    OutcomeDigest, RevealBatch, Ruled, Salt, Seal, StatementIds, TaskIndex, TaskTable,
+    UnrecordedPart, Verdicts, draw::Skip, merkle::Inclusion,
 };
 use identity::{Digest, PublicKey, Signature, Signed};
 use objects::Cid;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeSet;
+
+/// The fields of [`Packed`] that grow with the tasks, in the order of their encoding.
+const LONG_LISTS: [&str; 4] = ["parts", "commits", "reveals", "outcomes"];
 
 /// A receipt as it is stored in its file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Packed {
+struct Packed {
     genesis: Genesis,
     order: Signed<Job>,
     /// Every CID in the receipt except for those in `common`, in the order of its first use.
@@ -153,76 +162,5 @@ impl JobIds {
         let after = |task| self.additions.partition_point(|addition| addition.first <= task);
         let used: BTreeSet<_> = tasks.filter_map(|task| after(task).checked_sub(1)).collect();
         used.into_iter().map(|at| self.additions[at]).collect()
-    }
-}
-
-/// The digest of each task's outcome in the file.
-fn outcome_digests(outcomes: &[Outcome]) -> BTreeMap<TaskIndex, OutcomeDigest> {
-    let mut known = BTreeMap::new();
-    for outcome in outcomes {
-        known.entry(outcome.task).or_insert_with(|| outcome.digest());
-    }
-    known
-}
-
-type ReplicaKey = (PublicKey, TaskIndex, Attempt);
-
-/// The commitment that each reveal opens.
-fn opened_commitments<'a>(
-    reveals: impl Iterator<Item = (PublicKey, TaskIndex, Attempt, &'a Reveal)>,
-) -> HashMap<ReplicaKey, Digest> {
-    let mut opened = HashMap::new();
-    for (by, task, attempt, leaf) in reveals {
-        let hidden = || commitment_of(&by, &leaf.salt, &leaf.outcome);
-        opened.entry((by, task, attempt)).or_insert_with(hidden);
-    }
-    opened
-}
-
-type CommitmentMap = HashMap<(TaskIndex, Attempt), (PublicKey, Digest)>;
-
-/// The first commitment of each replica.
-fn first_commitments(
-    commits: impl Iterator<Item = (PublicKey, TaskIndex, Attempt, Digest)>,
-) -> CommitmentMap {
-    let mut hidden = HashMap::new();
-    for (by, task, attempt, digest) in commits {
-        hidden.entry((task, attempt)).or_insert((by, digest));
-    }
-    hidden
-}
-
-/// The sets of commitments of each task, with their digests.
-struct SetDigests<'a>(HashMap<TaskIndex, Vec<(&'a Vec<Attempt>, Digest)>>);
-
-impl<'a> SetDigests<'a> {
-    fn of(
-        ids: &JobIds,
-        agreed: impl Iterator<Item = (TaskIndex, &'a Vec<Vec<Attempt>>)>,
-        hidden: &CommitmentMap,
-    ) -> Self {
-        let mut sets: HashMap<_, Vec<_>> = HashMap::new();
-        for (task, shown) in agreed {
-            for attempts in shown {
-                let members: Option<Vec<Member>> = attempts
-                    .iter()
-                    .map(|attempt| {
-                        let (node, hidden) = *hidden.get(&(task, *attempt))?;
-                        Some(Member { node, attempt: *attempt, hidden })
-                    })
-                    .collect();
-                if let Some(members) = members {
-                    let digest = set_digest(&ids.of_task(task), task, &members);
-                    sets.entry(task).or_default().push((attempts, digest));
-                }
-            }
-        }
-        Self(sets)
-    }
-
-    /// The digest of the first set that contains this replica.
-    fn get(&self, task: TaskIndex, attempt: Attempt) -> Option<Digest> {
-        let sets = self.0.get(&task)?;
-        sets.iter().find(|(attempts, _)| attempts.contains(&attempt)).map(|(_, digest)| *digest)
     }
 }

@@ -4,29 +4,42 @@
 mod fixture;
 
 use super::Packed;
-use crate::port::Sequential;
+use crate::{Receipt, ReceiptError, port::Sequential};
 use fixture::{agreements, outcome, receipt};
 use identity::{Digest, canonical};
 use objects::Cid;
 
 type Change = fn(&mut Packed);
 
+fn pack(receipt: &Receipt) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    super::pack(receipt, &mut bytes);
+    bytes
+}
+
 fn packed() -> Packed {
-    Packed::pack(&receipt())
+    canonical::decode(&pack(&receipt()), usize::MAX).expect("packed bytes are canonical")
+}
+
+fn unpack(packed: &Packed) -> Result<Receipt, &'static str> {
+    super::unpack(&canonical::encode(packed), &Sequential).map_err(|error| match error {
+        ReceiptError::Damaged(reason) => reason,
+        other => panic!("{other}"),
+    })
 }
 
 /// The result of unpacking a good file after a change.
 fn read(change: Change) -> Result<(), &'static str> {
     let mut packed = packed();
     change(&mut packed);
-    packed.unpack(&Sequential).map(drop)
+    unpack(&packed).map(drop)
 }
 
 #[test]
 fn a_packed_receipt_is_unpacked_to_the_same_receipt() {
-    let read = packed().unpack(&Sequential).expect("the packed receipt is complete");
+    let read = unpack(&packed()).expect("the packed receipt is complete");
     assert!(read == receipt());
-    assert_eq!(canonical::encode(&Packed::pack(&read)), canonical::encode(&packed()));
+    assert_eq!(pack(&read), canonical::encode(&packed()));
 }
 
 #[test]
@@ -72,9 +85,9 @@ fn executors_chosen_by_score_are_stored_once_and_in_order() {
         let mut packed = packed();
         packed.parts[0].firsts = firsts.clone();
         let bytes = canonical::encode(&packed);
-        let read = packed.unpack(&Sequential);
+        let read = unpack(&packed);
         if let Ok(receipt) = &read {
-            assert_eq!(canonical::encode(&Packed::pack(receipt)), bytes, "one form");
+            assert_eq!(pack(receipt), bytes, "one form");
         }
         assert_eq!(read.map(drop), expected, "{firsts:?}");
     }

@@ -2,22 +2,27 @@
 //! file: one that stores a computable value, or uses another order, is refused.
 
 use super::{
-    CidIndex, JobIds, Packed, PackedAgreed, PackedBatch, PackedCommitment, PackedFile,
-    PackedOutcome, PackedPart, PackedReveal, PackedTask, ReplicaKey, SetDigests, first_commitments,
-    opened_commitments,
+    CidIndex, JobIds, LONG_LISTS, Packed, PackedAgreed, PackedBatch, PackedCommitment, PackedFile,
+    PackedOutcome, PackedPart, PackedReveal, PackedTask,
+    computed::{Commitments, Computed, FirstValues, Opened, Openings},
 };
 use crate::{
-    Agreed, Agreements, Body, CommitBatch, Commitment, Commits, Input, Job, JobId, JobTables,
-    Outcome, OutcomeDigest, Output, Part, Receipt, Reveal, RevealBatch, Reveals, TaskIndex,
-    TaskSpec, TaskTable, port::Parallel, results::agreement::root_of,
+    Agreed, Agreements, Body, CommitBatch, Commitment, Commits, Error, Input, Job, JobId,
+    JobTables, Outcome, OutcomeDigest, Output, Part, Receipt, ReceiptError, Reveal, RevealBatch,
+    Reveals, TaskIndex, TaskSpec, TaskTable, commitment_of,
+    encoding::long_lists::{list_head, list_items, split_map},
+    port::{Parallel, map_lazily},
+    receipts::parallel_check::{PartSource, outcome_digests},
+    results::agreement::root_of,
 };
-use identity::{Digest, PublicKey, Signed};
+use identity::{Digest, PublicKey, Signed, canonical};
 use objects::Cid;
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     borrow::Cow,
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     hash::Hash,
+    ops::Range,
 };
 
 /// How often a stored leaf may be referred to, on average. Without this bound, a small file could
@@ -25,113 +30,234 @@ use std::{
 const REPEATS: usize = 16;
 /// Repeated leaves that are allowed in every file, whatever its size.
 const FREE_LEAVES: usize = 65_536;
-/// Outcomes that are hashed in one piece of parallel work.
-const PIECE: usize = 256;
+/// Batches, and parts, that are decoded at a time while the tables are built.
+const BATCH_WINDOW: usize = 1_024;
+const PART_WINDOW: usize = 32;
 
 /// Why a file is refused that refers to an item which it does not contain.
-const MISSING_ITEM: &str = "it refers to something that it does not hold";
+const MISSING_ITEM: ReceiptError =
+    ReceiptError::Damaged("it refers to something that it does not hold");
 /// Why a file is refused that could be read, but is not the canonical file of its receipt.
-const NOT_CANONICAL: &str = "it is not in canonical form";
+const NOT_CANONICAL: ReceiptError = ReceiptError::Damaged("it is not in canonical form");
 
-/// The result of unpacking, or the reason why the file is refused.
-type Unpacked<T> = Result<T, &'static str>;
+type Unpacked<T> = Result<T, ReceiptError>;
 
-impl Packed {
-    /// Restores the receipt with all its values.
-    ///
-    /// # Errors
-    /// If an item is missing, if the file is not the canonical one of its receipt, or if it repeats
-    /// its leaves too often.
-    pub(crate) fn unpack(self, workers: &dyn Parallel) -> Unpacked<Receipt> {
-        self.check_repeats()?;
-        self.check_order()?;
-        let mut cids = CidReader::of(&self.cids)?;
-        let tasks = self.tasks.into_iter().map(|task| unpack_task(task, &mut cids));
-        let table = TaskTable::grid(self.args, tasks.collect::<Unpacked<_>>()?, self.axes)
-            .with_common(self.common);
-        let tables = JobTables::new(&table, &self.added);
-        let ids = JobIds::new(&self.order.payload, &tables);
-        let outcomes = self.outcomes.into_iter();
-        let outcomes: Vec<Outcome> = outcomes
-            .map(|outcome| unpack_outcome(outcome, &ids, &self.order.payload, &tables, &mut cids))
-            .collect::<Unpacked<_>>()?;
-        cids.finish()?;
-        let known = outcome_digests(&outcomes, workers);
+/// The parts and batches of a file, still encoded.
+pub(crate) struct EncodedParts<'a> {
+    parts: Vec<&'a [u8]>,
+    commits: Vec<&'a [u8]>,
+    reveals: Vec<&'a [u8]>,
+}
 
-        let reveals: Vec<PartialReveals<'_>> = self
-            .reveals
-            .iter()
-            .map(|batch| unpack_reveal_leaves(batch, &known))
-            .collect::<Unpacked<_>>()?;
-        let opened = opened_commitments(reveals.iter().flat_map(|(packed, leaves)| {
-            leaves.iter().map(|leaf| (packed.3, leaf.task, leaf.attempt, leaf))
-        }));
-        let commits = workers.map(&self.commits, |batch| unpack_commits(batch, &ids, &opened));
-        let commits: Vec<CommitBatch> = commits.into_iter().collect::<Unpacked<_>>()?;
-        let hidden = first_commitments(commits.iter().flat_map(|batch| {
-            let by = batch.statement.by;
-            batch.leaves.iter().map(move |leaf| (by, leaf.task, leaf.attempt, leaf.hidden))
-        }));
-        let agreed = self.parts.iter().flat_map(|part| &part.tasks);
-        let sets = SetDigests::of(
-            &ids,
-            agreed.map(|PackedAgreed(task, _, sets, ..)| (*task, sets)),
-            &hidden,
-        );
-        let reveals = workers.map(&reveals, |partial| unpack_reveals(partial, &ids, &sets));
-        let reveals: Vec<RevealBatch> = reveals.into_iter().collect::<Unpacked<_>>()?;
-        all_differ(&commits)?;
-        all_differ(&reveals)?;
+/// Unpacks the parts of a file on demand.
+pub(crate) struct PartReader<'a> {
+    encoded: EncodedParts<'a>,
+    order: Signed<Job>,
+    computed: Computed,
+    /// The number of leaves in the batches of each part.
+    leaves: Vec<usize>,
+}
 
-        let parts = workers.map(&self.parts, |part| {
-            unpack_part(part, &self.order, &ids, &commits, &reveals, &known)
+/// Restores a receipt with all its values.
+pub(crate) fn unpack(content: &[u8], workers: &dyn Parallel) -> Unpacked<Receipt> {
+    let (mut receipt, reader) = unpack_abridged(content, workers)?;
+    receipt.body.parts = reader.read(0..reader.leaves.len(), workers)?.into_owned();
+    Ok(receipt)
+}
+
+/// Restores a receipt with abridged parts. The file is known to be canonical only after the reader
+/// has unpacked every part.
+pub(crate) fn unpack_abridged<'a>(
+    content: &'a [u8],
+    workers: &dyn Parallel,
+) -> Unpacked<(Receipt, PartReader<'a>)> {
+    let (mut receipt, encoded) = unpack_without_parts(content)?;
+    let body = &receipt.body;
+    // Equal batches are packed to equal bytes.
+    all_differ(&encoded.commits)?;
+    all_differ(&encoded.reveals)?;
+    let ids = JobIds::new(&body.order.payload, &body.tables());
+    let tasks = body.outcomes.iter().map(|outcome| outcome.task);
+    let outcomes = FirstValues::new(tasks.zip(outcome_digests(&body.outcomes, workers)).collect());
+    let (opened, mut reveals) = read_reveals(&encoded.reveals, &outcomes, workers)?;
+    let (commitments, mut commits) = read_commits(&encoded.commits, &opened, workers)?;
+    let commitments = commitments.index();
+    let contested: BTreeSet<_> = body.contests.iter().map(|contest| contest.task).collect();
+    let read_part = |bytes: &&[u8]| {
+        let packed: PackedPart = decode(bytes)?;
+        let mut sets = Vec::new();
+        for PackedAgreed(task, _, shown, ..) in &packed.tasks {
+            sets.extend(shown.iter().flat_map(|set| commitments.set_entries(&ids, *task, set)));
+        }
+        let mut part = unpack_part(&packed, &body.order, &ids, &outcomes)?;
+        part.abridge(&contested);
+        Unpacked::Ok((part, sets, packed.commits, packed.reveals))
+    };
+    let mut parts = Vec::new();
+    let mut sets = Vec::new();
+    let mut leaves = Vec::new();
+    for read in map_lazily(workers, &encoded.parts, PART_WINDOW, read_part) {
+        let (part, own_sets, own_commits, own_reveals) = read?;
+        leaves.push(commits.record(&own_commits)?.saturating_add(reveals.record(&own_reveals)?));
+        sets.extend(own_sets);
+        parts.push(part);
+    }
+    drop(commitments);
+    let once = commits.finish()? + reveals.finish()?;
+    let repeated = leaves.iter().copied().fold(0, usize::saturating_add);
+    if repeated > once.saturating_mul(REPEATS).saturating_add(FREE_LEAVES) {
+        return Err(ReceiptError::Damaged("it repeats itself too often"));
+    }
+    let computed = Computed { ids, outcomes, opened, sets: FirstValues::new(sets) };
+    let reader = PartReader { encoded, order: body.order.clone(), computed, leaves };
+    receipt.body.parts = parts;
+    Ok((receipt, reader))
+}
+
+pub(crate) fn unpack_without_parts(content: &[u8]) -> Unpacked<(Receipt, EncodedParts<'_>)> {
+    let split = split_map(content, LONG_LISTS).ok_or(NOT_CANONICAL)?;
+    let frame: Vec<u8> = split.gaps.join(list_head(0).as_slice());
+    let packed: Packed = decode(&frame)?;
+    drop(frame);
+    let [Some(parts), Some(commits), Some(reveals), Some(outcomes)] = split.values.map(list_items)
+    else {
+        return Err(NOT_CANONICAL);
+    };
+    let mut cids = CidReader::of(&packed.cids)?;
+    let tasks = packed.tasks.into_iter().map(|task| unpack_task(task, &mut cids));
+    let table = TaskTable::grid(packed.args, tasks.collect::<Unpacked<_>>()?, packed.axes)
+        .with_common(packed.common);
+    let tables = JobTables::new(&table, &packed.added);
+    let order = &packed.order.payload;
+    let ids = JobIds::new(order, &tables);
+    let outcomes = collect_exactly(
+        outcomes
+            .into_iter()
+            .map(|bytes| unpack_outcome(decode(bytes)?, &ids, order, &tables, &mut cids)),
+    )?;
+    cids.finish()?;
+    let body = Body {
+        parts: Vec::new(),
+        genesis: packed.genesis,
+        table,
+        added: packed.added,
+        vouchers: packed.vouchers,
+        outcomes,
+        unsettled: packed.unsettled,
+        dissent: packed.dissent,
+        ruled: packed.ruled,
+        verdicts: packed.verdicts,
+        hand_overs: packed.hand_overs,
+        key_changes: packed.key_changes,
+        unrecorded: packed.unrecorded,
+        contests: packed.contests,
+        order: packed.order,
+        membership: packed.membership,
+    };
+    Ok((Receipt { body, seal: packed.seal }, EncodedParts { parts, commits, reveals }))
+}
+
+impl PartSource for PartReader<'_> {
+    fn leaves(&self) -> Vec<usize> {
+        self.leaves.clone()
+    }
+
+    fn read(&self, range: Range<usize>, workers: &dyn Parallel) -> Unpacked<Cow<'_, [Part]>> {
+        let Self { encoded, order, computed, .. } = self;
+        let commits = |at: &u32| unpack_commits(&parse(encoded.commits[*at as usize])?, computed);
+        let reveals = |at: &u32| unpack_reveals(&parse(encoded.reveals[*at as usize])?, computed);
+        let parts = workers.map(&encoded.parts[range], |bytes| {
+            let packed: PackedPart = parse(bytes)?;
+            let mut part = unpack_part(&packed, order, &computed.ids, &computed.outcomes)?;
+            part.agreements.commits = collect_exactly(packed.commits.iter().map(commits))?;
+            part.agreements.reveals = collect_exactly(packed.reveals.iter().map(reveals))?;
+            Unpacked::Ok(part)
         });
-        let body = Body {
-            parts: parts.into_iter().collect::<Unpacked<_>>()?,
-            genesis: self.genesis,
-            table,
-            added: self.added,
-            vouchers: self.vouchers,
-            outcomes,
-            unsettled: self.unsettled,
-            dissent: self.dissent,
-            ruled: self.ruled,
-            verdicts: self.verdicts,
-            hand_overs: self.hand_overs,
-            key_changes: self.key_changes,
-            unrecorded: self.unrecorded,
-            contests: self.contests,
-            order: self.order,
-            membership: self.membership,
+        collect_exactly(parts.into_iter()).map(Cow::Owned)
+    }
+}
+
+fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Unpacked<T> {
+    Ok(canonical::decode(bytes, bytes.len()).map_err(Error::from)?)
+}
+
+/// For bytes that [`decode`] has accepted.
+fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Unpacked<T> {
+    Ok(canonical::parse(bytes, bytes.len()).map_err(Error::from)?)
+}
+
+/// `collect` would leave room for four items in a list of one.
+fn collect_exactly<T>(items: impl ExactSizeIterator<Item = Unpacked<T>>) -> Unpacked<Vec<T>> {
+    let mut list = Vec::with_capacity(items.len().min(crate::limits::TASKS as usize));
+    for item in items {
+        list.push(item?);
+    }
+    Ok(list)
+}
+
+fn read_reveals(
+    batches: &[&[u8]],
+    outcomes: &FirstValues<TaskIndex, OutcomeDigest>,
+    workers: &dyn Parallel,
+) -> Unpacked<(Opened, BatchUses)> {
+    let read_batch = |bytes: &&[u8]| {
+        let PackedBatch(.., by, _, leaves) = decode::<PackedBatch<PackedReveal>>(bytes)?;
+        let open = |(task, attempt, salt, outcome, _): PackedReveal| {
+            let outcome = stored_or_computed(outcome, outcomes.get(task))?;
+            Unpacked::Ok(((task, attempt), commitment_of(&by, &salt, &outcome)))
         };
-        Ok(Receipt { body, seal: self.seal })
+        Unpacked::Ok((by, collect_exactly(leaves.into_iter().map(open))?))
+    };
+    let mut openings = Openings::new();
+    let mut uses = BatchUses::default();
+    for batch in map_lazily(workers, batches, BATCH_WINDOW, read_batch) {
+        let (by, leaves) = batch?;
+        uses.leaves.push(leaves.len());
+        openings.entry(by).or_default().extend(leaves);
+    }
+    Ok((Opened::new(openings), uses))
+}
+
+fn read_commits(
+    batches: &[&[u8]],
+    opened: &Opened,
+    workers: &dyn Parallel,
+) -> Unpacked<(Commitments, BatchUses)> {
+    let read_batch = |bytes: &&[u8]| {
+        let PackedBatch(.., by, _, leaves) = decode::<PackedBatch<PackedCommitment>>(bytes)?;
+        Unpacked::Ok((by, unpack_commitments(&by, &leaves, opened)?))
+    };
+    let mut commitments = Commitments::default();
+    let mut uses = BatchUses::default();
+    for batch in map_lazily(workers, batches, BATCH_WINDOW, read_batch) {
+        let (by, leaves) = batch?;
+        uses.leaves.push(leaves.len());
+        commitments.add(by, &leaves);
+    }
+    Ok((commitments, uses))
+}
+
+/// Checks that batches are in the order of their first use, and that all are used.
+#[derive(Default)]
+struct BatchUses {
+    /// The number of leaves in each batch.
+    leaves: Vec<usize>,
+    uses: FirstUses,
+}
+
+impl BatchUses {
+    /// Returns the number of leaves in these batches.
+    fn record(&mut self, numbers: &[u32]) -> Unpacked<usize> {
+        numbers.iter().try_fold(0_usize, |sum, at| {
+            self.uses.record(*at)?;
+            Ok(sum.saturating_add(*self.leaves.get(*at as usize).ok_or(MISSING_ITEM)?))
+        })
     }
 
-    fn check_repeats(&self) -> Unpacked<()> {
-        let commits: Vec<usize> = self.commits.iter().map(|batch| batch.5.len()).collect();
-        let reveals: Vec<usize> = self.reveals.iter().map(|batch| batch.5.len()).collect();
-        let once: usize = commits.iter().chain(&reveals).sum();
-        let all = |named: &[u32], sizes: &[usize]| {
-            named.iter().filter_map(|at| sizes.get(*at as usize)).sum::<usize>()
-        };
-        let parts = self.parts.iter();
-        let repeated: usize =
-            parts.map(|part| all(&part.commits, &commits) + all(&part.reveals, &reveals)).sum();
-        if repeated > once.saturating_mul(REPEATS).saturating_add(FREE_LEAVES) {
-            return Err("it repeats itself too often");
-        }
-        Ok(())
-    }
-
-    /// Checks that the batches are in the order of their first use, and that all are used.
-    fn check_order(&self) -> Unpacked<()> {
-        let (mut commits, mut reveals) = (FirstUses::default(), FirstUses::default());
-        for part in &self.parts {
-            part.commits.iter().try_for_each(|at| commits.record(*at))?;
-            part.reveals.iter().try_for_each(|at| reveals.record(*at))?;
-        }
-        commits.finish(self.commits.len())?;
-        reveals.finish(self.reveals.len())
+    /// Returns the number of leaves in all batches.
+    fn finish(self) -> Unpacked<usize> {
+        self.uses.finish(self.leaves.len())?;
+        Ok(self.leaves.iter().sum())
     }
 }
 
@@ -146,7 +272,7 @@ fn stored_or_computed<T: PartialEq>(stored: Option<T>, computed: Option<T>) -> U
 }
 
 fn all_differ<T: Eq + Hash>(items: &[T]) -> Unpacked<()> {
-    let mut seen = HashSet::with_capacity(items.len());
+    let mut seen = HashSet::new();
     if items.iter().all(|item| seen.insert(item)) { Ok(()) } else { Err(NOT_CANONICAL) }
 }
 
@@ -220,7 +346,7 @@ fn unpack_outcome(
     let default_fingerprint =
         tables.tables().next().map_or(order.engine, |table| order.fingerprint_for(table));
     let (task, end, fuel, outputs, stdout, stderr) = content;
-    let task_name = tables.name(task);
+    let task_name = if outputs.is_empty() { None } else { tables.name(task) };
     let unpack = |(path, at, size_bytes): PackedFile| {
         let cid = cids.at(at)?;
         Ok(Output {
@@ -235,71 +361,43 @@ fn unpack_outcome(
         end,
         fuel,
         fingerprint: stored_or_computed(fingerprint, Some(default_fingerprint))?,
-        outputs: outputs.into_iter().map(unpack).collect::<Unpacked<_>>()?,
+        outputs: collect_exactly(outputs.into_iter().map(unpack))?,
         stdout: cids.at(stdout)?,
         stderr: cids.at(stderr)?,
     })
 }
 
-/// The digest of each task's outcome in the file.
-fn outcome_digests(
-    outcomes: &[Outcome],
-    workers: &dyn Parallel,
-) -> BTreeMap<TaskIndex, OutcomeDigest> {
-    let pieces: Vec<_> = outcomes.chunks(PIECE).collect();
-    let name = |piece: &&[Outcome]| super::outcome_digests(piece).into_iter().collect::<Vec<_>>();
-    let mut known = BTreeMap::new();
-    for (task, digest) in workers.map(&pieces, name).into_iter().flatten() {
-        known.entry(task).or_insert(digest);
-    }
-    known
-}
-
-/// A packed batch of reveals, and its leaves. Their sets are still missing, unless the file stores
-/// them.
-type PartialReveals<'a> = (&'a PackedBatch<PackedReveal>, Vec<Reveal>);
-
-fn unpack_reveal_leaves<'a>(
-    batch: &'a PackedBatch<PackedReveal>,
-    known: &BTreeMap<TaskIndex, OutcomeDigest>,
-) -> Unpacked<PartialReveals<'a>> {
-    let unpack = |(task, attempt, salt, outcome, set): &PackedReveal| {
-        let outcome = stored_or_computed(*outcome, known.get(task).copied())?;
-        let set = set.unwrap_or_default();
-        Ok(Reveal { task: *task, attempt: *attempt, set, outcome, salt: *salt })
-    };
-    Ok((batch, batch.5.iter().map(unpack).collect::<Unpacked<_>>()?))
+fn unpack_commitments(
+    by: &PublicKey,
+    leaves: &[PackedCommitment],
+    opened: &Opened,
+) -> Unpacked<Vec<Commitment>> {
+    collect_exactly(leaves.iter().map(|&(task, attempt, stored)| {
+        let hidden = stored_or_computed(stored, opened.get(by, (task, attempt)))?;
+        Ok(Commitment { task, attempt, hidden })
+    }))
 }
 
 fn unpack_commits(
     batch: &PackedBatch<PackedCommitment>,
-    ids: &JobIds,
-    opened: &HashMap<ReplicaKey, Digest>,
+    computed: &Computed,
 ) -> Unpacked<CommitBatch> {
     let PackedBatch(of, count, root, by, signature, leaves) = batch;
-    let unpack = |(task, attempt, stored): &PackedCommitment| {
-        let hidden = stored_or_computed(*stored, opened.get(&(*by, *task, *attempt)).copied())?;
-        Ok(Commitment { task: *task, attempt: *attempt, hidden })
-    };
-    let leaves: Vec<_> = leaves.iter().map(unpack).collect::<Unpacked<_>>()?;
-    let job = ids.of_tasks(leaves.iter().map(|leaf: &Commitment| leaf.task));
+    let leaves = unpack_commitments(by, leaves, &computed.opened)?;
+    let job = computed.ids.of_tasks(leaves.iter().map(|leaf| leaf.task));
     let (job, count, root) = statement((*of, *count, *root), job, &leaves)?;
     let payload = Commits { job, count, root };
     Ok(CommitBatch { statement: Signed { payload, by: *by, signature: *signature }, leaves })
 }
 
-fn unpack_reveals(
-    (batch, leaves): &PartialReveals<'_>,
-    ids: &JobIds,
-    sets: &SetDigests<'_>,
-) -> Unpacked<RevealBatch> {
-    let PackedBatch(of, count, root, by, signature, stored) = batch;
-    let unpack = |(leaf, (.., set)): (&Reveal, &PackedReveal)| {
-        let set = stored_or_computed(*set, sets.get(leaf.task, leaf.attempt))?;
-        Ok(Reveal { set, ..*leaf })
-    };
-    let leaves: Vec<_> = leaves.iter().zip(stored).map(unpack).collect::<Unpacked<_>>()?;
-    let job = ids.of_tasks(leaves.iter().map(|leaf: &Reveal| leaf.task));
+fn unpack_reveals(batch: &PackedBatch<PackedReveal>, computed: &Computed) -> Unpacked<RevealBatch> {
+    let PackedBatch(of, count, root, by, signature, leaves) = batch;
+    let leaves = collect_exactly(leaves.iter().map(|&(task, attempt, salt, outcome, set)| {
+        let outcome = stored_or_computed(outcome, computed.outcomes.get(task))?;
+        let set = stored_or_computed(set, computed.sets.get((task, attempt)))?;
+        Ok(Reveal { task, attempt, set, outcome, salt })
+    }))?;
+    let job = computed.ids.of_tasks(leaves.iter().map(|leaf: &Reveal| leaf.task));
     let (job, count, root) = statement((*of, *count, *root), job, &leaves)?;
     let payload = Reveals { job, count, root };
     Ok(RevealBatch { statement: Signed { payload, by: *by, signature: *signature }, leaves })
@@ -319,18 +417,17 @@ fn statement<L: Serialize>(
     ))
 }
 
+/// A part without its batches.
 fn unpack_part(
     part: &PackedPart,
     order: &Signed<Job>,
     ids: &JobIds,
-    commits: &[CommitBatch],
-    reveals: &[RevealBatch],
-    known: &BTreeMap<TaskIndex, OutcomeDigest>,
+    outcomes: &FirstValues<TaskIndex, OutcomeDigest>,
 ) -> Unpacked<Part> {
     let firsts = unpack_firsts(&part.firsts, part.tasks.len())?;
     let unpack =
         |(at, PackedAgreed(task, outcome, sets, skipped, decided)): (u32, &PackedAgreed)| {
-            let outcome = stored_or_computed(*outcome, known.get(task).copied())?;
+            let outcome = stored_or_computed(*outcome, outcomes.get(*task))?;
             let (sets, skipped) = (sets.clone(), skipped.clone());
             let first = firsts.get(&at).copied();
             Ok(Agreed { task: *task, outcome, sets, skipped, decided: *decided, first })
@@ -342,8 +439,8 @@ fn unpack_part(
             Some(ids.additions_of(part.tasks.iter().map(|PackedAgreed(task, ..)| *task))),
         )?,
         drawn: part.drawn,
-        commits: pick(commits, &part.commits)?,
-        reveals: pick(reveals, &part.reveals)?,
+        commits: Vec::new(),
+        reveals: Vec::new(),
         tasks: (0..).zip(&part.tasks).map(unpack).collect::<Unpacked<_>>()?,
         home: part.home,
     };
@@ -378,8 +475,4 @@ fn unpack_firsts(
         }
     }
     Ok(of_task)
-}
-
-fn pick<B: Clone>(batches: &[B], indexes: &[u32]) -> Unpacked<Vec<B>> {
-    indexes.iter().map(|at| batches.get(*at as usize).cloned().ok_or(MISSING_ITEM)).collect()
 }

@@ -22,6 +22,7 @@ pub use clock::Clock;
 pub use gossip::{Gossip, GossipError, Message, Topic};
 pub use host::{DeviceError, HostChange, HostContent, HostDevice, HostEntry, HostView};
 pub use log::{Log, LogError};
+pub(crate) use parallel::map_lazily;
 pub use parallel::{Parallel, Sequential};
 pub use presence::{Hold, Presence, reachable};
 pub use providers::{ProvideError, Providers};

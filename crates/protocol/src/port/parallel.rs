@@ -37,3 +37,13 @@ impl dyn Parallel + '_ {
         done.into_iter().map(|one| one.into_inner().expect("every piece has run")).collect()
     }
 }
+
+/// The result of `work` for each item, in order. At most `window` results exist at a time.
+pub(crate) fn map_lazily<T: Sync, R: Send + Sync>(
+    workers: &dyn Parallel,
+    items: &[T],
+    window: usize,
+    work: impl Fn(&T) -> R + Sync,
+) -> impl Iterator<Item = R> {
+    items.chunks(window).flat_map(move |items| workers.map(items, &work))
+}

@@ -1,7 +1,9 @@
 //! Receipts, and their verification without a node.
 
+pub(crate) mod body_hasher;
 pub(crate) mod contest;
 pub(crate) mod cover;
+pub(crate) mod file;
 pub(crate) mod membership;
 pub(crate) mod not_agreed;
 pub(crate) mod owner_proofs;

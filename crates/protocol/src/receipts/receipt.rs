@@ -12,19 +12,19 @@ use crate::{
     Settled, Side, StatementIds, TaskIndex, TaskTable, UnrecordedPart, Verdicts,
     chain::validators::is_first_epoch,
     disputes::{dispute::verdicts_of, evidence::warnings_of},
-    encoding::checksummed_file,
     limits,
     members::owner_keys::ProvenKeys,
     merkle::Inclusion,
-    packed::Packed,
     port::{Parallel, Sequential},
-    receipts::{owner_proofs::OwnerProofs, parallel_check},
+    receipts::{
+        body_hasher::TAG,
+        owner_proofs::OwnerProofs,
+        parallel_check::{self, PartSource},
+    },
 };
 use identity::{Digest, NetworkId, PublicKey, Sign, Signed, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-
-const MAGIC: &[u8; 8] = b"POLITYR2";
 
 /// Agreements, with the proof that the ledger accepted them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,29 +179,6 @@ impl Receipt {
         Self { body, seal: Signed::new(Seal { digest }, network, home) }
     }
 
-    /// The bytes of the file: magic, canonical bytes without the values that a reader can compute,
-    /// SHA-256 of both.
-    pub fn encode(&self) -> Vec<u8> {
-        checksummed_file::encode(MAGIC, &Packed::pack(self))
-    }
-
-    /// Reads a file. [`Self::verify`] checks its content.
-    ///
-    /// # Errors
-    /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
-    pub fn decode(bytes: &[u8]) -> Result<Self, ReceiptError> {
-        Self::decode_with(bytes, &Sequential)
-    }
-
-    /// As [`Self::decode`], with a part of the work in parallel.
-    ///
-    /// # Errors
-    /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
-    pub fn decode_with(bytes: &[u8], workers: &dyn Parallel) -> Result<Self, ReceiptError> {
-        let packed: Packed = checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES)?;
-        packed.unpack(workers).map_err(ReceiptError::Damaged)
-    }
-
     /// Verifies everything except for output files, without a network, a clock, or trust in the
     /// sender. A valid receipt can still lack final results: see [`Report::settled`] and
     /// [`Report::uncovered`].
@@ -218,6 +195,16 @@ impl Receipt {
     /// A check that fails: the same one in whichever order the work is done.
     pub fn verify_with(
         &self,
+        pinned: Option<NetworkId>,
+        workers: &dyn Parallel,
+    ) -> Result<Report, ReceiptError> {
+        self.verify_parts(self.body.parts.as_slice(), pinned, workers)
+    }
+
+    /// The parts of this receipt may be abridged. `whole_parts` has the same ones in full.
+    pub(super) fn verify_parts(
+        &self,
+        whole_parts: impl PartSource,
         pinned: Option<NetworkId>,
         workers: &dyn Parallel,
     ) -> Result<Report, ReceiptError> {
@@ -245,8 +232,9 @@ impl Receipt {
             return Err(ReceiptError::OtherJob(number));
         }
         let validators = ProvenValidators::new(&genesis, &body.hand_overs)?;
-        let checked = parallel_check::check(body, network, &validators, workers);
         let owners = body.owners(network, &validators)?;
+        let facts = CheckedFacts { genesis: &genesis, network, owners: &owners, ids: &ids };
+        let checked = parallel_check::check(body, whole_parts, facts, &validators, workers)?;
         let sealer = self.seal.by;
         // If another node of the same owner led the home's cluster, that node sealed the receipt.
         let is_home = |node: PublicKey| {
@@ -259,15 +247,14 @@ impl Receipt {
         if !is_home(sealer) || self.seal.payload.digest != checked.digest {
             return Err(ReceiptError::Seal);
         }
-        let facts = CheckedFacts { genesis: &genesis, network, owners: &owners, ids: &ids };
-        let mut settled = body.settled(checked.settled?, facts)?;
+        let mut settled = checked.settled?;
         let contests = body.sides(&mut settled, &validators, facts)?;
         body.check_signers(is_home)?;
         let agreed = body.agreed(&settled, facts)?;
         let has_result = |task: &TaskIndex| settled.contains_key(task) || agreed.contains_key(task);
         let unsettled = body.unsettled(has_result, tables.len(), facts)?;
         let refuted = body.refuted(&settled, &unsettled, &validators, facts)?;
-        body.check_outcomes(&settled, &checked.outcomes, &ids)?;
+        body.check_outcomes(&settled, &ids, workers)?;
         let sealed = [sealer, job.home].into_iter().filter(|_| sealer != job.home);
         let unrecorded = agreed.values().flat_map(|task| &task.executors).map(|(node, _)| *node);
         body.check_vouchers(&owners, &settled, &refuted, sealed.chain(unrecorded))?;
@@ -328,7 +315,7 @@ impl Body {
     }
 
     pub(crate) fn digest(&self) -> Digest {
-        Digest::of("polity receipt", &[&canonical::encode(self)])
+        Digest::of(TAG, &[&canonical::encode(self)])
     }
 
     fn warnings(&self, validators: &ProvenValidators, pinned: Option<NetworkId>) -> Vec<Warning> {
@@ -378,27 +365,6 @@ impl Body {
             true => Ok(()),
             false => Err(Error::invalid("agreement", "the job's home has not signed it")),
         }
-    }
-
-    /// Every settled task of parts that were already checked, with the owners of its executors.
-    fn settled(
-        &self,
-        parts: Vec<Vec<Settled>>,
-        facts: CheckedFacts<'_>,
-    ) -> Result<BTreeMap<TaskIndex, SettledTask>, ReceiptError> {
-        let mut settled = BTreeMap::new();
-        for (part, tasks) in self.parts.iter().zip(parts) {
-            for task in tasks {
-                let executors = self.executors_of(&task, facts)?;
-                let Settled { outcome, decided, first, .. } = task;
-                let height = part.header.height;
-                let entry = SettledTask { outcome, executors, height, decided, first };
-                if settled.insert(task.task, entry).is_some() {
-                    return Err(ReceiptError::Coverage(task.task));
-                }
-            }
-        }
-        Ok(settled)
     }
 
     /// Node and owner of the executors of a task. Checks that there are enough different owners.
@@ -521,15 +487,16 @@ impl Body {
     fn check_outcomes(
         &self,
         settled: &BTreeMap<TaskIndex, SettledTask>,
-        digests: &[OutcomeDigest],
         ids: &StatementIds,
+        workers: &dyn Parallel,
     ) -> Result<(), ReceiptError> {
         if self.outcomes.len() != settled.len() {
             return Err(ReceiptError::Surplus);
         }
-        let outcomes = self.outcomes.iter().zip(digests);
+        let outcomes =
+            self.outcomes.iter().zip(parallel_check::outcome_digests(&self.outcomes, workers));
         for ((task, agreed), (outcome, digest)) in settled.iter().zip(outcomes) {
-            if *digest != agreed.outcome || !self.fits(outcome, *task, ids) {
+            if digest != agreed.outcome || !self.fits(outcome, *task, ids) {
                 return Err(ReceiptError::Outcome(*task));
             }
         }
@@ -558,7 +525,8 @@ impl Body {
         }
         let executors = settled.values().flat_map(|task| &task.executors);
         let named = executors.chain(refuted.values().flatten());
-        let used: BTreeSet<_> = named.map(|(node, _)| *node).chain(other_nodes).collect();
+        let mut used: BTreeSet<_> = other_nodes.collect();
+        used.extend(named.map(|(node, _)| *node));
         let needed = |voucher: &Signed<Admission>| {
             let statement = &voucher.payload.voucher.payload;
             used.contains(&statement.node) || statement.owner == submitter

@@ -2,10 +2,16 @@
 
 use crate::{
     Body, Error, Genesis, HandOver, Job, MembershipProof, Outcome, Receipt, ReceiptError, Report,
-    TaskIndex, TaskKey, Time, encoding::checksummed_file, limits, packed::Packed, port::Sequential,
+    TaskIndex, TaskKey, Time,
+    encoding::{
+        checksummed_file,
+        long_lists::{list_head, list_items},
+    },
+    limits, packed,
+    port::{Parallel, Sequential},
     proofs::ProvenMembers,
 };
-use identity::{NetworkId, PublicKey};
+use identity::{NetworkId, PublicKey, canonical};
 use std::collections::BTreeMap;
 
 const MAGIC: &[u8; 8] = b"POLITYW1";
@@ -45,8 +51,12 @@ impl Witnesses {
     pub const FILE_NAME: &str = "witnesses.polity";
 
     pub fn encode(&self) -> Vec<u8> {
-        let receipts: Vec<_> = self.receipts.iter().map(Packed::pack).collect();
-        checksummed_file::encode(MAGIC, &(&self.members, receipts))
+        checksummed_file::encode_with(MAGIC, |bytes| {
+            bytes.extend(list_head(2));
+            bytes.extend(canonical::encode(&self.members));
+            bytes.extend(list_head(self.receipts.len()));
+            self.receipts.iter().for_each(|receipt| packed::pack(receipt, bytes));
+        })
     }
 
     /// Drops the largest receipts until the file fits, so that a liar cannot crowd out the others.
@@ -66,10 +76,9 @@ impl Witnesses {
     /// # Errors
     /// [`ReceiptError::Damaged`], or the error of the part that does not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, ReceiptError> {
-        let (members, packed): (ProvenMembers, Vec<Packed>) =
-            checksummed_file::decode(MAGIC, bytes, limits::RECEIPT_BYTES)?;
-        let receipts = packed.into_iter().map(|packed| packed.unpack(&Sequential));
-        let receipts = receipts.collect::<Result<_, _>>().map_err(ReceiptError::Damaged)?;
+        let (members, receipts) = split_file(bytes)?;
+        let receipts = receipts.into_iter().map(|content| packed::unpack(content, &Sequential));
+        let receipts = receipts.collect::<Result<_, _>>()?;
         Ok(Self { members, receipts })
     }
 
@@ -87,6 +96,33 @@ impl Witnesses {
         }
         Ok(checked)
     }
+
+    /// As [`Self::decode`] and [`Self::verify`], with one receipt in memory at a time.
+    ///
+    /// # Errors
+    /// A check that fails.
+    pub fn verify_file(
+        bytes: &[u8],
+        network: NetworkId,
+        workers: &dyn Parallel,
+    ) -> Result<CheckedWitnesses, ReceiptError> {
+        let (members, receipts) = split_file(bytes)?;
+        let mut checked = Self { members, receipts: Vec::new() }.verify(network)?;
+        for content in receipts {
+            let (receipt, parts) = packed::unpack_abridged(content, workers)?;
+            checked.add(&receipt, &receipt.verify_parts(parts, Some(network), workers)?)?;
+        }
+        Ok(checked)
+    }
+}
+
+/// The members, and the packed bytes of each receipt.
+fn split_file(bytes: &[u8]) -> Result<(ProvenMembers, Vec<&[u8]>), ReceiptError> {
+    let damaged = || ReceiptError::Damaged("it is not a list of members and receipts");
+    let items = list_items(checksummed_file::content(MAGIC, bytes, limits::RECEIPT_BYTES)?);
+    let Some(&[members, receipts]) = items.as_deref() else { return Err(damaged()) };
+    let members = canonical::decode(members, members.len()).map_err(Error::from)?;
+    Ok((members, list_items(receipts).ok_or_else(damaged)?))
 }
 
 impl CheckedWitnesses {
@@ -106,6 +142,7 @@ impl CheckedWitnesses {
             let results = self.results.entry(key).or_default();
             for (node, _) in &settled.executors {
                 if results.iter().all(|(known, _)| known != node) {
+                    results.reserve_exact(1);
                     results.push((*node, outcome.clone()));
                 }
             }
