@@ -8,44 +8,50 @@ use super::{
 };
 use crate::{chain::ChainError, private::PrivateStore};
 use api::Step;
+use bytes::Bytes;
 use concurrency::blocking;
 use identity::{NetworkId, PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
-    Agreements, Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, Ruled, TaskIndex, TaskTable,
-    Tx, Verdicts, port::Blobs,
+    Agreements, Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, ReceiptDraft, Ruled,
+    TaskIndex, TaskTable, Tx, Verdicts,
+    port::{Blobs, Sequential},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use work::{Included, Input, JobRecord};
+use work::{Input, JobRecord};
 
 /// An encoded receipt, with the entries for the result cache that come from it.
 struct BuiltReceipt {
     file: Cid,
     blocks: Vec<Block>,
     cache_entries: Vec<result_cache::CacheEntry>,
-    settled: usize,
-    unsettled: usize,
 }
 
 impl BuiltReceipt {
-    fn of(receipt: Receipt, network: NetworkId) -> Self {
-        let job = receipt.body.order.payload.id();
-        let (file, blocks) = objects::file(&receipt.encode().into());
-        let cache_entries = match receipt.verify(Some(network)) {
-            Ok(report) => entries_of(&receipt, &report, file.cid),
+    fn of(job: JobId, bytes: Bytes, network: NetworkId) -> Self {
+        let (file, blocks) = objects::file(&bytes);
+        let cache_entries = match Receipt::verify_abridged(&bytes, |_| Some(network), &Sequential) {
+            Ok((receipt, report)) => entries_of(&receipt, &report, file.cid),
             Err(error) => {
                 tracing::error!(%job, %error, "the receipt does not verify, but is stored");
                 Vec::new()
             }
         };
-        let settled = receipt.body.outcomes.len();
-        let unsettled = receipt.body.unsettled.len();
-        Self { file: file.cid, blocks, cache_entries, settled, unsettled }
+        Self { file: file.cid, blocks, cache_entries }
     }
+}
+
+/// What the body of a receipt needs to know about the transactions of its job.
+#[derive(Default)]
+struct FoundParts {
+    /// Abridged, and in the order of the ledger.
+    parts: Vec<Part>,
+    settled: BTreeSet<TaskIndex>,
+    executors: BTreeSet<PublicKey>,
 }
 
 impl Home {
@@ -60,12 +66,10 @@ impl Home {
         };
         let record = Arc::new(record);
         let mut head = self.chain.head();
-        let parts = loop {
+        let (draft, parts) = loop {
             head.borrow_and_update();
-            let of = record.clone();
-            let included = blocking(move || of.included()).await?;
-            if let Some(parts) = self.parts_of(included).await? {
-                break parts;
+            if let Some(found) = self.find_parts(&record).await? {
+                break found;
             }
             if head.changed().await.is_err() {
                 return Ok(());
@@ -101,17 +105,19 @@ impl Home {
             self.record_error(job, Step::Receipt, "it needs the next block of the ledger");
             return Ok(());
         };
-        let network = self.chain.network();
-        let key = self.key.clone();
-        let written =
-            blocking(move || BuiltReceipt::of(Receipt::seal(body, network, &key), network));
+        let settled = body.outcomes.len();
+        let unsettled = body.unsettled.len();
+        let written = self.build_receipt(job, draft, body);
         let acknowledged = self.accounting.wait().await.clone().acknowledge(record.clone());
         let (written, acknowledged) = tokio::join!(written, acknowledged);
         if let Err(error) = acknowledged {
             self.record_error(job, Step::Receipt, error.message);
             return Ok(());
         }
-        let BuiltReceipt { file, blocks, mut cache_entries, settled, unsettled } = written?;
+        let Some(BuiltReceipt { file, blocks, mut cache_entries }) = written? else {
+            self.record_error(job, Step::Receipt, "a block with its results was just removed");
+            return Ok(());
+        };
         // The cache would keep the state after every step.
         // A guest can choose its executors, so the owner must not get its results.
         // A witness may lie, and its results would evict those that were compared.
@@ -176,32 +182,65 @@ impl Home {
         TaskTable::decode(&bytes).map_err(|error| error.to_string())
     }
 
-    /// The agreements with their proofs; `None` while a certificate is missing.
-    async fn parts_of(&self, all: Vec<Included>) -> Result<Option<Vec<Part>>, ChainError> {
-        let mut parts = Vec::new();
-        for included in all {
-            if included.height > self.chain.ledger().tip().height {
-                return Ok(None);
-            }
-            let found = self.chain.block(included.height).await?.and_then(|(block, _)| {
-                let (index, agreements) = signed_agreements(&block.txs, &included)?;
-                Some((block, index, agreements))
-            });
-            // The block is too old, or a recovery has left it out.
-            let Some((block, index, agreements)) = found else {
-                tracing::warn!(
-                    block = %included.height,
-                    "a receipt leaves out results, because this node no longer has their block"
-                );
-                continue;
-            };
-            let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
-                return Ok(None);
-            };
-            parts.push(Part { agreements, header: block.header, inclusion, finality });
+    /// The first pass over the job's blocks; `None` while a certificate is missing.
+    async fn find_parts(
+        &self,
+        record: &JobRecord,
+    ) -> Result<Option<(ReceiptDraft, FoundParts)>, ChainError> {
+        let all = record.included();
+        if all.last().is_some_and(|last| last.height > self.chain.ledger().tip().height) {
+            return Ok(None);
         }
-        parts.sort_by_key(|part| (part.header.height, part.inclusion.index));
-        Ok(Some(parts))
+        let mut draft = ReceiptDraft::default();
+        let mut found = FoundParts::default();
+        for of_block in all.chunk_by(|one, next| one.height == next.height) {
+            let Some((block, _)) = self.chain.block(of_block[0].height).await? else { continue };
+            for (index, tx) in block.txs.iter().enumerate() {
+                let Tx::Agree(agreements) = tx else { continue };
+                let digest =
+                    (agreements.order == *record.order()).then(|| agreements.unsigned_digest());
+                if !of_block.iter().any(|included| Some(included.tx) == digest) {
+                    continue;
+                }
+                let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
+                    return Ok(None);
+                };
+                found.settled.extend(agreements.tasks.iter().map(|agreed| agreed.task));
+                found.executors.extend(agreements.reveals.iter().map(|batch| batch.statement.by));
+                let agreements = Agreements::clone(agreements);
+                let header = block.header.clone();
+                found.parts.push(draft.add(Part { agreements, header, inclusion, finality }));
+            }
+        }
+        // A block is too old, or a recovery has left it out.
+        if found.parts.len() < all.len() {
+            tracing::warn!(
+                transactions = all.len() - found.parts.len(),
+                "a receipt leaves out results, because this node no longer has their block"
+            );
+        }
+        Ok(Some((draft, found)))
+    }
+
+    /// The second pass; `None` if a block has gone since the first.
+    async fn build_receipt(
+        &self,
+        job: JobId,
+        draft: ReceiptDraft,
+        body: Body,
+    ) -> Result<Option<BuiltReceipt>, HomeError> {
+        let mut writer = blocking(move || draft.into_writer(body)).await?;
+        while let Some(part) = writer.next_part() {
+            let block = self.chain.hashed_block(part.header.height).await?;
+            let block = block.as_ref().filter(|block| block.header == part.header);
+            let tx = block.and_then(|block| block.txs.get(part.inclusion.index as usize));
+            let Some(Tx::Agree(agreements)) = tx else { return Ok(None) };
+            writer.add(Agreements::clone(agreements));
+        }
+        let network = self.chain.network();
+        let key = self.key.clone();
+        let build = move || BuiltReceipt::of(job, writer.seal(network, &key).into(), network);
+        Ok(Some(blocking(build).await?))
     }
 
     /// `None` while the owners cannot be proven.
@@ -210,22 +249,13 @@ impl Home {
         record: &JobRecord,
         table: TaskTable,
         added: Vec<TaskTable>,
-        parts: Vec<Part>,
+        FoundParts { parts, settled, mut executors }: FoundParts,
     ) -> Result<Option<Body>, HomeError> {
-        let settled: BTreeSet<TaskIndex> =
-            parts.iter().flat_map(|part| part.agreements.tasks.iter().map(|t| t.task)).collect();
-        let outcomes: BTreeMap<TaskIndex, Outcome> = record
-            .outcomes()
-            .filter(|outcome| settled.contains(&outcome.task))
-            .map(|outcome| (outcome.task, outcome.clone()))
-            .collect();
+        let outcomes: Vec<Outcome> =
+            record.outcomes().filter(|outcome| settled.contains(&outcome.task)).cloned().collect();
         let unrecorded = record.unrecorded();
-        let recorded = parts.iter().map(|part| &part.agreements);
-        let executors: BTreeSet<PublicKey> = recorded
-            .chain(unrecorded.iter().map(|part| &part.agreements))
-            .flat_map(|agreements| &agreements.reveals)
-            .map(|batch| batch.statement.by)
-            .collect();
+        let reveals = unrecorded.iter().flat_map(|part| &part.agreements.reveals);
+        executors.extend(reveals.map(|batch| batch.statement.by));
         let (ruled, verdicts) = self.ruled_of(record).await?;
         let (contests, contest_nodes) = self.contests_of(record, &parts);
         let claimants = ruled.iter().flat_map(|ruled| ruled.claims.iter().map(Claim::node));
@@ -263,7 +293,7 @@ impl Home {
             added,
             vouchers: members.vouchers,
             membership: members.membership,
-            outcomes: outcomes.into_values().collect(),
+            outcomes,
             parts,
             unsettled: unsettled.into_iter().collect(),
             dissent: record.dissent(),
@@ -295,15 +325,4 @@ impl Home {
         let records: Vec<_> = ruled.iter().filter_map(dispute).cloned().collect();
         Ok((ruled, self.chain.verdicts_on(&records, false).await?))
     }
-}
-
-/// Finds agreements among the transactions of their block, where they have the home's signature.
-fn signed_agreements(txs: &[Tx], included: &Included) -> Option<(usize, Agreements)> {
-    txs.iter().enumerate().find_map(|(index, tx)| {
-        let Tx::Agree(found) = tx else { return None };
-        // A task is final only once, so this identifies the transaction.
-        let is_same =
-            found.order == included.agreements.order && found.tasks == included.agreements.tasks;
-        is_same.then(|| (index, found.as_ref().clone()))
-    })
 }

@@ -28,7 +28,7 @@ impl Work {
             self.counts.late += 1;
             return;
         };
-        if record.pending_txs.contains_key(&tx) {
+        if record.has_sent_tx(&tx) {
             return self.on_included(job, tx, height, step);
         }
         // The receipt may be written already, so nothing may change any more.

@@ -20,6 +20,10 @@ impl Work {
             self.counts.late += 1;
             return;
         };
+        if record.released_txs.contains_key(&tx) {
+            self.counts.repeated += 1;
+            return;
+        }
         // A withdrawn transaction is valid again after a sanction, when its tasks may be running.
         if let Some(pending) = record.pending_txs.get(&tx)
             && matches!(pending.state, PendingTxState::Refused(_))
@@ -52,5 +56,11 @@ impl Work {
         step.event(job, JobEvent::Final { tasks, height });
         step.changed_jobs.insert(job);
         self.drop_superseded(job, step);
+        // Members that do not know `Input::Validators` could not read the smaller state either.
+        if self.validator_owners.is_some()
+            && let Some(record) = self.jobs.get_mut(&job)
+        {
+            record.release_tx(tx, height);
+        }
     }
 }

@@ -24,7 +24,8 @@ struct StoredBatch<B> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BatchStore<B> {
-    batches: Vec<StoredBatch<B>>,
+    /// `None` for those that only the ledger still has.
+    batches: Vec<Option<Box<StoredBatch<B>>>>,
     #[serde(with = "pairs")]
     waste_bytes: BTreeMap<CandidateIndex, u64>,
 }
@@ -53,21 +54,29 @@ impl<B: Serialize> BatchStore<B> {
         }
         *wasted += useless;
         let number = u32::try_from(self.batches.len()).ok()?;
-        self.batches.push(StoredBatch { batch, size_bytes });
+        self.batches.push(Some(Box::new(StoredBatch { batch, size_bytes })));
         Some(number)
     }
 
     pub(crate) fn get(&self, number: u32) -> &B {
-        &self.batches[number as usize].batch
+        &self.stored(number).batch
+    }
+
+    fn stored(&self, number: u32) -> &StoredBatch<B> {
+        self.batches[number as usize].as_deref().expect("nothing refers to a released batch")
+    }
+
+    pub(crate) fn release_if(&mut self, number: u32, is_unused: impl FnOnce(&B) -> bool) {
+        self.batches[number as usize].take_if(|stored| is_unused(&stored.batch));
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &B> {
-        self.batches.iter().map(|stored| &stored.batch)
+        self.batches.iter().flatten().map(|stored| &stored.batch)
     }
 
     /// Length of the batch's canonical encoding.
     pub(crate) fn size_bytes(&self, number: u32) -> usize {
-        self.batches[number as usize].size_bytes as usize
+        self.stored(number).size_bytes as usize
     }
 }
 

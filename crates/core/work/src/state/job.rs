@@ -15,7 +15,9 @@ use super::{
 };
 use crate::segments::SegmentState;
 use identity::{Digest, PublicKey, Signed};
-use protocol::{CommitBatch, Contradiction, Job, JobId, RevealBatch, TaskIndex, Time, pairs};
+use protocol::{
+    CommitBatch, Contradiction, Height, Job, JobId, RevealBatch, TaskIndex, Time, pairs,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -134,6 +136,9 @@ pub struct JobRecord {
     pub(crate) covered: Vec<PendingTx>,
     #[serde(rename = "shipments", with = "pairs")]
     pub(crate) pending_txs: BTreeMap<Digest, PendingTx>,
+    /// Accepted transactions whose content only the ledger still has, with their blocks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
+    pub(crate) released_txs: BTreeMap<Digest, Height>,
     /// See [`Self::withdrawals`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
     pub(crate) withdrawn: BTreeMap<TaskIndex, u32>,
@@ -192,6 +197,7 @@ impl JobRecord {
             flow_period_ms: None,
             covered: Vec::new(),
             pending_txs: BTreeMap::new(),
+            released_txs: BTreeMap::new(),
             withdrawn: BTreeMap::new(),
             in_flight: 0,
             recovered_txs: BTreeMap::new(),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    sync::Arc,
 };
 
 /// The state of a task.
@@ -61,8 +62,9 @@ pub(crate) struct EndedRange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Tasks {
     count: u32,
+    /// Shared with the copy of a finished job from which the node writes the receipt.
     #[serde(with = "pairs")]
-    rows: BTreeMap<TaskIndex, TaskRecord>,
+    rows: Arc<BTreeMap<TaskIndex, TaskRecord>>,
     /// By the first task of each range.
     #[serde(with = "pairs")]
     ended: BTreeMap<TaskIndex, EndedRange>,
@@ -71,7 +73,7 @@ pub(crate) struct Tasks {
 impl Tasks {
     /// Creates `count` waiting tasks.
     pub(crate) fn new(count: u32) -> Self {
-        Self { count, rows: BTreeMap::new(), ended: BTreeMap::new() }
+        Self { count, rows: Arc::default(), ended: BTreeMap::new() }
     }
 
     /// Adds waiting tasks.
@@ -94,7 +96,7 @@ impl Tasks {
     }
 
     pub(crate) fn get_mut(&mut self, task: TaskIndex) -> Option<&mut TaskRecord> {
-        self.rows.get_mut(&task)
+        Arc::make_mut(&mut self.rows).get_mut(&task)
     }
 
     /// The candidate of each attempt; empty before the task started.
@@ -109,7 +111,7 @@ impl Tasks {
 
     /// The attempts of all running tasks.
     pub(crate) fn all_attempts_mut(&mut self) -> impl Iterator<Item = &mut TaskAttempts> {
-        self.rows.values_mut().filter_map(|row| match &mut row.state {
+        Arc::make_mut(&mut self.rows).values_mut().filter_map(|row| match &mut row.state {
             TaskState::Open(attempts) => Some(&mut **attempts),
             _ => None,
         })
@@ -117,7 +119,7 @@ impl Tasks {
 
     /// Adds a task that starts now.
     pub(crate) fn begin(&mut self, task: TaskIndex, row: TaskRecord) {
-        self.rows.insert(task, row);
+        Arc::make_mut(&mut self.rows).insert(task, row);
     }
 
     /// Ends the tasks from `from` on that have not started. Returns the start and length of each
@@ -210,7 +212,7 @@ impl<'de> de::Visitor<'de> for TasksVisitor {
     fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<Tasks, A::Error> {
         let TasksForm { count, rows, ended } =
             TasksForm::deserialize(de::value::MapAccessDeserializer::new(map))?;
-        Ok(Tasks { count, rows, ended })
+        Ok(Tasks { count, rows: Arc::new(rows), ended })
     }
 }
 

@@ -6,8 +6,8 @@ use crate::state::{
 };
 use identity::{Digest, PublicKey};
 use protocol::{
-    Agreements, Attempt, Contradiction, Height, Job, NotAgreed, Outcome, ReplicaState, RevealBatch,
-    TaskIndex, draw,
+    Attempt, Contradiction, Height, Job, NotAgreed, Outcome, ReplicaState, RevealBatch, TaskIndex,
+    draw,
 };
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ pub(crate) fn replica_state(replica: &Replica) -> ReplicaState {
 /// A transaction that the ledger accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Included {
-    pub agreements: Agreements,
+    /// Its digest without the signature of the home.
     pub tx: Digest,
     /// Height of the block.
     pub height: Height,
@@ -146,19 +146,14 @@ impl JobRecord {
     /// All transactions that the ledger accepted, sorted by height and digest.
     pub fn included(&self) -> Vec<Included> {
         let included = |(tx, pending): (&Digest, &PendingTx)| match pending.state {
-            PendingTxState::Included(height) => {
-                Some(Included { agreements: self.agreements(pending), tx: *tx, height })
-            }
+            PendingTxState::Included(height) => Some(Included { tx: *tx, height }),
             PendingTxState::Sent(_) | PendingTxState::Refused(_) => None,
         };
         let adopted = self.recovered_txs.iter().filter(|(_, found)| found.adopted);
-        let adopted = adopted.map(|(tx, found)| Included {
-            agreements: found.agreements.clone(),
-            tx: *tx,
-            height: found.height,
-        });
+        let adopted = adopted.map(|(tx, found)| Included { tx: *tx, height: found.height });
         let pending = self.pending_txs.iter().filter_map(included);
-        let mut all: Vec<_> = pending.chain(adopted).collect();
+        let released = self.released_txs.iter().map(|(&tx, &height)| Included { tx, height });
+        let mut all: Vec<_> = pending.chain(adopted).chain(released).collect();
         all.sort_by_key(|included| (included.height, included.tx));
         all
     }

@@ -195,8 +195,7 @@ fn drawn_replicas_do_not_wait_for_a_node_that_is_cordoned() {
     assert!((0..12).all(|task| world.is_final(job, task)));
     let given = world.started().iter().filter(|(_, _, other)| *other == node).count();
     assert!(given <= 1, "{given}");
-    let record = world.work.job(&job).unwrap();
-    let parts = record.included();
+    let parts = world.included(job);
     let skips = parts.iter().flat_map(|part| &part.agreements.tasks).flat_map(|t| &t.skipped);
     assert!(skips.into_iter().any(|skip| skip.node == node && skip.reason == SkipReason::Unfit));
 }

@@ -418,7 +418,8 @@ fn only_the_last_step_of_a_period_goes_on_the_ledger() {
     home.world.tick_until(home.world.now.after_ms(LIFETIME_MS / 2));
     home.update(FlowUpdate::SetState(RunState::Stopped)).unwrap();
     let record = home.world.work.job(&job).unwrap();
-    let sizes: Vec<_> = record.included().iter().map(|tx| tx.agreements.tasks.len()).collect();
+    let sizes: Vec<_> =
+        home.world.included(job).iter().map(|tx| tx.agreements.tasks.len()).collect();
     // The first step has no period before it.
     assert_eq!(sizes[1..], [3, 3, 3]);
     let covered = record.unrecorded().into_iter().flat_map(|part| part.outcomes).count();

@@ -387,7 +387,7 @@ fn leaves_that_move_between_batches_still_give_valid_transactions() {
     }
     world.finish(job);
     assert!((0..6).all(|task| world.is_final(job, task)));
-    let parts = world.work.job(&job).unwrap().included();
+    let parts = world.included(job);
     assert!(parts.len() > 1, "overlapping batches cannot share a transaction");
     let _: OutcomeDigest = parts[0].agreements.tasks[0].outcome;
 }
@@ -435,7 +435,7 @@ fn a_reveal_of_a_node_that_is_not_listed_stays_out_of_the_transaction() {
     world.messages.extend(waiting);
     world.finish(job);
     assert!((0..16).all(|task| world.is_final(job, task)));
-    let parts = world.work.job(&job).unwrap().included();
+    let parts = world.included(job);
     let holds =
         |task| parts.iter().position(|p| p.agreements.tasks.iter().any(|a| a.task.0 == task));
     assert_ne!(holds(t), holds(u));

@@ -5,7 +5,7 @@ use crate::{
     world::World,
 };
 use protocol::JobId;
-use work::{Config, TaskStatus};
+use work::{Config, Input, TaskStatus};
 
 #[test]
 fn steps_and_transactions_grow_linearly_with_tasks() {
@@ -24,6 +24,24 @@ fn steps_and_transactions_grow_linearly_with_tasks() {
     world.store(job);
     let left = identity::canonical::encode(&world.work).len();
     assert!(left < 10_000, "{left} bytes are kept of a finished job and five nodes");
+}
+
+#[test]
+fn the_state_keeps_only_the_outcomes_of_final_tasks() {
+    let mut world = crate::majority::world_of(&[Honest; 4]);
+    world.connect_all();
+    let job = world.submit(600, "3of3");
+    world.finish(job);
+    let task_bytes = identity::canonical::encode(&world.work).len() / 600;
+    assert!(task_bytes < 500, "{task_bytes} bytes for each task");
+
+    // A new leader reads the blocks again.
+    world.restart();
+    let before = world.work.job(&job).unwrap().included();
+    let part = world.included(job).remove(0);
+    world.step(Input::Found { agreements: Box::new(part.agreements), height: part.height });
+    assert_eq!(world.work.job(&job).unwrap().included(), before);
+    world.check_end(job);
 }
 
 /// A job some of whose tasks end at once, and the others only after their silent node is given up.

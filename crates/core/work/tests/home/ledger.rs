@@ -45,6 +45,7 @@ pub(crate) struct Ledger {
     pub(crate) redraws: BTreeMap<Height, (Digest, Roster)>,
     pub(crate) finals: BTreeMap<(JobId, TaskIndex), Settled>,
     pub(crate) accepted: BTreeMap<Digest, Height>,
+    pub(crate) contents: BTreeMap<Digest, Agreements>,
     pub(crate) cases: BTreeMap<(JobId, TaskIndex), Case>,
     pub(crate) largest_bytes: usize,
 }
@@ -61,6 +62,7 @@ impl Ledger {
             redraws: BTreeMap::new(),
             finals: BTreeMap::new(),
             accepted: BTreeMap::new(),
+            contents: BTreeMap::new(),
             cases: BTreeMap::new(),
             largest_bytes: 0,
         }
@@ -169,6 +171,7 @@ impl Ledger {
         assert!(sorted(agreements.reveals.iter().map(|b| b.statement.payload.root).collect()));
         self.height = self.height.next();
         self.accepted.insert(tx.digest(), self.height);
+        self.contents.insert(tx.digest(), agreements.clone());
         true
     }
 

@@ -28,7 +28,7 @@ fn start(behaviour: Behaviour) -> (World, JobId, Vec<PublicKey>) {
 }
 
 fn skipped_on_the_ledger(world: &World, job: JobId) -> Vec<Skip> {
-    let included = world.work.job(&job).unwrap().included();
+    let included = world.included(job);
     included[0].agreements.tasks[0].skipped.clone()
 }
 
@@ -104,7 +104,7 @@ fn a_node_that_never_reveals_is_replaced_and_only_its_replacement_gets_the_new_s
     world.finish(job);
     assert!(world.is_final(job, 0));
     assert_eq!(executors(&world, job), candidate_order[1..3]);
-    let included = world.work.job(&job).unwrap().included();
+    let included = world.included(job);
     let agreed = &included[0].agreements.tasks[0];
     assert_eq!(agreed.sets.len(), 2, "one reveal names the first set, one the further set");
     let leaves: Vec<_> =
@@ -147,8 +147,7 @@ fn a_task_waits_for_nodes_to_come_back() {
     for task in 0..5 {
         assert!(world.is_final(job, task));
     }
-    let record = world.work.job(&job).unwrap();
-    for part in record.included() {
+    for part in world.included(job) {
         for agreed in &part.agreements.tasks {
             assert!(
                 agreed.skipped.iter().all(|skip| skip.node != node),

@@ -67,7 +67,7 @@ fn agreements_on_the_ledger_count_and_are_not_sent_again() {
         let record = world.work.job(&before.job).unwrap();
         assert_eq!(record.progress(), Progress { settled: TASKS, ..Progress::default() });
         assert_eq!(world.ledger.finals.len(), TASKS as usize);
-        let included = record.included();
+        let included = world.included(before.job);
         for (agreements, height) in &before.agreements {
             let mut same = included.iter().filter(|i| i.agreements == *agreements);
             assert_eq!(same.next().map(|included| included.height), Some(*height));

@@ -61,7 +61,7 @@ fn tasks_that_are_added_run_at_once_and_the_order_ends_after_it_is_closed() {
     assert!(world.is_final(job, 3) && world.finished.is_empty());
     world.step(Input::Close { job });
     world.finish(job);
-    let included = world.work.job(&job).unwrap().included();
+    let included = world.included(job);
     assert!(included.len() < 4, "tasks that are agreed on soon after others share a transaction");
     let additions: usize = included.iter().map(|part| part.agreements.additions.len()).sum();
     assert_eq!(additions, 3);

@@ -111,7 +111,7 @@ fn a_task_is_settled_under_a_draw_that_has_its_executor() {
     let second = join(&mut world, 2, Honest, HOUR_MS);
     world.finish(job);
     assert_eq!(executors(&world, job, 6), [first, second].into());
-    let included = world.work.job(&job).unwrap().included();
+    let included = world.included(job);
     let draws: BTreeSet<_> = included.iter().map(|part| part.agreements.drawn).collect();
     assert_eq!(draws, world.ledger.redraws.keys().copied().collect());
 }

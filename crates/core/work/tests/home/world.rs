@@ -14,6 +14,13 @@ use protocol::{
 use std::collections::{BTreeMap, VecDeque};
 use work::{Config, Effect, Input, TaskStatus, Weights, Work};
 
+/// A transaction that the home lists for a receipt, with its content on the ledger.
+pub(crate) struct ReceiptPart {
+    pub(crate) agreements: Agreements,
+    pub(crate) tx: Digest,
+    pub(crate) height: Height,
+}
+
 /// A message in transit.
 #[derive(Clone, Debug)]
 pub(crate) enum Message {
@@ -395,7 +402,7 @@ impl World {
         for (task, _) in &unsettled {
             assert_eq!(self.ledger.finals.get(&(job, *task)), None, "task {task}");
         }
-        let included = record.included();
+        let included = self.included(job);
         let tasks: usize = included.iter().map(|part| part.agreements.tasks.len()).sum();
         assert_eq!(tasks, progress.settled as usize);
         for part in &included {
@@ -456,6 +463,15 @@ impl World {
     /// The ledger entry of a task.
     pub(crate) fn settled(&self, job: JobId, task: u32) -> &protocol::Settled {
         &self.ledger.finals[&(job, TaskIndex(task))]
+    }
+
+    pub(crate) fn included(&self, job: JobId) -> Vec<ReceiptPart> {
+        let part = |work::Included { tx, height }| ReceiptPart {
+            agreements: self.ledger.contents[&tx].clone(),
+            tx,
+            height,
+        };
+        self.work.job(&job).unwrap().included().into_iter().map(part).collect()
     }
 
     pub(crate) fn store(&mut self, job: JobId) {

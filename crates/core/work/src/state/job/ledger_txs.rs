@@ -1,9 +1,9 @@
 //! The transactions that bring a job's agreements to the ledger.
 
 use super::JobRecord;
-use crate::state::PendingTx;
+use crate::state::{PendingTx, TaskState};
 use identity::Digest;
-use protocol::{Agreed, Agreements, TaskIndex};
+use protocol::{Agreed, Agreements, Height, TaskIndex};
 
 impl JobRecord {
     /// The content of a transaction, which is always the same.
@@ -32,7 +32,37 @@ impl JobRecord {
 
     /// Whether a transaction came from this home's outbox.
     pub fn has_sent_tx(&self, tx: &Digest) -> bool {
-        self.pending_txs.contains_key(tx)
+        self.pending_txs.contains_key(tx) || self.released_txs.contains_key(tx)
+    }
+
+    /// Forgets the content of an accepted transaction, and the batches that nothing else needs. They
+    /// are most of a large job's state, and the receipt takes them from the ledger.
+    pub(crate) fn release_tx(&mut self, tx: Digest, height: Height) {
+        // The claims about disputed tasks refer to their batches.
+        let is_done = |task: TaskIndex| {
+            self.tasks.get(task).is_some_and(|row| matches!(row.state, TaskState::Final { .. }))
+                && !self.rulings.contains_key(&task)
+                && !self.contests.contains_key(&task)
+        };
+        let are_done = |pending: &PendingTx| pending.task_indexes().into_iter().all(is_done);
+        if !self.pending_txs.get(&tx).is_some_and(are_done) {
+            return;
+        }
+        let Some(released) = self.pending_txs.remove(&tx) else { return };
+        self.released_txs.insert(tx, height);
+        let others = self.pending_txs.values().chain(&self.covered);
+        for number in released.commits {
+            self.commits.release_if(number, |batch| {
+                batch.leaves.iter().all(|leaf| is_done(leaf.task))
+                    && !others.clone().any(|other| other.commits.contains(&number))
+            });
+        }
+        for number in released.reveals {
+            self.reveals.release_if(number, |batch| {
+                batch.leaves.iter().all(|leaf| is_done(leaf.task))
+                    && !others.clone().any(|other| other.reveals.contains(&number))
+            });
+        }
     }
 
     /// Whether a recovered transaction that is not adopted yet contains the task.
