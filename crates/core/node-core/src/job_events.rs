@@ -1,8 +1,11 @@
 //! Streams the events of each job to clients: first all earlier events, then each new one as it
 //! happens.
 
+mod history;
+
 use futures::{StreamExt, stream::BoxStream};
-use identity::canonical;
+use history::History;
+use identity::{Digest, canonical};
 use protocol::{JobEvent, JobId};
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -13,6 +16,8 @@ use tokio::sync::watch;
 /// Ended jobs whose events stay in memory. The API reads the events of older jobs from their
 /// receipts.
 const MAX_ENDED: usize = 256;
+/// The events of those jobs together, about 20 MB. The latest job stays whatever its size.
+const MAX_ENDED_EVENTS: usize = 1_000_000;
 
 /// The events of all jobs of this home.
 #[derive(Default)]
@@ -28,6 +33,18 @@ struct Logs {
     ended: VecDeque<JobId>,
 }
 
+impl Logs {
+    fn forget_oldest(&mut self) {
+        let ended = self.ended.iter().filter_map(|job| self.by_job.get(job));
+        let mut events: usize = ended.map(|log| log.events().len()).sum();
+        while self.ended.len() > MAX_ENDED || (events > MAX_ENDED_EVENTS && self.ended.len() > 1) {
+            if let Some(log) = self.ended.pop_front().and_then(|job| self.by_job.remove(&job)) {
+                events -= log.events().len();
+            }
+        }
+    }
+}
+
 /// All events of a job. The stream ends after `Finished`, or with an error if this node missed the
 /// rest.
 pub type JobEventStream = BoxStream<'static, Result<JobEvent, Missed>>;
@@ -37,7 +54,7 @@ pub type JobEventStream = BoxStream<'static, Result<JobEvent, Missed>>;
 pub struct Missed;
 
 struct Log {
-    events: Mutex<Vec<JobEvent>>,
+    events: Mutex<History>,
     /// The number of events, and whether more can come.
     length: watch::Sender<(usize, LogState)>,
 }
@@ -62,7 +79,7 @@ impl Log {
         self.length.send_replace((events.len(), state));
     }
 
-    fn events(&self) -> MutexGuard<'_, Vec<JobEvent>> {
+    fn events(&self) -> MutexGuard<'_, History> {
         self.events.lock().expect("no thread panics while it holds the events")
     }
 
@@ -86,10 +103,7 @@ impl JobEventBus {
         logs.by_job.entry(job).or_insert_with(Log::new).push(event);
         if ended {
             logs.ended.push_back(job);
-        }
-        while logs.ended.len() > MAX_ENDED {
-            let Some(oldest) = logs.ended.pop_front() else { break };
-            logs.by_job.remove(&oldest);
+            logs.forget_oldest();
         }
     }
 
@@ -121,14 +135,15 @@ impl JobEventBus {
     }
 
     fn add_missing(&self, job: JobId, events: Vec<JobEvent>) {
+        let digest = |event: &JobEvent| Digest::plain(&canonical::encode(event));
         let known = {
             let mut logs = self.logs();
             let log = logs.by_job.entry(job).or_insert_with(Log::new);
             let known = log.events();
-            known.iter().map(canonical::encode).collect::<HashSet<_>>()
+            known.iter().map(|event| digest(&event)).collect::<HashSet<_>>()
         };
         for event in events {
-            if !known.contains(&canonical::encode(&event)) {
+            if !known.contains(&digest(&event)) {
                 self.publish(job, event);
             }
         }
@@ -165,10 +180,11 @@ fn stream_of(log: Arc<Log>) -> JobEventStream {
     let next = move |from: Option<(Arc<Log>, watch::Receiver<_>, usize)>| async move {
         let (log, mut length, mut at) = from?;
         loop {
-            let event = log.events().get(at).cloned();
-            if let Some(event) = event {
-                at += 1;
-                return Some((Ok(event), Some((log, length, at))));
+            let page = log.events().page_from(at);
+            if !page.is_empty() {
+                at += page.len();
+                let page: Vec<Result<JobEvent, Missed>> = page.into_iter().map(Ok).collect();
+                return Some((page, Some((log, length, at))));
             }
             let (count, state): (usize, LogState) = *length.borrow_and_update();
             if count > at {
@@ -176,12 +192,12 @@ fn stream_of(log: Arc<Log>) -> JobEventStream {
             }
             match state {
                 LogState::Finished => return None,
-                LogState::Missed => return Some((Err(Missed), None)),
+                LogState::Missed => return Some((vec![Err(Missed)], None)),
                 LogState::Open => length.changed().await.ok()?,
             }
         }
     };
-    futures::stream::unfold(from, next).boxed()
+    futures::stream::unfold(from, next).flat_map(futures::stream::iter).boxed()
 }
 
 #[cfg(test)]
