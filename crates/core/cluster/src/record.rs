@@ -48,8 +48,9 @@ fn encode_versioned<T: Serialize>(value: &T) -> Bytes {
 }
 
 fn encode_with_version<T: Serialize>(version: u8, value: &T) -> Bytes {
-    let mut bytes = vec![version];
-    bytes.extend(canonical::encode(value));
+    let mut bytes = canonical::encode(value);
+    bytes.reserve_exact(1);
+    bytes.insert(0, version);
     bytes.into()
 }
 
@@ -260,19 +261,20 @@ pub(crate) struct SnapshotContent {
     pub(crate) workers: Workers,
 }
 
+/// The fields are in canonical order, because sorting them would copy the state.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SnapshotRecord {
-    applied: Option<Position>,
-    members: Members,
-    members_at: Option<Position>,
     now: Time,
     #[serde(rename = "mind")]
     machine: Bytes,
+    applied: Option<Position>,
+    members: Members,
     #[serde(default, skip_serializing_if = "Removed::is_empty")]
     removed: Removed,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     workers: Option<Vec<(PublicKey, Tags)>>,
+    members_at: Option<Position>,
 }
 
 pub(crate) fn encode_snapshot(content: &SnapshotContent) -> Bytes {
