@@ -12,7 +12,7 @@ use std::{
 };
 
 /// The largest manifest: names of as many tasks as a job may have.
-const FILE_BYTES: u64 = 64 << 20;
+const FILE_BYTES: u64 = 1 << 30;
 
 /// Describes the results in a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,8 +23,10 @@ pub const LABELS: usize = 32;
 pub const LABEL_BYTES: usize = 63;
 /// Owners or nodes that a job's requirements name.
 pub const NAMED: usize = 256;
-/// A receipt file.
-pub const RECEIPT_BYTES: usize = 1 << 30;
+/// A receipt file. Slow tasks share neither signatures nor blocks, and take up to 2 kB each.
+pub const RECEIPT_BYTES: usize = 3 << 30;
+/// The size of a receipt from which the rules of the ledger derive the most tasks of a job.
+pub(crate) const PLANNED_RECEIPT_BYTES: usize = 1 << 30;
 /// Bytes that a task adds to a receipt, without its replicas, if it writes one or two files.
 pub const RECEIPT_TASK_BYTES: u64 = 128;
 /// Bytes that each agreeing replica adds to a receipt.

@@ -171,7 +171,7 @@ impl<N: NodeApi> Campaign<'_, N> {
         }
         let bytes = self.witnesses.encode_within(limits::RECEIPT_BYTES);
         if self.witnesses.receipts.len() < count {
-            self.observer.message("The receipts exceed 1 GiB, so the largest ones are left out");
+            self.observer.message("The receipts exceed 3 GiB, so the largest ones are left out");
         }
         let path = &self.witnesses_path;
         whole_file::write_over(path, &bytes).map_err(|error| Failure::file(path, &error))

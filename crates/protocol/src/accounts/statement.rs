@@ -98,7 +98,7 @@ impl StatementWriter {
 
     /// Whether the file has become too large for readers, so that the period must be shorter.
     pub fn is_too_large(&self) -> bool {
-        self.bytes.len() > limits::RECEIPT_BYTES - MAX_FRAME_BYTES
+        self.bytes.len() > limits::PLANNED_RECEIPT_BYTES - MAX_FRAME_BYTES
     }
 
     /// Seals the file as a node of its owner.

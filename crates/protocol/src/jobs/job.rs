@@ -200,7 +200,7 @@ impl Job {
     pub fn most_tasks(&self) -> u32 {
         let replica_bytes = u64::from(self.verification.k) * limits::RECEIPT_REPLICA_BYTES;
         let share = if self.has_additions() { 2 } else { 1 };
-        let room = limits::RECEIPT_BYTES as u64 / share;
+        let room = limits::PLANNED_RECEIPT_BYTES as u64 / share;
         let tasks = room / (limits::RECEIPT_TASK_BYTES + replica_bytes);
         u32::try_from(tasks).unwrap_or(u32::MAX).min(limits::TASKS)
     }

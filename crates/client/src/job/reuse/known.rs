@@ -24,7 +24,7 @@ use std::{
 /// first.
 const RECEIPTS: usize = 256;
 /// The maximum total size of these receipts.
-const RECEIPTS_BYTES: usize = 256 << 20;
+const RECEIPTS_BYTES: usize = limits::RECEIPT_BYTES;
 /// The maximum number of unusable receipts that are named in messages.
 pub const REFUSALS: usize = 3;
 /// Receipts that are fetched at the same time.

@@ -4,11 +4,9 @@ use super::entries_of;
 use crate::home::{Home, HomeError, mirror::other_voters};
 use concurrency::blocking;
 use objects::Cid;
-use protocol::{JobId, Receipt};
+use protocol::{JobId, Receipt, limits, port::Sequential};
 
-/// The largest receipt that is read, in bytes. A receipt of 200,000 tasks, which is as many as the
-/// cache remembers by default, has half of that.
-const RECEIPT_BYTES: u64 = 32 << 20;
+const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
 
 impl Home {
     /// Adds the results of a finished job, whichever member wrote its receipt. Only voters do this,
@@ -53,11 +51,11 @@ impl Home {
         };
         let network = self.chain.network();
         let found = blocking(move || {
-            let read = Receipt::decode(&bytes).map_err(|error| error.to_string())?;
+            let (read, report) = Receipt::verify_abridged(&bytes, |_| Some(network), &Sequential)
+                .map_err(|error| error.to_string())?;
             if read.body.order.payload.is_for_witness() {
                 return Ok(None);
             }
-            let report = read.verify(Some(network)).map_err(|error| error.to_string())?;
             Ok::<_, String>(Some(entries_of(&read, &report, receipt)))
         });
         let found = match found.await? {

@@ -42,13 +42,13 @@ const ENTRIES_PER_READ: u64 = 16;
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// Tasks whose results are remembered; the oldest are forgotten first. Each takes about 80
-    /// bytes of memory and 250 of disk. Default: 200000.
+    /// bytes of memory and 250 of disk. Default: 1100000, which has room for the largest job.
     pub tasks: usize,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { tasks: 200_000 }
+        Self { tasks: 1_100_000 }
     }
 }
 
