@@ -172,6 +172,8 @@ impl Node {
             config: config.maintenance.clone(),
         };
         tasks.spawn("the maintenance of the store", maintenance.clone().run());
+        let last_receipt = crate::api_service::LastReceipt::default();
+        tasks.spawn("the last large receipt", last_receipt.clone().expire());
 
         // The API comes last, so that every client finds all parts running.
         let api: Arc<dyn NodeApi> = Arc::new(Router::new(ApiService {
@@ -192,6 +194,7 @@ impl Node {
             verified_tokens: Default::default(),
             interpreters: StoredInterpreters::default(),
             program_names: crate::api_service::ProgramNames::open(context.data.root()),
+            last_receipt,
             maintenance,
             capabilities: capabilities.clone(),
             fleet,

@@ -14,6 +14,7 @@ pub(crate) use jobs::interpreters::StoredInterpreters;
 pub(crate) use jobs::keyed_orders::KeyedOrders;
 pub(crate) use jobs::programs::ProgramNames;
 pub(crate) use jobs::runs::serve as serve_runs;
+pub(crate) use jobs::stored_receipts::LastReceipt;
 pub(crate) use members::log_proofs::serve as serve_log_proofs;
 pub(crate) use members::revocations::RevocationQuota;
 pub(crate) use router::Router;
@@ -53,6 +54,7 @@ pub(crate) struct ApiService {
     pub(crate) verified_tokens: std::sync::Mutex<BTreeSet<identity::Digest>>,
     pub(crate) interpreters: StoredInterpreters,
     pub(crate) program_names: ProgramNames,
+    pub(crate) last_receipt: LastReceipt,
     pub(crate) maintenance: Maintenance,
     pub(crate) capabilities: Arc<[Arc<dyn Capability>]>,
     /// For requests about a job, whose id may be that of a command to devices.

@@ -7,7 +7,7 @@ use node_core::{
     home::Home,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Outcome, Receipt, TaskTable, limits, port::Blobs};
+use protocol::{Body, Outcome, TaskTable, limits, port::Blobs};
 use std::collections::BTreeSet;
 
 impl Maintenance {
@@ -48,19 +48,19 @@ impl Maintenance {
         roots.extend(receipts.iter().map(|(cid, _)| *cid));
         for (cid, _) in receipts.into_iter().filter(|(_, of_flow)| !of_flow) {
             // A job without its receipt needs no other object: only the receipt names them.
-            let Some(receipt) = read_receipt(home, cid).await? else { continue };
-            let order = &receipt.body.order.payload;
+            let Some(body) = read_receipt(home, cid).await? else { continue };
+            let order = &body.order.payload;
             roots.extend([order.program, order.table]);
-            roots.extend(receipt.body.added.iter().map(TaskTable::cid));
-            roots.extend(receipt.body.outcomes.iter().flat_map(Outcome::objects));
-            roots.extend(receipt.body.contested_outcomes().flat_map(Outcome::objects));
+            roots.extend(body.added.iter().map(TaskTable::cid));
+            roots.extend(body.outcomes.iter().flat_map(Outcome::objects));
+            roots.extend(body.contested_outcomes().flat_map(Outcome::objects));
         }
         Ok(roots.into_iter().collect())
     }
 }
 
 /// Reads a receipt from the store; `None` if a block of it is missing.
-async fn read_receipt(home: &Home, root: Cid) -> Result<Option<Receipt>, ApiError> {
+async fn read_receipt(home: &Home, root: Cid) -> Result<Option<Body>, ApiError> {
     let mut walker = FileWalker::new(root, limits::RECEIPT_BYTES as u64);
     let mut content = Vec::new();
     while let Some(cid) = walker.wanted() {
@@ -68,5 +68,5 @@ async fn read_receipt(home: &Home, root: Cid) -> Result<Option<Receipt>, ApiErro
         let Some(block) = block else { return Ok(None) };
         content.extend_from_slice(&walker.give(cid, block).map_err(internal)?);
     }
-    Receipt::decode(&content).map(Some).map_err(internal)
+    concurrency::block_in_place(|| Body::decode_without_parts(&content)).map(Some).map_err(internal)
 }

@@ -186,12 +186,12 @@ impl GuestView {
     async fn scan_jobs(&self) -> Result<(), ApiError> {
         let mut scanned = self.state.files.scanned.lock().await;
         for summary in self.read(|work| self.scan_queue(work, &mut scanned)).await? {
-            match self.service().read_receipt(&summary).await {
-                Ok(receipt) => self.own(|own| {
-                    let order = &receipt.body.order.payload;
+            match self.service().receipt_body(&summary).await {
+                Ok(body) => self.own(|own| {
+                    let order = &body.order.payload;
                     own.add_roots([summary.receipt, order.program, order.table]);
-                    own.add_roots(receipt.body.added.iter().map(TaskTable::cid));
-                    own.add_roots(receipt.body.all_outcomes().flat_map(Outcome::objects));
+                    own.add_roots(body.added.iter().map(TaskTable::cid));
+                    own.add_roots(body.all_outcomes().flat_map(Outcome::objects));
                     scanned.insert(summary.job, None);
                 }),
                 // One lost receipt must not hide the files of other jobs.

@@ -40,8 +40,8 @@ impl ApiService {
         let definition = if let Some((first, table)) = place {
             definition_of(&self.table(job, table).await?, TaskIndex(task.0 - first.0))
         } else if let FoundJob::Finished(summary) = self.find_job(job).await? {
-            let receipt = self.read_receipt(&summary).await?;
-            let found = receipt.body.tables().find(task);
+            let body = self.receipt_body(&summary).await?;
+            let found = body.tables().find(task);
             found.and_then(|(table, index)| definition_of(table, index))
         } else {
             None

@@ -89,7 +89,7 @@ pub(crate) fn failed_tasks(
     from: TaskIndex,
 ) -> Vec<TaskDetail> {
     let view = FinishedJobView::new(ledger, kept, receipt, report);
-    let has_failed = |task: &TaskIndex| match view.outcomes.get(&report.segments.last(*task)) {
+    let has_failed = |task: &TaskIndex| match view.outcome(report.segments.last(*task)) {
         Some(outcome) => !outcome.end.is_success(),
         None => report
             .why_no_result(&receipt.body, *task)
@@ -107,7 +107,8 @@ struct FinishedJobView<'a> {
     tables: JobTables<'a>,
     /// The ids in the statements about its tasks.
     ids: Option<StatementIds>,
-    outcomes: BTreeMap<TaskIndex, &'a Outcome>,
+    /// The outcomes that are agreed, but not final.
+    unrecorded: BTreeMap<TaskIndex, &'a Outcome>,
     skipped: BTreeMap<TaskIndex, &'a [Skip]>,
     left: BTreeMap<TaskIndex, &'a UnfinishedTask>,
 }
@@ -120,23 +121,28 @@ impl<'a> FinishedJobView<'a> {
         report: &'a Report,
     ) -> Self {
         let agreed = receipt.body.parts.iter().flat_map(|part| &part.agreements.tasks);
+        let unrecorded = receipt.body.unrecorded.iter().flat_map(|part| &part.outcomes);
         Self {
             ledger,
             receipt,
             report,
             tables: receipt.body.tables(),
             ids: receipt.body.statement_ids(),
-            outcomes: receipt.body.all_outcomes().map(|o| (o.task, o)).collect(),
+            unrecorded: unrecorded.map(|outcome| (outcome.task, outcome)).collect(),
             skipped: agreed.map(|agreed| (agreed.task, agreed.skipped.as_slice())).collect(),
             left: kept.left.iter().map(|left| (left.task, left)).collect(),
         }
+    }
+
+    fn outcome(&self, task: TaskIndex) -> Option<&'a Outcome> {
+        self.receipt.body.outcome_of(task).or_else(|| self.unrecorded.get(&task).copied())
     }
 
     fn task(&self, whole: TaskIndex) -> Option<TaskDetail> {
         let body = &self.receipt.body;
         let task = self.report.segments.last(whole);
         let (report, left) = (self.report, self.left.get(&task));
-        let outcome = self.outcomes.get(&task);
+        let outcome = self.outcome(task);
         let state = match (report.settled.get(&task), outcome) {
             (_, Some(outcome)) if body.is_checkpoint(outcome) => {
                 TaskState::Unsettled { why: NotAgreed::Unfinished }

@@ -17,6 +17,7 @@ pub(crate) mod requests;
 pub(crate) mod results;
 pub(crate) mod results_archive;
 pub(crate) mod runs;
+pub(crate) mod stored_receipts;
 pub(crate) mod witnesses;
 
 pub(crate) use requests::summaries;

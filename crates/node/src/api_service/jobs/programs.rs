@@ -22,7 +22,7 @@ use futures::FutureExt;
 use model_format::MANIFEST_FILE;
 use node_core::{Call, RoutesTo};
 use objects::{Cid, FileWalker, Node};
-use protocol::{JobId, Receipt, TaskTable, fleet::Launch, limits, port::Blobs, printable};
+use protocol::{Body, JobId, TaskTable, fleet::Launch, limits, port::Blobs, printable};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -202,9 +202,10 @@ impl ApiService {
                     let block = store.get(cid).await.ok()??;
                     bytes.extend_from_slice(&walker.give(cid, block).ok()?);
                 }
-                let receipt = try_blocking(move || Receipt::decode(&bytes)).await.ok()?.ok()?;
-                let title = self.title_of(&receipt.body.table, request).await;
-                Some((receipt.body.order.payload.program, title))
+                let body =
+                    try_blocking(move || Body::decode_without_parts(&bytes)).await.ok()?.ok()?;
+                let title = self.title_of(&body.table, request).await;
+                Some((body.order.payload.program, title))
             }
             Source::Command => {
                 let describe = GetCommand { job, after: None, wait_ms: None };

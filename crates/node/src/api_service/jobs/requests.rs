@@ -20,10 +20,12 @@ use node_core::{
 };
 use objects::{Cid, FileWalker};
 use protocol::{
-    JobEvent, JobId, JobTables, NoResult, Receipt, TaskIndex, TaskSpec, TaskTable, limits,
-    port::Blobs,
+    JobEvent, JobId, JobTables, NoResult, TaskIndex, TaskSpec, TaskTable, limits, port::Blobs,
 };
-use std::{borrow::Cow, collections::BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 use work::{Input, Summary};
 
 const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
@@ -114,9 +116,8 @@ impl ApiService {
             // The job was admitted a moment ago.
             FoundJob::Live => Err(unknown_job(&job)),
             FoundJob::Finished(summary) => {
-                let receipt = self.read_receipt(&summary).await?;
-                let report = receipt.verify(None).map_err(internal)?;
-                Ok(finished_job::detail(&ledger, &summary, &receipt, &report, from))
+                let (receipt, report) = &*self.verified_receipt(&summary).await?;
+                Ok(finished_job::detail(&ledger, &summary, receipt, report, from))
             }
         }
     }
@@ -141,9 +142,8 @@ impl ApiService {
             FoundJob::Live => Ok(Vec::new()),
             FoundJob::Finished(summary) if summary.is_success() => Ok(Vec::new()),
             FoundJob::Finished(summary) => {
-                let receipt = self.read_receipt(&summary).await?;
-                let report = receipt.verify(None).map_err(internal)?;
-                Ok(finished_job::failed_tasks(&ledger, &summary, &receipt, &report, from))
+                let (receipt, report) = &*self.verified_receipt(&summary).await?;
+                Ok(finished_job::failed_tasks(&ledger, &summary, receipt, report, from))
             }
         }
     }
@@ -230,13 +230,12 @@ impl ApiService {
             FoundJob::Live => return Ok(None),
             FoundJob::Finished(summary) => summary,
         };
-        let receipt = self.read_receipt(&summary).await?;
-        let report = receipt.verify(None).map_err(internal)?;
+        let (receipt, report) = &*self.verified_receipt(&summary).await?;
         let order = &receipt.body.order.payload;
         let mut events = vec![JobEvent::Admitted {
             job,
             tasks: order.tasks,
-            drawn: finished_job::drawn_in(&receipt).filter(|_| !order.is_ordered_first()),
+            drawn: finished_job::drawn_in(receipt).filter(|_| !order.is_ordered_first()),
             verification: order.verification,
         }];
         if order.kind.accepts_tasks() {
@@ -244,7 +243,7 @@ impl ApiService {
             events.push(JobEvent::Added { first: TaskIndex(0), tasks });
             events.push(JobEvent::Closed);
         }
-        if let Some(drawn) = finished_job::drawn_in(&receipt).filter(|_| order.is_ordered_first()) {
+        if let Some(drawn) = finished_job::drawn_in(receipt).filter(|_| order.is_ordered_first()) {
             events.push(JobEvent::Drawn { drawn });
         }
         for ruled in &receipt.body.ruled {
@@ -263,10 +262,11 @@ impl ApiService {
         for (task, why) in &receipt.body.unsettled {
             events.push(JobEvent::Unsettled { task: *task, why: why.clone() });
         }
-        for part in &receipt.body.parts {
-            let tasks = part.agreements.tasks.iter().map(|agreed| agreed.task).collect();
-            events.push(JobEvent::Final { tasks, height: part.header.height });
+        let mut finals: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (task, settled) in &report.settled {
+            finals.entry(settled.height).or_default().push(*task);
         }
+        events.extend(finals.into_iter().map(|(height, tasks)| JobEvent::Final { tasks, height }));
         if order.has_checkpoints() {
             let outcome_of = |segment| receipt.body.outcome_of(segment);
             let of_tasks = |event| report.segments.task_events(event, outcome_of, |_| false);
@@ -292,10 +292,6 @@ impl ApiService {
             FoundJob::Live => Err(not_finished(&job)),
             FoundJob::Finished(summary) => self.receipt_file(&summary).await,
         }
-    }
-
-    pub(crate) async fn read_receipt(&self, summary: &Summary) -> Result<Receipt, ApiError> {
-        Receipt::decode(&self.receipt_file(summary).await?).map_err(internal)
     }
 
     pub(crate) async fn receipt_file(&self, summary: &Summary) -> Result<Bytes, ApiError> {

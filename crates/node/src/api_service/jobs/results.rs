@@ -12,7 +12,7 @@ use api::{
 use futures::FutureExt;
 use node_core::{
     RoutesTo,
-    errors::{internal, unavailable, unknown_job},
+    errors::{unavailable, unknown_job},
 };
 use protocol::{Height, JobId, Outcome, TaskIndex};
 use work::{TaskStatus, Work};
@@ -62,8 +62,7 @@ impl ApiService {
         summary: &work::Summary,
         from: TaskIndex,
     ) -> Result<Vec<TaskResult>, ApiError> {
-        let receipt = self.read_receipt(summary).await?;
-        let report = receipt.verify(None).map_err(internal)?;
+        let (receipt, report) = &*self.verified_receipt(summary).await?;
         let tables = receipt.body.tables();
         let listed = from.0..from.0.saturating_add(path::TASKS as u32);
         let is_listed = |outcome: &&Outcome| {

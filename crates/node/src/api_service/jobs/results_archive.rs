@@ -12,7 +12,7 @@ use client::{
 use futures::{StreamExt, TryStreamExt, stream};
 use node_core::{errors::internal, private::PrivateStore};
 use objects::{Cid, Codec, FileWalker};
-use protocol::{JobId, Receipt, TaskTable, Time, port::Blobs};
+use protocol::{JobId, TaskTable, Time, port::Blobs};
 use std::{
     future::ready,
     io,
@@ -36,9 +36,8 @@ pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<Archive
         return Err(not_finished(&job));
     };
     let receipt_bytes = service.receipt_file(&summary).await?;
-    let receipt = Receipt::decode(&receipt_bytes).map_err(internal)?;
     // This also checks the paths of the outputs.
-    receipt.verify(None).map_err(internal)?;
+    let (receipt, _) = &*service.verified_receipt(&summary).await?;
     let private = service.home().private_store(job).await?;
     let directory = PathBuf::from(format!("job-{}", text::short_id(job)));
     let archive =

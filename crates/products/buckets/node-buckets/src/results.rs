@@ -12,7 +12,7 @@ use node_core::{
 };
 use objects::{Cid, Codec};
 use offline::layout;
-use protocol::{Receipt, Time};
+use protocol::{Body, Time};
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
     sync::Arc,
@@ -54,7 +54,7 @@ impl Buckets {
             return Ok(view.clone());
         }
         let bytes = call_as(call.node, call.caller, GetReceipt { job }).await?;
-        let body = Receipt::decode(&bytes).map_err(internal)?.body;
+        let body = Body::decode_without_parts(&bytes).map_err(internal)?;
         let outputs = body.outcomes.iter().flat_map(|outcome| &outcome.outputs);
         let mut sizes: HashMap<_, _> = outputs.map(|it| (it.cid, it.size_bytes)).collect();
         let mut files: Vec<_> =
