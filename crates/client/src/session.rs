@@ -182,8 +182,10 @@ impl<N: NodeApi> Session<N> {
         }
         let bytes = self.node.receipt(job).await?;
         let receipt = results.write_receipt(&bytes)?;
-        let (_, report) = receipt::check(&bytes, &self.home.genesis, job, &ended.job_progress)
-            .map_err(|reason| Failure::new(Exit::Unverified, format!("the receipt: {reason}")))?;
+        let (_, report) =
+            receipt::check_abridged(&bytes, &self.home.genesis, job, &ended.job_progress).map_err(
+                |reason| Failure::new(Exit::Unverified, format!("the receipt: {reason}")),
+            )?;
         ended.check_complete()?;
         remove_foreign_witnesses(dir, report.network)?;
         let outcome = |task| ended.job_progress.outcome(task).cloned();

@@ -40,7 +40,7 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         pins.pins.iter_mut().for_each(|(_, by)| *by = named_by.into());
     }
     let outputs = Some(Path::new(outputs)).filter(|_| !outputs.is_empty());
-    let checked = verify::check_at(Path::new(place), outputs, &pins)?;
+    let checked = verify::check_abridged(Path::new(place), outputs, &pins)?;
     let owners = env::args()
         .skip(5)
         .map(|key| key.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string())));

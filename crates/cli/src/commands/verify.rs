@@ -172,7 +172,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         args.refuse_review()?;
         return verify_statement(&statement, &args, &pins, context.out);
     }
-    let mut checked = verify::check_at(&args.file, args.outputs.as_deref(), &pins)?;
+    let mut checked = verify::check_abridged(&args.file, args.outputs.as_deref(), &pins)?;
     if matches!(checked, Checked::Command(_) | Checked::Evidence(_)) {
         args.refuse_review()?;
     }

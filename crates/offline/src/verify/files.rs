@@ -89,6 +89,7 @@ impl Files {
             }
         };
         let compared = Self::compare(&dir, &placed);
+        drop(placed);
         let unknown = unknown_files(&dir, receipt, &compared.known_paths());
         Ok(Some(Self { unknown, ..compared }))
     }
@@ -134,7 +135,8 @@ fn find(dir: &Path, file: &ResultFile) -> Result<PathBuf, (PathBuf, Difference)>
     let former = file.former_path.as_ref().map(|former| dir.join(former));
     let path = former.filter(|former| !path.exists() && former.exists()).unwrap_or(path);
     match compare(&path, &file.cid) {
-        None => Ok(path),
+        // `join` leaves spare room, and a million paths stay in memory.
+        None => Ok(path.into_boxed_path().into()),
         Some(difference) => Err((path, difference)),
     }
 }

@@ -94,6 +94,10 @@ fn network_lines(label: &str, network: NetworkId, pinned_by: Option<&str>) -> Ve
     std::iter::once(row(label, &format!("network {network}"))).chain(trust).collect()
 }
 
+/// A receipt, its report, and the name of what pins its network.
+pub type ReceiptResult = Result<(Receipt, Report, Option<String>), ReceiptError>;
+type Verify = fn(&[u8], &NetworkPins) -> ReceiptResult;
+
 /// The result of checking a receipt.
 #[derive(Debug)]
 pub struct ReceiptCheck {
@@ -132,8 +136,28 @@ pub fn check_at(
     outputs: Option<&Path>,
     pins: &NetworkPins,
 ) -> Result<Checked, Failure> {
+    check_place(place, outputs, pins, verify_receipt)
+}
+
+/// As [`check_at`], in much less memory. The receipts in the result have abridged parts.
+pub fn check_abridged(
+    place: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+) -> Result<Checked, Failure> {
+    check_place(place, outputs, pins, verify_abridged)
+}
+
+fn check_place(
+    place: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+    verify: Verify,
+) -> Result<Checked, Failure> {
     if let Some((dir, manifest)) = receipt_set::manifest_of(place, outputs)? {
-        return Ok(Checked::ReceiptSet(Box::new(receipt_set::check(dir, &manifest, pins)?)));
+        return Ok(Checked::ReceiptSet(Box::new(receipt_set::check(
+            dir, &manifest, pins, verify,
+        )?)));
     }
     let path = if place.is_dir() { place.join(RECEIPT) } else { place.into() };
     match layout::job_in(place).filter(|_| !path.exists()) {
@@ -142,9 +166,9 @@ pub fn check_at(
             Err(Failure::usage(format!("{dir} has no receipt yet"))
                 .next(format!("wait for it with: polity job get {job} -o {dir}")))
         }
-        None if place.is_dir() && !path.exists() => check_any(&path, outputs, pins)
+        None if place.is_dir() && !path.exists() => check_file(&path, outputs, pins, verify)
             .map_err(|failure| failure.next("name the folder of results, with its hidden .polity")),
-        None => check_any(&path, outputs, pins),
+        None => check_file(&path, outputs, pins, verify),
     }
 }
 
@@ -153,6 +177,15 @@ pub fn check_any(
     path: &Path,
     outputs: Option<&Path>,
     pins: &NetworkPins,
+) -> Result<Checked, Failure> {
+    check_file(path, outputs, pins, verify_receipt)
+}
+
+fn check_file(
+    path: &Path,
+    outputs: Option<&Path>,
+    pins: &NetworkPins,
+    verify: Verify,
 ) -> Result<Checked, Failure> {
     let bytes = read(path)?;
     if ProofFile::has_magic(&bytes) {
@@ -166,7 +199,9 @@ pub fn check_any(
         let result = evidence::verify_evidence(&bytes, pins);
         return Ok(Checked::Evidence(Box::new(EvidenceCheck { path: path.into(), result })));
     }
-    Ok(Checked::Receipt(Box::new(check_bytes(&bytes, path, outputs, pins)?)))
+    let verified = verify(&bytes, pins);
+    drop(bytes);
+    Ok(Checked::Receipt(Box::new(check_results(verified, path, outputs)?)))
 }
 
 impl Checked {
@@ -291,7 +326,7 @@ pub fn check(
     outputs: Option<&Path>,
     pins: &NetworkPins,
 ) -> Result<ReceiptCheck, Failure> {
-    check_bytes(&read(path)?, path, outputs, pins)
+    check_results(verify_receipt(&read(path)?, pins), path, outputs)
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -299,13 +334,12 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
         .map_err(|error| Failure::file(path, &error))
 }
 
-fn check_bytes(
-    bytes: &[u8],
+fn check_results(
+    verified: ReceiptResult,
     path: &Path,
     outputs: Option<&Path>,
-    pins: &NetworkPins,
 ) -> Result<ReceiptCheck, Failure> {
-    let result = match verify_receipt(bytes, pins) {
+    let result = match verified {
         Ok((receipt, report, pinned_by)) => {
             let files = Files::check(&receipt.body, path, outputs)?;
             Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None })
@@ -316,14 +350,20 @@ fn check_bytes(
 }
 
 /// Verifies a receipt without looking at any files.
-pub fn verify_receipt(
-    bytes: &[u8],
-    pins: &NetworkPins,
-) -> Result<(Receipt, Report, Option<String>), ReceiptError> {
+pub fn verify_receipt(bytes: &[u8], pins: &NetworkPins) -> ReceiptResult {
     let pool = ThreadPool::of_this_machine();
     let receipt = Receipt::decode_with(bytes, &pool)?;
     let (pin, pinned_by) = pins.choose(receipt.body.genesis.network());
     let report = receipt.verify_with(pin, &pool)?;
+    Ok((receipt, report, pinned_by))
+}
+
+/// As [`verify_receipt`], in much less memory: see [`Receipt::verify_abridged`].
+pub fn verify_abridged(bytes: &[u8], pins: &NetworkPins) -> ReceiptResult {
+    let pool = ThreadPool::of_this_machine();
+    let (receipt, report) =
+        Receipt::verify_abridged(bytes, |network| pins.choose(network).0, &pool)?;
+    let (_, pinned_by) = pins.choose(report.network);
     Ok((receipt, report, pinned_by))
 }
 

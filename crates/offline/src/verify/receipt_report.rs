@@ -206,8 +206,9 @@ impl ValidReceipt {
         if self.report.settled.is_empty() {
             return;
         }
-        let by: BTreeSet<_> =
-            self.report.settled.values().flat_map(|task| task.executors.iter().copied()).collect();
+        // `collect` would first list every replica.
+        let mut by = BTreeSet::<(PublicKey, PublicKey)>::new();
+        by.extend(self.report.settled.values().flat_map(|task| task.executors.iter().copied()));
         let owners: BTreeSet<_> = by.iter().map(|(_, owner)| *owner).collect();
         let least = self.report.settled.values().map(|task| task.executors.len()).min();
         let tasks = text::plural(self.report.settled.len(), "task");

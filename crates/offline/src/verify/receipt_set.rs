@@ -2,7 +2,7 @@
 //! the run's own job.
 
 use super::{
-    Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, files,
+    Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, Verify, files,
     receipt_groups::{self, ReceiptGroup},
     rerun::{self, OnProgress, Rerun, RunTask},
     row,
@@ -78,6 +78,7 @@ pub(super) fn check(
     dir: PathBuf,
     manifest: &Manifest,
     pins: &NetworkPins,
+    verify: Verify,
 ) -> Result<ReceiptSet, Failure> {
     let main = dir.join(RECEIPT);
     let mut sources = Vec::new();
@@ -93,7 +94,8 @@ pub(super) fn check(
     let mut placed = BTreeSet::new();
     let mut names = BTreeSet::new();
     for (path, known) in sources {
-        let (part, paths) = ReceiptPart::check(&path, known, &dir, manifest, &mut names, pins)?;
+        let (part, paths) =
+            ReceiptPart::check(&path, known, &dir, manifest, &mut names, pins, verify)?;
         placed.extend(paths);
         parts.push(part);
     }
@@ -115,10 +117,10 @@ impl ReceiptPart {
         manifest: &Manifest,
         covered_names: &mut BTreeSet<String>,
         pins: &NetworkPins,
+        verify: Verify,
     ) -> Result<(Self, BTreeSet<PathBuf>), Failure> {
-        let bytes = super::read(path)?;
         let check = |result| ReceiptCheck { path: path.into(), result };
-        let result = super::verify_receipt(&bytes, pins).and_then(|result| match known {
+        let result = verify(&super::read(path)?, pins).and_then(|result| match known {
             Some(known) if known.job != result.1.job => {
                 Err(ReceiptError::Damaged("its job is not the one that the file beside it names"))
             }

@@ -221,7 +221,12 @@ async fn store_receipt<N: NodeApi>(
         Some(job) if is_final => {
             let bytes = node.receipt(job).await?;
             conclusion.receipt = Some(results.write_receipt(&bytes)?);
-            match receipt::check(&bytes, genesis, job, &conclusion.followed_result.job_progress) {
+            match receipt::check_abridged(
+                &bytes,
+                genesis,
+                job,
+                &conclusion.followed_result.job_progress,
+            ) {
                 // The verified receipt takes precedence over the events.
                 Ok((receipt, report)) => {
                     conclusion.usage = cost::usage(&receipt, &report);

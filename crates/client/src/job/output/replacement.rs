@@ -138,7 +138,7 @@ fn has_success(dir: &Path) -> Result<bool, Failure> {
     if !written_files::has_receipt(dir) {
         return Ok(false);
     }
-    Ok(verify::check_at(dir, None, &NetworkPins::default())?.has_successful_task())
+    Ok(verify::check_abridged(dir, None, &NetworkPins::default())?.has_successful_task())
 }
 
 /// Where the results wait that will replace those in `requested`.

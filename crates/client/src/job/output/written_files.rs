@@ -102,7 +102,7 @@ impl DirContent {
     pub(super) fn of(dir: &Path) -> Result<Self, Failure> {
         let (files, directories) = list(dir)?;
         let intact = match has_receipt(dir) {
-            true => verify::check_at(dir, None, &NetworkPins::default())?.intact_files(),
+            true => verify::check_abridged(dir, None, &NetworkPins::default())?.intact_files(),
             false => BTreeSet::new(),
         };
         let recorded = recorded(dir)?;
@@ -168,7 +168,9 @@ pub(super) fn has_receipt(dir: &Path) -> bool {
 pub fn remove_foreign_witnesses(dir: &Path, network: NetworkId) -> Result<(), Failure> {
     let path = dir.join(Witnesses::FILE_NAME);
     if read_witnesses(&path).is_none_or(|theirs| theirs.members.genesis.network() == network)
-        || verify::check_at(dir, None, &NetworkPins::default())?.intact_files().contains(&path)
+        || verify::check_abridged(dir, None, &NetworkPins::default())?
+            .intact_files()
+            .contains(&path)
     {
         return Ok(());
     }
@@ -180,7 +182,7 @@ pub(super) fn keep_witnesses(earlier: &Path, new: &Path) -> Result<(), Failure> 
     let path = new.join(Witnesses::FILE_NAME);
     let found = read_witnesses(&earlier.join(Witnesses::FILE_NAME));
     let Some(found) = found.filter(|_| has_receipt(new) && !path.exists()) else { return Ok(()) };
-    let checked = verify::check_at(new, None, &NetworkPins::default())?;
+    let checked = verify::check_abridged(new, None, &NetworkPins::default())?;
     let Some(kept) = checked.relevant_witnesses(found) else { return Ok(()) };
     whole_file::write_over(&path, &kept.encode()).map_err(|error| Failure::file(&path, &error))
 }

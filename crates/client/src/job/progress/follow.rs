@@ -23,7 +23,7 @@ use futures::{
     future::BoxFuture,
     stream::{self, BoxStream, FuturesUnordered},
 };
-use protocol::{JobEvent, JobId, NotAgreed, TaskTable};
+use protocol::{JobEvent, JobId, NotAgreed, TaskIndex, TaskTable};
 use std::{collections::VecDeque, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -183,7 +183,8 @@ pub async fn follow<N: NodeApi>(
     let mut job_progress = JobProgress::new(table.len());
     let mut names = OwnerNames::default();
     let mut writing = FuturesUnordered::<BoxFuture<'_, _>>::new();
-    let mut due: VecDeque<TaskResult> = known.iter().cloned().collect();
+    let mut known = known.iter();
+    let mut due = VecDeque::<TaskIndex>::new();
     let mut missing_results = Vec::new();
     let mut stop = std::pin::pin!(stop);
     let deadline = timeout.map(|timeout| Instant::now() + timeout + GRACE);
@@ -199,8 +200,15 @@ pub async fn follow<N: NodeApi>(
     let mut running = std::pin::pin!(runs::watch(node, job).fuse());
     let mut run_lines = LinePace::slowing_to(MAX_LINE_PAUSE);
     let why = loop {
-        while writing.len() < MAX_WRITERS && !due.is_empty() {
-            let group: Vec<_> = due.drain(..due.len().min(GROUP_TASKS)).collect();
+        while writing.len() < MAX_WRITERS {
+            let arrived = std::iter::from_fn(|| due.pop_front()).filter_map(|task| {
+                let name = table.name(task.0 as usize)?.into_owned();
+                Some(TaskResult { name, outcome: job_progress.outcome(task)?.clone() })
+            });
+            let group: Vec<_> = known.by_ref().cloned().chain(arrived).take(GROUP_TASKS).collect();
+            if group.is_empty() {
+                break;
+            }
             writing.push(async move { results.write(files, &group).await }.boxed());
         }
         let done = job.is_none() || job_progress.is_done(wait);
@@ -221,10 +229,7 @@ pub async fn follow<N: NodeApi>(
                 next_compilation.set(compilation::poll(node, job));
                 let arrived = job_progress.apply(&event, wait);
                 if wait != Wait::Outcome {
-                    due.extend(arrived.iter().filter_map(|task| {
-                        let name = table.name(task.0 as usize)?.into_owned();
-                        Some(TaskResult { name, outcome: job_progress.outcome(*task)?.clone() })
-                    }));
+                    due.extend(arrived);
                 }
                 observer.event(&event, &job_progress, &table, &names);
             }

@@ -77,7 +77,8 @@ impl Counts {
 #[derive(Debug)]
 pub struct JobProgress {
     stages: Vec<Stage>,
-    outcomes: BTreeMap<TaskIndex, Outcome>,
+    /// Boxed, because the nodes of a map that grows in order stay half empty.
+    outcomes: BTreeMap<TaskIndex, Box<Outcome>>,
     disputes: BTreeMap<TaskIndex, Dispute>,
     /// `disputed` is computed by [`Self::counts`].
     counts: Counts,
@@ -134,7 +135,7 @@ impl JobProgress {
             JobEvent::Agreed { outcome, .. } => {
                 // The first outcome is kept. If a node reports two different ones the receipt shows
                 // it.
-                self.outcomes.entry(outcome.task).or_insert_with(|| outcome.clone());
+                self.outcomes.entry(outcome.task).or_insert_with(|| Box::new(outcome.clone()));
                 self.advance(outcome.task, Stage::Agreed, wait)
             }
             JobEvent::Unsettled { task, why } => {
@@ -175,7 +176,7 @@ impl JobProgress {
 
     /// The outcome of a task, once replicas agree.
     pub fn outcome(&self, task: TaskIndex) -> Option<&Outcome> {
-        self.outcomes.get(&task)
+        self.outcomes.get(&task).map(Box::as_ref)
     }
 
     /// The dispute about a task, open or decided.

@@ -18,6 +18,20 @@ pub fn check(
     Ok((receipt, report))
 }
 
+/// As [`check`], in much less memory: see [`Receipt::verify_abridged`].
+pub fn check_abridged(
+    bytes: &[u8],
+    genesis: &Genesis,
+    job: JobId,
+    job_progress: &JobProgress,
+) -> Result<(Receipt, Report), String> {
+    let pins = NetworkPins::one(genesis.network(), "data directory");
+    let (receipt, report, _) =
+        verify::verify_abridged(bytes, &pins).map_err(|error| error.to_string())?;
+    check_against_events(&report, job, job_progress)?;
+    Ok((receipt, report))
+}
+
 fn check_against_events(
     report: &Report,
     job: JobId,

@@ -75,6 +75,7 @@ pub async fn find(
         answers.extend(node.known(keys.to_vec()).await?);
     }
     let groups = group_by_job(&answers, query.k);
+    drop(answers);
     let fetched = stream::iter(groups.iter().map(|(job, _)| node.receipt(*job)));
     let mut fetched = std::pin::pin!(fetched.buffered(FETCHES));
     let mut known = KnownResults::default();
@@ -135,7 +136,7 @@ async fn check_receipt(
     let k = query.k;
     let placement = query.placement;
     let taken = tokio::task::spawn_blocking(move || {
-        let (receipt, report) = verify_receipt_of(&bytes, &job, &pins)?;
+        let (receipt, report) = verify_abridged_of(&bytes, &job, &pins)?;
         if receipt.body.order.payload.verification.k < k {
             return Err(refused("fewer nodes agreed on its results than --verify asks for"));
         }
@@ -170,7 +171,23 @@ pub fn verify_receipt_of(
     job: &JobId,
     pins: &NetworkPins,
 ) -> Result<(Receipt, Report), Failure> {
-    match verify::verify_receipt(bytes, pins) {
+    check_origin(verify::verify_receipt(bytes, pins), job)
+}
+
+/// As [`verify_receipt_of`], with abridged parts.
+pub(crate) fn verify_abridged_of(
+    bytes: &[u8],
+    job: &JobId,
+    pins: &NetworkPins,
+) -> Result<(Receipt, Report), Failure> {
+    check_origin(verify::verify_abridged(bytes, pins), job)
+}
+
+fn check_origin(
+    verified: verify::ReceiptResult,
+    job: &JobId,
+) -> Result<(Receipt, Report), Failure> {
+    match verified {
         Ok((_, _, None)) => Err(refused("it belongs to another network")),
         Ok((_, report, _)) if report.job != *job => Err(refused("it belongs to another job")),
         Ok((receipt, report, _)) => Ok((receipt, report)),
@@ -275,7 +292,7 @@ pub fn load_kept(results: &ResultsDir, pins: &NetworkPins) -> Result<Vec<TaskRes
                 .next("start again with another directory: -o DIR")
         };
         let (receipt, report) =
-            verify_receipt_of(&bytes, job, pins).map_err(|e| wrong(e.message))?;
+            verify_abridged_of(&bytes, job, pins).map_err(|e| wrong(e.message))?;
         for (task, name) in tasks {
             let outcome = successful_outcome(&receipt, &report, *task);
             let outcome = outcome.ok_or_else(|| wrong(format!("it has no result of {name}")))?;

@@ -47,7 +47,7 @@ impl PastJob {
         let bytes = node.receipt(job).await?;
         let pins = NetworkPins::one(genesis.network(), "data directory");
         let held = bytes.clone();
-        let verify = move || known::verify_receipt_of(&held, &job, &pins);
+        let verify = move || known::verify_abridged_of(&held, &job, &pins);
         let verified = tokio::task::spawn_blocking(verify).await.map_err(Failure::internal)?;
         let (receipt, report) = verified.map_err(|failure| {
             let short = text::short_id(job);

@@ -1,6 +1,6 @@
 //! What ran, according to the signed tables. Programs get their names only from built-in CIDs.
 
-use super::RunPart;
+use super::{PIECE_TASKS, RunPart};
 use identity::Digest;
 use objects::{Cid, Codec};
 use protocol::{InputPlace, TaskSpec, TaskTable, case_name};
@@ -152,13 +152,21 @@ impl Computation {
             let tables = body.tables();
             let tasks: Vec<_> = part.tasks.iter().filter_map(|task| tables.find(*task)).collect();
             for of_table in tasks.chunk_by(|one, next| std::ptr::eq(one.0, next.0)) {
-                let indexes: Vec<_> = of_table.iter().map(|(_, index)| index.0 as usize).collect();
-                let table = of_table[0].0.only(&indexes);
-                computation.add(&table);
-                // The results of a standing order are numbered instead.
-                if !body.order.payload.kind.accepts_tasks() {
-                    computation.misnamed.extend(table.rows().iter().filter_map(misnamed));
+                let mut indexes: Vec<_> =
+                    of_table.iter().map(|(_, index)| index.0 as usize).collect();
+                let whole = of_table[0].0;
+                for piece in indexes.chunks(PIECE_TASKS) {
+                    let table = whole.only(piece);
+                    computation.add(&table);
+                    // The results of a standing order are numbered instead.
+                    if !body.order.payload.kind.accepts_tasks() {
+                        computation.misnamed.extend(table.rows().iter().filter_map(misnamed));
+                    }
                 }
+                // The tasks of one row have the same files.
+                let row_tasks = whole.len() / whole.rows().len();
+                indexes.dedup_by_key(|index| *index / row_tasks);
+                computation.contested_paths.extend(contested_paths(&whole.only(&indexes)));
             }
         }
         if computation.tasks == 1 {
@@ -202,7 +210,6 @@ impl Computation {
         self.places.extend(layout.iter().cloned());
         self.layouts.insert(layout);
         let places: BTreeMap<_, _> = places.iter().map(|it| (it.name.as_str(), it)).collect();
-        self.contested_paths.extend(contested_paths(table, &places));
 
         let mut importable: BTreeSet<&str> = BTreeSet::new();
         let params = table.rows().iter().flat_map(|row| &row.params);
@@ -246,7 +253,9 @@ impl Computation {
     }
 }
 
-fn contested_paths(table: &TaskTable, places: &BTreeMap<&str, &InputPlace>) -> BTreeSet<String> {
+fn contested_paths(table: &TaskTable) -> BTreeSet<String> {
+    let places: BTreeMap<_, _> =
+        table.common().places.iter().map(|place| (place.name.as_str(), place)).collect();
     let mut contents = BTreeMap::<String, BTreeSet<Cid>>::new();
     let mut placed = BTreeSet::new();
     for input in table.inputs().filter(|_| !places.is_empty()) {
@@ -363,7 +372,8 @@ mod tests {
             let task = TaskSpec { name: "task".into(), inputs, stdin: None, params: Vec::new() };
             let place = InputPlace { name: "real.csv".into(), path: Some(path.into()) };
             let table = TaskTable::of(vec!["fit.py".into()], vec![task]);
-            !contested_paths(&table, &[("real.csv", &place)].into()).is_empty()
+            let common = protocol::Common { places: vec![place], ..Default::default() };
+            !contested_paths(&table.with_common(common)).is_empty()
         };
         assert!(
             ["fit.py", "fit.py/a", "raw", "raw/b.csv", "usr/a", "in"].into_iter().all(contested)

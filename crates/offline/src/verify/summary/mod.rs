@@ -25,6 +25,9 @@ use std::{
 /// Files that a desktop adds to folders.
 const DESKTOP_FILES: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
+/// The details of this many tasks are in memory at a time.
+const PIECE_TASKS: usize = 16_384;
+
 /// From the weakest to the strongest. A run has the verdict of its weakest task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -70,6 +73,17 @@ pub struct Summary {
 struct RunPart<'a> {
     valid: &'a ValidReceipt,
     tasks: BTreeSet<TaskIndex>,
+}
+
+impl RunPart<'_> {
+    /// The same receipt with a few of its tasks at a time; at least once.
+    fn pieces(&self) -> impl Iterator<Item = Self> {
+        let mut tasks = self.tasks.iter().copied();
+        (0..self.tasks.len().div_ceil(PIECE_TASKS).max(1)).map(move |_| Self {
+            valid: self.valid,
+            tasks: tasks.by_ref().take(PIECE_TASKS).collect(),
+        })
+    }
 }
 
 impl Summary {
@@ -126,7 +140,8 @@ impl Summary {
         };
         let unknown = files.iter().flat_map(|files| &files.unknown);
         let unsigned = unknown.filter(is_unsigned).map(name).collect();
-        let results = dir.map(|_| checked.intact_files().iter().map(name).collect());
+        let is_intact = |path: &&PathBuf| files.iter().any(|files| files.intact.contains(*path));
+        let results = dir.map(|_| results.iter().filter(is_intact).map(name).collect());
         let verdict = if exit == Exit::Unverified { Verdict::Failed } else { signers.verdict() };
         let causes = files.iter().flat_map(|files| files.likely_causes.iter().copied());
         Some(Self {

@@ -4,6 +4,7 @@ use super::{Review, RunPart, Verdict};
 use crate::{
     exit::Exit,
     failure::Failure,
+    thread_pool::ThreadPool,
     verify::{read, rerun::Comparison},
 };
 use identity::PublicKey;
@@ -54,9 +55,12 @@ impl Signers {
     ) -> Result<Self, Failure> {
         let invalid = |error: ReceiptError| Failure::new(Exit::Unverified, error.to_string());
         let witnesses = match witness_file.zip(parts.first()) {
-            Some((path, part)) => Witnesses::decode(&read(path)?)
-                .and_then(|witnesses| witnesses.verify(part.valid.report.network))
-                .map_err(invalid)?,
+            Some((path, part)) => Witnesses::verify_file(
+                &read(path)?,
+                part.valid.report.network,
+                &ThreadPool::of_this_machine(),
+            )
+            .map_err(invalid)?,
             None => CheckedWitnesses::default(),
         };
         let mut signers = Self {
@@ -65,8 +69,9 @@ impl Signers {
             has_unused_witnesses: witness_file.is_some(),
             ..Self::default()
         };
-        for part in parts {
-            let is_selected = |task| part.tasks.contains(&task);
+        for part in parts.iter().flat_map(RunPart::pieces) {
+            let span = part.tasks.first().copied()..=part.tasks.last().copied();
+            let is_selected = |task| span.contains(&Some(task)) && part.tasks.contains(&task);
             let witnessing =
                 Witnessing::of(&part.valid.receipt, &part.valid.report, &witnesses, is_selected)
                     .map_err(invalid)?;
@@ -75,8 +80,8 @@ impl Signers {
             if witnessing.doubt.is_none() && is_refuted {
                 return Err(Failure::new(Exit::Unverified, "the witnesses got different results"));
             }
-            signers.add_receipt(part, &witnessing, review);
-            signers.add_tasks(part, &witnessing, &review.owners);
+            signers.add_receipt(&part, &witnessing, review);
+            signers.add_tasks(&part, &witnessing, &review.owners);
         }
         Ok(signers)
     }
