@@ -21,6 +21,8 @@ fn refusal(change: impl FnOnce(&mut Body)) -> ReceiptError {
     let receipt = Receipt::seal(body, network(), &key(101));
     let refused = receipt.verify(Some(network()));
     assert_eq!(receipt.verify_with(Some(network()), &Backwards), refused, "in any order");
+    let from_file = Receipt::verify_abridged(&receipt.encode(), |_| Some(network()), &Backwards);
+    assert_eq!(from_file.map(|(_, report)| report), refused, "part by part");
     refused.unwrap_err()
 }
 
@@ -63,6 +65,21 @@ fn a_receipt_reports_executors_outcomes_and_warnings() {
     assert_eq!(first.outcome, outcome(0).digest());
     assert_eq!(report.warnings, []);
     assert_eq!(receipt.verify(None).unwrap().warnings, [Warning::Unpinned]);
+}
+
+#[test]
+fn a_receipt_has_the_same_file_and_report_part_by_part() {
+    let whole = receipt();
+    let mut draft = protocol::ReceiptDraft::default();
+    let abridged = Body { parts: vec![draft.add(part())], ..body() };
+    let mut writer = draft.into_writer(abridged.clone());
+    writer.add(agreements());
+    let file = writer.seal(network(), &key(101));
+    assert_eq!(file, whole.encode());
+    let (read, report) = Receipt::verify_abridged(&file, |_| None, &Backwards).unwrap();
+    assert_eq!((&read.body, report), (&abridged, whole.verify(None).unwrap()));
+    assert!(read.verify(None).is_err(), "an abridged receipt proves nothing");
+    assert_eq!(Body::decode_without_parts(&file).unwrap(), Body { parts: Vec::new(), ..body() });
 }
 
 #[test]

@@ -50,6 +50,7 @@ const LONG: &[&str] = &[
     "node-core/lib/home::tests::leases::a_silent_worker_",
     "protocol/decoders/an_input_that_",
     "protocol/disputes/evidence::a_verdict_with_",
+    "protocol/large_receipt/",
     "protocol/receipt/every_changed_",
     "sim/simulations/accounts::",
     "sim/simulations/bound::the_draw_matches_",

@@ -1,9 +1,12 @@
 //! Receipts of finished jobs, which are verified like those that a user gets.
 
 use super::{Event, World};
-use identity::Signed;
+use identity::{NetworkId, SecretKey, Signed};
 use objects::{Cid, Codec};
-use protocol::{Body, JobId, NotAgreed, Part, Receipt, Report, Ruled, Tx, Verdicts};
+use protocol::{
+    Body, JobId, NotAgreed, Part, Receipt, ReceiptDraft, Report, Ruled, Tx, Verdicts,
+    port::Sequential,
+};
 use work::JobRecord;
 
 impl World {
@@ -42,10 +45,12 @@ impl World {
             membership: self.chain.membership(&self.polity),
         };
         let network = self.polity.network();
-        let written = Receipt::seal(body, network, &node.key);
-        let read = Receipt::decode(&written.encode()).expect("a receipt can be read");
-        let report = match read.verify(Some(network)) {
-            Ok(report) => report,
+        let file = write_in_parts(body, network, &node.key);
+        let read = Receipt::decode(&file).expect("a receipt can be read");
+        let verify_file =
+            |file: &[u8]| Receipt::verify_abridged(file, |_| Some(network), &Sequential);
+        let report = match verify_file(&file) {
+            Ok((_, report)) => report,
             Err(error) => panic!("the receipt does not verify: {error}"),
         };
         self.check_record(home, &job, record, &report);
@@ -55,9 +60,10 @@ impl World {
         };
         for receipt in forged {
             assert!(receipt.verify(Some(network)).is_err(), "a forged receipt verifies");
+            assert!(verify_file(&receipt.encode()).is_err(), "a forged file verifies");
             self.statistics.count("forged receipts refused");
         }
-        let stored = Cid::of(Codec::Raw, &read.encode());
+        let stored = Cid::of(Codec::Raw, &file);
         if let Some(home) = &mut self.nodes[home].home {
             home.written.insert(job, (read, report));
         }
@@ -131,4 +137,14 @@ impl World {
             );
         }
     }
+}
+
+/// Writes the file in two passes, as a node does.
+fn write_in_parts(mut body: Body, network: NetworkId, key: &SecretKey) -> Vec<u8> {
+    let mut draft = ReceiptDraft::default();
+    let parts = std::mem::take(&mut body.parts);
+    body.parts = parts.iter().map(|part| draft.add(part.clone())).collect();
+    let mut writer = draft.into_writer(body);
+    parts.into_iter().for_each(|part| writer.add(part.agreements));
+    writer.seal(network, key)
 }
