@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -41,6 +42,7 @@ def models(node):
 @pytest.fixture(scope="module")
 def client():
     serve = [os.environ["POLITY"], "model", "serve", "--listen", "127.0.0.1:0", "--json"]
+    serve += ["--allow-origin", "http://localhost:3000/"]
     with subprocess.Popen([*serve, "--verify", "single"], stdout=subprocess.PIPE) as server:
         try:
             about = json.loads(server.stdout.readline())
@@ -178,10 +180,45 @@ def test_the_openai_client_chats_and_gets_a_receipt(client, tmp_path):
         (tmp_path / "receipt.polity").write_bytes(receipt.read())
     run("verify", tmp_path / "receipt.polity")
 
+    tar = client.get(f"/results/{response.headers['Polity-Job']}", cast_to=bytes)
+    subprocess.run(["tar", "x"], input=tar, cwd=tmp_path, check=True)
+    assert "France" in run("verify", *tmp_path.glob("job-*")).stdout
+    run("job", "get", completion.id, "-o", tmp_path / "saved")
+    assert "Paris" in (tmp_path / "saved/input-0.json").read_text()
+
     with client.chat.completions.stream(**chat, stream_options={"include_usage": True}) as stream:
         streamed = stream.until_done().current_completion_snapshot
     assert streamed.choices[0].message.content == completion.choices[0].message.content
     assert streamed.usage == completion.usage
+
+    ask = {"model": "smol", "input": QUESTION, "temperature": 0, "max_output_tokens": 9}
+    with client.responses.stream(**ask) as response:
+        events = list(response)
+    usage = events[-1].response.usage
+    assert usage.input_tokens_details.cached_tokens == 0
+    assert usage.output_tokens_details.reasoning_tokens == 0
+    pieces = [event.delta for event in events if event.type == "response.output_text.delta"]
+    assert "".join(pieces) == completion.choices[0].message.content
+
+
+def test_only_pages_of_an_allowed_origin_pass_the_preflight(client: openai.OpenAI) -> None:
+    def preflight(origin: str) -> urllib.request.Request:
+        headers = {"Origin": origin, "Access-Control-Request-Headers": "authorization"}
+        return urllib.request.Request(f"{client.base_url}models", headers=headers, method="OPTIONS")
+
+    with urllib.request.urlopen(preflight("http://localhost:3000")) as allowed:
+        assert allowed.headers["Access-Control-Allow-Origin"] == "http://localhost:3000"
+        assert allowed.headers["Access-Control-Allow-Headers"] == "authorization"
+    with pytest.raises(urllib.error.HTTPError, match="403") as refused:
+        urllib.request.urlopen(preflight("http://localhost:3001"))
+    refused.value.close()
+
+
+def test_blank_chunks_and_token_ids_get_vectors(client: openai.OpenAI) -> None:
+    texts = client.embeddings.create(model="minilm", input=["hello world", "", " ", "b\0c"]).data
+    assert [len(row.embedding) for row in texts] == [384] * 4
+    ids = client.embeddings.create(model="minilm", input=[[15339, 1917]]).data
+    assert ids[0].embedding == texts[0].embedding
 
 
 @pytest.mark.parametrize("options", [{}, {"encoding_format": "float"}])
@@ -195,8 +232,9 @@ def test_the_openai_client_gets_its_own_errors(client):
         client.with_options(api_key="wrong").models.list()
     with pytest.raises(openai.NotFoundError):
         client.embeddings.create(model="none", input="a")
-    with pytest.raises(openai.BadRequestError, match="input-1"):
-        client.embeddings.create(model="minilm", input=["a", ""])
+    with pytest.raises(openai.BadRequestError) as too_long:
+        client.responses.create(model="smol", input="7 " * 5000)
+    assert too_long.value.code == "context_length_exceeded"
     with pytest.raises(openai.BadRequestError, match="n is not supported"):
         client.chat.completions.create(model="smol", messages=[], n=2)
     polity.model("minilm").embed("A job that the server has not run.")

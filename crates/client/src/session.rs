@@ -171,6 +171,7 @@ impl<N: NodeApi> Session<N> {
             }
         };
         let job = followed.job;
+        observer.submitted(job);
         results.record_job(&job)?;
         let wait = WaitOptions { wait: Wait::Final, timeout: options.timeout };
         let never = std::future::pending();

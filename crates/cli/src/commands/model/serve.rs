@@ -16,9 +16,10 @@ const MIN_KEY_BYTES: usize = 16;
 const MAX_KEY_BYTES: u64 = 4096;
 
 const AFTER: &str = "\
-The routes are /v1/chat/completions, /v1/embeddings and /v1/models. Each request
-is a job of yours. The request header 'Polity-Verify: 2of3' chooses how it is
-verified, and the response header Polity-Receipt has the path of its receipt.
+The routes are /v1/chat/completions, /v1/responses, /v1/embeddings and
+/v1/models. Each request is a job of yours. The request header
+'Polity-Verify: 2of3' chooses how it is verified. To save and check an answer,
+give its id to 'polity job get'.
 
 Clients need the API key, which is in a file that the command names. For a new
 key, delete that file and start again.
@@ -37,10 +38,25 @@ pub(in crate::commands) struct Args {
     /// The verification of requests without the header. Default: as for 'polity run'
     #[arg(long, value_name = "single|KofN")]
     verify: Option<Verification>,
+    /// Let web pages of this origin call the server, such as http://localhost:3000, or * for all.
+    /// They still need the API key. Can be given several times
+    #[arg(long, value_name = "ORIGIN", value_parser = origin)]
+    allow_origin: Vec<String>,
+}
+
+/// An origin as browsers send it.
+fn origin(text: &str) -> Result<String, &'static str> {
+    let origin = text.trim_end_matches('/').to_ascii_lowercase();
+    let has_host =
+        origin.split_once("://").is_some_and(|(_, host)| !host.contains(['/', '*', ',']));
+    match has_host || origin == "*" {
+        true => Ok(origin),
+        false => Err("write one scheme and host without a path, such as http://localhost:3000"),
+    }
 }
 
 pub(super) async fn run(
-    Args { listen, verify }: Args,
+    Args { listen, verify, allow_origin }: Args,
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     if !listen.ip().is_loopback() {
@@ -61,11 +77,11 @@ pub(super) async fn run(
         format!("export OPENAI_BASE_URL='{url}'\nexport OPENAI_API_KEY=$(cat {file})")
     })?;
     out.print_message("The executors see every prompt. Ctrl-C stops the server.");
-    let server = Server::new(data.clone(), key.trim(), verify);
+    let server = Server::new(data.clone(), key.trim(), verify, allow_origin);
     tokio::select! {
-        error = server.serve(listener) => Err(Failure::internal(format!("the server stopped: {error}"))),
+        error = server.serve(listener, |failure| out.fail(failure)) => Err(Failure::internal(format!("the server stopped: {error}"))),
         never = connect::hold(Some(data)) => match never {},
-        () = interruption.wait() => Ok(Exit::Success),
+        () = interruption.wait() => server.cancel_jobs().await.map(|()| Exit::Success),
     }
 }
 

@@ -9,7 +9,8 @@ const JOBS: ItemNames =
     ItemNames { singular: "job", plural: "jobs", list_command: "polity job list" };
 
 pub(crate) async fn job(node: &impl NodeApi, data: &DataDir, text: &str) -> Result<JobId, Failure> {
-    if let Ok(job) = text.parse() {
+    // `polity model serve` names an answer after its job.
+    if let Ok(job) = text.trim_start_matches("chatcmpl-").trim_start_matches("resp_").parse() {
         return Ok(job);
     }
     let commands = client::fleet::list(node, text != "last").await?;

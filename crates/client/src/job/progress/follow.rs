@@ -138,6 +138,9 @@ pub trait Observer {
     ) {
     }
 
+    /// [`crate::Session::run`] has submitted this job, or found it running.
+    fn submitted(&mut self, _job: JobId) {}
+
     /// Something that the person should know.
     fn message(&mut self, _text: &str) {}
 

@@ -3,17 +3,18 @@
 use super::{Reply, json_reply};
 use client::{Exit, Failure};
 use hyper::{StatusCode, header::HeaderValue};
-use serde_json::json;
+use serde_json::{Value, json};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct HttpError {
     pub(super) status: StatusCode,
     pub(super) message: String,
+    pub(super) code: Option<&'static str>,
 }
 
 impl HttpError {
     pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into() }
+        Self { status, message: message.into(), code: None }
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> Self {
@@ -24,11 +25,21 @@ impl HttpError {
         Self::new(StatusCode::BAD_GATEWAY, "the nodes gave an answer of the wrong kind")
     }
 
-    pub(super) fn reply(self) -> Reply {
+    /// Clients shorten their conversation when they see this code.
+    pub(super) fn too_long(message: impl Into<String>) -> Self {
+        Self { code: Some("context_length_exceeded"), ..Self::invalid(message) }
+    }
+
+    pub(super) fn json(&self) -> Value {
         let kind =
             if self.status.is_server_error() { "server_error" } else { "invalid_request_error" };
-        let error = json!({ "message": self.message, "type": kind, "param": null, "code": null });
-        let mut reply = json_reply(&json!({ "error": error }));
+        let error =
+            json!({ "message": self.message, "type": kind, "param": null, "code": self.code });
+        json!({ "error": error })
+    }
+
+    pub(super) fn reply(self) -> Reply {
+        let mut reply = json_reply(&self.json());
         *reply.status_mut() = self.status;
         if matches!(self.status, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT) {
             // OpenAI's clients would otherwise hide a disagreement behind another job.
@@ -48,5 +59,11 @@ impl From<Failure> for HttpError {
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, next.map_or(message.clone(), |next| format!("{message}; {next}")))
+    }
+}
+
+impl From<serde_json::Error> for HttpError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::invalid(format!("the request is invalid: {error}"))
     }
 }

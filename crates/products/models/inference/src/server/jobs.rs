@@ -1,101 +1,153 @@
-//! Answers one request with one job.
+//! Runs the job of a request, and cancels it when its clients have left.
 
-use super::{Server, error::HttpError};
-use crate::{AnswerFile, Batch, Item, fetch_model};
+use super::{
+    MAX_RECEIPTS, Server,
+    error::HttpError,
+    shared_job::{Ordered, SharedJob},
+};
+use crate::{AnswerFile, fetch_model};
+use api::{ApiError, NodeApi, request::list::GetLiveOutput};
 use client::{
-    Exit, Failure, Session, connect,
+    Failure, Session, connect,
     job::{
-        content::Content,
-        order::{self, JobOptions},
+        follow::Observer,
+        order::{JobOptions, Plan},
+        runs,
     },
-    model::{Model, program},
-    nodes, private_dir, text,
+    machine,
+    model::Model,
+    private_dir, text,
 };
 use hyper::StatusCode;
-use model_format::{Answer, Options, Purpose};
-use protocol::{JobId, Verification};
-use std::{sync::Arc, time::Duration};
+use model_format::{Answer, Delta};
+use protocol::{JobId, TaskIndex};
+use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
+use tokio::time::sleep;
 
-/// A job also ends after this time if its client has left.
-const JOB_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The pause between two requests for new tokens.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause while no node of this owner runs the task.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) struct Question {
-    pub(super) model: String,
-    pub(super) purpose: Purpose,
-    pub(super) options: Options,
-    pub(super) texts: Vec<String>,
+pub(super) struct NewJob {
+    pub(super) shared: Rc<SharedJob>,
+    pub(super) model: Model,
+    pub(super) plan: Plan,
+    pub(super) options: JobOptions,
+    pub(super) is_streamed: bool,
 }
 
-/// The answers of a final job whose receipt was verified.
-pub(super) struct Answered {
-    /// With its version.
-    pub(super) model: String,
-    pub(super) job: JobId,
-    pub(super) verification: Verification,
-    pub(super) answers: Vec<Answer>,
+struct OnSubmitted<F>(F);
+
+impl<F: FnMut(JobId)> Observer for OnSubmitted<F> {
+    fn submitted(&mut self, job: JobId) {
+        self.0(job);
+    }
 }
 
 impl Server {
-    pub(super) async fn find_model(&self, name: &str) -> Result<Model, HttpError> {
-        let found = Model::find(Arc::new(connect::running(&self.data)?), name).await;
-        found.map_err(|failure| match failure.exit {
-            Exit::Usage | Exit::Refused => {
-                HttpError { status: StatusCode::NOT_FOUND, ..failure.into() }
+    /// Returns an error only if an abandoned job cannot be cancelled; clients get all others.
+    pub(super) async fn drive(&self, new: NewJob) -> Result<(), Failure> {
+        let shared = new.shared.clone();
+        let is_submitting = Cell::new(false);
+        let mut abandoned = pin!(async {
+            shared.abandoned().await;
+            // A job cannot be cancelled before its id is known.
+            while is_submitting.get() {
+                shared.abandoned().await;
             }
-            _ => failure.into(),
+        });
+        tokio::select! {
+            result = self.run(new, &is_submitting) => {
+                is_submitting.set(false);
+                shared.progress.send_modify(|progress| progress.result = Some(result));
+                abandoned.await;
+            }
+            () = &mut abandoned => {}
+        }
+        self.jobs.borrow_mut().retain(|job| !Rc::ptr_eq(job, &shared));
+        self.cancel(&shared).await
+    }
+
+    /// Cancels the running jobs, after the server has stopped.
+    ///
+    /// # Errors
+    /// The first job that may still be running.
+    pub async fn cancel_jobs(&self) -> Result<(), Failure> {
+        let jobs = self.jobs.take();
+        futures::future::join_all(jobs.iter().map(|job| self.cancel(job)))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    async fn cancel(&self, shared: &SharedJob) -> Result<(), Failure> {
+        let Some(job) = shared.running() else { return Ok(()) };
+        connect::running(&self.data)?.cancel(job).await.map_err(|error| {
+            let job = text::short_id(job);
+            Failure::from(error).next(format!("no client waits for it: polity job cancel {job}"))
         })
     }
 
-    pub(super) async fn ask(
-        &self,
-        question: Question,
-        verify: Option<Verification>,
-    ) -> Result<Answered, HttpError> {
-        let model = self.find_model(&question.model).await?;
-        if model.manifest.purpose != question.purpose {
-            let purpose = serde_json::json!(model.manifest.purpose);
-            return Err(HttpError::invalid(format!(
-                "{} is a model for {purpose}",
-                model.reference()
-            )));
-        }
-        let program = program::find(&model.manifest.architecture).ok_or_else(|| {
-            Failure::internal("the server lacks the model's program")
-                .next("run: polity install models")
-        })?;
+    async fn run(&self, new: NewJob, is_submitting: &Cell<bool>) -> Result<Vec<Answer>, HttpError> {
+        let NewJob { shared, model, plan, options, is_streamed } = new;
+        let _slot = self.job_slots.acquire().await;
         let session = Session::connect(&self.data).await?;
-        let (status, verify) = (&session.home.status, verify.or(self.verify));
-        let parties =
-            nodes::parties_online(&session.node, status, verify).await.map_err(Failure::from)?;
-        let (verification, _) = order::verification(verify, parties, status.distinct)?;
-        let timeout = Some(JOB_TIMEOUT.min(Duration::from_millis(status.job_lifetime_ms)));
-        let options = JobOptions { verification, timeout, ..session.default_options()? };
-
-        let item = |(index, text): (usize, String)| Item {
-            name: format!("input-{index}"),
-            content: Content::Bytes(text.into()),
-        };
-        let items = question.texts.into_iter().enumerate().map(item).collect();
-        let dispute_fuel = session.home.genesis.params.verdict_fuel;
-        let plan = Batch { model: &model, options: question.options, items }
-            .plan(&program, dispute_fuel)?;
-        if plan.limits.fuel > dispute_fuel && verification != Verification::SINGLE {
-            return Err(HttpError::invalid(
-                "this request is too large to be disputed; shorten it, lower max_tokens, or send \
-                 the header Polity-Verify: single",
-            ));
-        }
         fetch_model(&session.node, &model, |_| {}).await?;
         let dir = private_dir::create("polity-answers-").map_err(Failure::internal)?;
         let files = AnswerFile::all(&plan.table, dir.path());
-        let job = session.run(plan, &options, dir.path(), &mut ()).await?.job;
-        let answers = files.iter().map(|file| answer(file, job)).collect::<Result<_, _>>()?;
-        Ok(Answered { model: model.reference(), job, verification, answers })
+        let mut observer = OnSubmitted(|job: JobId| {
+            is_submitting.set(false);
+            let mut served = self.served_jobs.borrow_mut();
+            served.push_front(job);
+            served.truncate(MAX_RECEIPTS);
+            let created = machine::now().0 / 1000;
+            let ordered = Ordered {
+                job,
+                model: model.reference(),
+                verification: options.verification,
+                created,
+            };
+            shared.progress.send_modify(|progress| progress.ordered = Some(ordered));
+        });
+        is_submitting.set(true);
+        let mut running = pin!(session.run(plan, &options, dir.path(), &mut observer));
+        let finished = tokio::select! {
+            finished = &mut running => finished?,
+            // Without live output, the rest of the text comes with the final answer.
+            _ = read_deltas(&session.node, &shared), if is_streamed => running.await?,
+        };
+        files.iter().map(|file| answer(file, finished.job)).collect()
+    }
+}
+
+/// Passes on the tokens that the task prints, until the node refuses them or has dropped some.
+async fn read_deltas(node: &dyn NodeApi, shared: &SharedJob) -> Result<(), ApiError> {
+    let mut offset = 0;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Some(job) = shared.running() else { continue };
+        let request = GetLiveOutput { job, task: TaskIndex(0), stdout: offset, stderr: 0 };
+        let Some(output) = runs::output(node, request).await? else {
+            sleep(IDLE_POLL_INTERVAL).await;
+            continue;
+        };
+        if output.stdout.from != offset {
+            return Ok(());
+        }
+        let mut parser = serde_json::Deserializer::from_slice(&output.stdout.bytes.0).into_iter();
+        // The last line may be incomplete.
+        let deltas: Vec<Delta> = parser.by_ref().map_while(Result::ok).collect();
+        offset += parser.byte_offset() as u64;
+        shared.progress.send_modify(|progress| progress.deltas.extend(deltas));
     }
 }
 
 fn answer(file: &AnswerFile, job: JobId) -> Result<Answer, HttpError> {
     match file.read()? {
+        Some(Answer::Failed { error }) if error.contains("the model's context") => {
+            Err(HttpError::too_long(error))
+        }
         Some(Answer::Failed { error }) => {
             Err(HttpError::invalid(format!("{}: {error}", file.item)))
         }
