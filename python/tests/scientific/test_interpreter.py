@@ -71,3 +71,21 @@ def test_a_script_says_why_it_fails_and_ends_with_pythons_exit_code(node, tmp_pa
     job = polity.run(script, params={"n": range(len(failures))}, progress=False)
     for (source, code, reason), result in zip(failures, job.results(), strict=True):
         assert (result.exit_code, reason in result.stderr) == (code, True), source
+
+
+@pytest.mark.usefixtures("node")
+def test_lines_appear_while_a_script_runs_that_never_flushes(tmp_path: Path) -> None:
+    # The long line moves on to the second of Python's two buffers.
+    script = 'print("x" * 9000)\nprint("step", 1, "é")\nwhile True: pass\n'
+    (tmp_path / "endless.py").write_text(script)
+    command = [os.environ["POLITY"], "run", "endless.py", "--verify", "single", "--fuel", "500G"]
+    with subprocess.Popen(
+        command, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as running:
+        assert running.stdout is not None
+        try:
+            assert "x" * 9000 + "\n" in running.stdout
+            assert next(running.stdout) == "step 1 é\n"
+            assert any("FUEL SO FAR" in line for line in run(["polity", "top", "--once"], tmp_path))
+        finally:
+            run(["polity", "job", "cancel", "last"], tmp_path)
