@@ -1,7 +1,8 @@
 //! The defaults of a job. The command line and the node share these rules.
 
-use identity::Digest;
-use protocol::{DAY_MS, Distinct, Placement, Verification};
+use crate::Status;
+use identity::{Digest, PublicKey};
+use protocol::{DAY_MS, Distinct, Job, Limits, Placement, Verification};
 
 /// How long a job may take, in milliseconds.
 pub const LIFETIME_MS: u64 = DAY_MS;
@@ -15,6 +16,34 @@ pub fn lifetime_ms(asked: Option<u64>, longest_ms: u64) -> Option<u64> {
         Some(ms) => (ms <= longest_ms).then_some(ms),
         None => Some(LIFETIME_MS.min(longest_ms)),
     }
+}
+
+/// The lifetime of a job without a timeout, unless the network's maximum is shorter. Long tasks have
+/// time to run one after the other, three times each.
+pub fn lifetime_for(limits: &Limits, tasks: usize) -> u64 {
+    if limits.wall_ms <= Limits::default().wall_ms {
+        return LIFETIME_MS;
+    }
+    limits.wall_ms.saturating_mul(3 * tasks.max(1) as u64).saturating_add(LIFETIME_MS)
+}
+
+/// Whether a job of the home's owner has [`Limits::UNLIMITED`] as its defaults, because it is free
+/// and only that owner's nodes may run it. `nodes` are all admitted nodes, each with its owner.
+pub fn is_unlimited(
+    job: &Job,
+    home: &Status,
+    mut nodes: impl Iterator<Item = (PublicKey, PublicKey)>,
+) -> bool {
+    let needs = &job.terms.needs;
+    let is_foreign_candidate = |(node, owner): (PublicKey, PublicKey)| {
+        owner != home.owner
+            && needs.excludes_owner(&home.owner, &owner).is_none()
+            && (needs.nodes.is_empty() || needs.nodes.contains(&node))
+    };
+    home.allows_large_tasks()
+        && job.kind.is_compared()
+        && job.terms.price.is_none()
+        && !nodes.any(is_foreign_candidate)
 }
 
 /// The seed for a user's text. Without text it is all zeros.
@@ -78,5 +107,12 @@ mod tests {
         assert_eq!(lifetime_ms(None, 1_000), Some(1_000));
         assert_eq!(lifetime_ms(Some(2 * day), 7 * day), Some(2 * day));
         assert_eq!(lifetime_ms(Some(1_001), 1_000), None);
+    }
+
+    #[test]
+    fn a_job_of_long_tasks_lives_longer() {
+        let long = Limits::default().with_time(DAY_MS / 3);
+        assert_eq!([0, 1, 4].map(|tasks| lifetime_for(&long, tasks) / DAY_MS), [2, 2, 5]);
+        assert_eq!(lifetime_for(&Limits::default(), 1_000_000), DAY_MS);
     }
 }

@@ -73,7 +73,7 @@ pub struct JobOrder {
     #[serde(default, skip_serializing_if = "LimitsOrder::is_default")]
     #[serde(deserialize_with = "protocol::json_object::one")]
     pub limits: LimitsOrder,
-    /// How long the job may take, in milliseconds. Default: a day.
+    /// How long the job may take, in milliseconds. Default: a day, and more for long tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub timeout_ms: Option<u64>,
@@ -135,7 +135,8 @@ pub struct TaskOrder {
     pub parameters: Vec<(String, String)>,
 }
 
-/// The limits that differ from the default, [`Limits::default`].
+/// The limits that differ from the default: none if only the owner's nodes can run the job, or else
+/// [`Limits::default`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
@@ -218,7 +219,11 @@ impl LimitsOrder {
 
     /// All limits, with the default for those that the order does not name.
     pub fn limits(&self) -> Limits {
-        let defaults = Limits::default();
+        self.with_defaults(Limits::default())
+    }
+
+    /// All limits, with `defaults` for those that the order does not name.
+    pub fn with_defaults(&self, defaults: Limits) -> Limits {
         Limits {
             fuel: self.fuel.unwrap_or(defaults.fuel),
             memory_bytes: self.memory_bytes.unwrap_or(defaults.memory_bytes),

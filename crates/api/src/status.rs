@@ -88,6 +88,12 @@ impl Status {
     pub fn parties_for_jobs(&self) -> u32 {
         self.parties_before_outage.unwrap_or(self.parties)
     }
+
+    /// Whether the network follows [`protocol::LONG_TASK_RULES`] and [`protocol::LARGE_FILE_RULES`].
+    /// They came with the engine for scripts.
+    pub fn allows_large_tasks(&self) -> bool {
+        self.script_engine.is_some_and(|engine| engine.ready)
+    }
 }
 
 /// An engine that has the kernels.

@@ -94,6 +94,7 @@ pub use jobs::event::JobEvent;
 pub use jobs::job::{Job, Limits, Placement, Verification};
 pub use jobs::job_tables::JobTables;
 pub use jobs::kind::Kind;
+pub use jobs::long_tasks::{LONG_TASK_RULES, MAX_TASK_LABEL};
 pub use jobs::private::PrivateTerms;
 pub use jobs::progress::{
     AuditCount, Factors, Ineligible, JobTimes, NodeLoad, Quota, QuotaInfo, ReplicaDetail,

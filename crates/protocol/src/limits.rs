@@ -39,8 +39,10 @@ pub const TASKS: u32 = 1_000_000;
 pub const TASK_MEMORY_BYTES: u64 = 4 << 30;
 /// Output that a job may allow each task: files and printed text together.
 pub const TASK_OUTPUT_BYTES: u64 = 1 << 30;
-/// Wall time that a job may allow each task: a day.
+/// Wall time that a job may allow each task under all rules, and that nodes give by default.
 pub const TASK_WALL_MS: u64 = DAY_MS;
+/// The fuel that comes with an hour of wall time: more than most cores use in that time.
+pub const FUEL_PER_HOUR: u64 = 60_000_000_000_000;
 /// Additions to a standing order ([`crate::Addition`]).
 pub const ADDITIONS: usize = 100_000;
 /// The tables of all additions to a standing order together. They are in its receipt.

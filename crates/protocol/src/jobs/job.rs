@@ -187,7 +187,8 @@ impl Job {
         let of_price = self.terms.price.map_or(1, |_| crate::accounts::ACCOUNT_RULES);
         let is_large = self.limits.output_bytes > limits::TASK_OUTPUT_BYTES;
         let of_output = if is_large { crate::LARGE_FILE_RULES } else { 1 };
-        self.kind.rules().max(of_output).max(of_needs).max(of_price).max(of_segments)
+        let of_limits = self.limits.rules().max(of_output);
+        self.kind.rules().max(of_limits).max(of_needs).max(of_price).max(of_segments)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
@@ -270,18 +271,15 @@ impl Job {
         if l.fuel == 0 || l.memory_bytes == 0 || l.wall_ms == 0 {
             return wrong("a limit of zero".into());
         }
-        for (limit, most, what) in [
-            (l.memory_bytes, limits::TASK_MEMORY_BYTES, "4 GiB of memory"),
-            match crate::SizeCaps::of(job.kind, true).output_bytes {
-                limits::LARGE_OUTPUT_BYTES => {
-                    (l.output_bytes, limits::LARGE_OUTPUT_BYTES, "16 GiB of output")
-                }
-                max_bytes => (l.output_bytes, max_bytes, "1 GiB of output"),
-            },
-            (l.wall_ms, limits::TASK_WALL_MS, "a day of wall time"),
+        let max = Limits::max_for(job.kind, true);
+        for (limit, most, unit, what) in [
+            (l.memory_bytes, max.memory_bytes, 1 << 30, "GiB of memory"),
+            (l.output_bytes, max.output_bytes, 1 << 30, "GiB of output"),
+            (l.wall_ms, max.wall_ms, 3_600_000, "hours of wall time"),
         ] {
             if limit > most {
-                return wrong(format!("a limit over {what}, the maximum for one task"));
+                let most = most / unit;
+                return wrong(format!("a limit over {most} {what}, the maximum for one task"));
             }
         }
         match (&job.command, job.kind.names_devices()) {

@@ -7,6 +7,7 @@ pub(crate) mod event;
 pub(crate) mod job;
 pub(crate) mod job_tables;
 pub(crate) mod kind;
+pub(crate) mod long_tasks;
 pub(crate) mod private;
 pub(crate) mod progress;
 pub(crate) mod scheduling;
