@@ -32,7 +32,7 @@ pub(crate) fn lease_ms(
     class: &NodeClass,
     job: &Job,
 ) -> u64 {
-    let max_ms = job.limits.wall_ms.saturating_add(config.lease_ms);
+    let max_ms = job.limits.bounded().wall_ms.saturating_add(config.lease_ms);
     let mean = runtime_stats.expected_ms(&job.program, class);
     let longest = runtime_stats.longest_ms(&job.program, class);
     let (Some(mean), Some(longest)) = (mean, longest) else { return max_ms };

@@ -12,7 +12,7 @@ impl Work {
     /// Whether a node is cordoned, or a task of this job that starts `now` could run into one of
     /// its maintenance windows.
     pub fn is_out_of_service(&self, node: &PublicKey, job: &Job, now: Time) -> bool {
-        self.is_cordoned(node) || self.workers.in_window(node, now, || job.limits.wall_ms)
+        self.is_cordoned(node) || self.workers.in_window(node, now, || job.limits.bounded().wall_ms)
     }
 
     /// Whether the log contains [`crate::Input::StrictClasses`].
@@ -133,7 +133,7 @@ impl Work {
         if usize::from(needs.gpus) > profile.gpus.len() {
             return Some(Ineligible::Gpus);
         }
-        if reserves && job.limits.memory_bytes > profile.memory_bytes {
+        if reserves && job.limits.bounded().memory_bytes > profile.memory_bytes {
             return Some(Ineligible::Memory);
         }
         (needs.disk_bytes > profile.disk_bytes).then_some(Ineligible::Disk)

@@ -134,7 +134,7 @@ impl Work {
 
     /// How long a task of a job may take on a node: its expected run time, or else its wall time.
     pub(crate) fn span_ms(&self, record: &JobRecord, node: &PublicKey) -> u64 {
-        self.expected_ms(record, node).unwrap_or(record.order.payload.limits.wall_ms)
+        self.expected_ms(record, node).unwrap_or(record.order.payload.limits.bounded().wall_ms)
     }
 
     /// Expected time of a task on a node, from its start to its commitment.

@@ -30,7 +30,7 @@ impl Work {
         let (until, profile) = self.temporary(node)?;
         let roster = record.roster().and_then(|root| self.rosters.get(&root));
         let owner = roster.and_then(|roster| roster.node(node)).map(|node| node.owner);
-        let limits = &record.order.payload.limits;
+        let limits = record.order.payload.limits.bounded();
         if !owner.is_some_and(|owner| record.is_for_temporary_nodes_of(&owner))
             || self.now.after_ms(limits.wall_ms) > until
         {
@@ -49,7 +49,8 @@ impl Work {
 
     /// How many tasks of a job a temporary node with this profile runs at once; at least one.
     pub(crate) fn tasks_at_once(&self, record: &JobRecord, profile: &Profile) -> u64 {
-        let by_memory = profile.memory_bytes / record.order.payload.limits.memory_bytes.max(1);
+        let by_memory =
+            profile.memory_bytes / record.order.payload.limits.bounded().memory_bytes.max(1);
         by_memory.min(profile.cores.into()).min(self.workers.slots().into()).max(1)
     }
 

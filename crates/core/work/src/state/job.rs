@@ -241,7 +241,7 @@ impl JobRecord {
         let job = &self.order.payload;
         let (cpus, gpus) = (job.terms.needs.cpus, job.terms.needs.gpus);
         let reserves = cpus > 0 || gpus > 0;
-        let memory_bytes = if reserves { job.limits.memory_bytes } else { 0 };
+        let memory_bytes = if reserves { job.limits.bounded().memory_bytes } else { 0 };
         Resources { cpus, memory_bytes, gpus }
     }
 

@@ -114,8 +114,8 @@ fn obstacle_of(record: &JobRecord, planned: PlannedNode<'_>, roster: &Roster) ->
     if !record.can_be_redrawn(roster) {
         return Some(Obstacle::FixedDraw);
     }
-    if job.limits.wall_ms > planned.span_ms {
-        return Some(Obstacle::WallTime { wall_ms: job.limits.wall_ms });
+    if job.limits.bounded().wall_ms > planned.span_ms {
+        return Some(Obstacle::WallTime { wall_ms: job.limits.bounded().wall_ms });
     }
     let needs = &job.terms.needs;
     let large = Profile {
@@ -130,7 +130,8 @@ fn obstacle_of(record: &JobRecord, planned: PlannedNode<'_>, roster: &Roster) ->
         .excludes_owner(&planned.owner, &planned.owner)
         .or((!needs.nodes.is_empty()).then_some(Ineligible::Node))
         .or(needs.measured_boot.then_some(Ineligible::Boot))
-        .or((job.limits.memory_bytes > profile.memory_bytes).then_some(Ineligible::Memory))
+        .or((job.limits.bounded().memory_bytes > profile.memory_bytes)
+            .then_some(Ineligible::Memory))
         .or_else(|| Work::missing_resource(record, Some(profile)));
     unmet.map(Obstacle::Requirement)
 }

@@ -292,3 +292,13 @@ fn only_nodes_that_owe_an_answer_get_their_messages_again() {
         "the node has answered"
     );
 }
+
+#[test]
+fn an_unlimited_task_lasts_as_long_as_its_heartbeats() {
+    let (mut world, job, _) = assigned(3, 1, "2of2", Limits::UNLIMITED.wall_ms);
+    let end = world.now.after_ms(3 * 3_600 * SECOND_MS);
+    work_until(&mut world, job, end);
+    assert_eq!(lost(&world), []);
+    world.tick_until(end.after_ms(30 * SECOND_MS));
+    assert!(!lost(&world).is_empty());
+}

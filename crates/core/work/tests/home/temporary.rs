@@ -173,3 +173,17 @@ fn jobs_that_a_further_node_could_not_run_ask_for_none() {
     assert_eq!(backlog(&world, HOUR_MS, None).obstacle, Some((sealed, Obstacle::FixedDraw)));
     assert_eq!(world.started(), []);
 }
+
+#[test]
+fn a_temporary_node_takes_unlimited_tasks_like_those_with_the_defaults() {
+    let mut world = start(&[0]);
+    let mut order = world.order(4, protocol::Verification::SINGLE).payload;
+    order.limits = protocol::Limits::UNLIMITED;
+    order.terms.needs.cpus = 1;
+    let order = world.sign(order);
+    let job = world.submit_order(order);
+    assert_eq!(backlog(&world, 3_600_000, Some(&profile())).obstacle, None);
+    let node = join(&mut world, 1, Honest, 3_600_000);
+    world.finish(job);
+    assert_eq!(executors(&world, job, 4), [node].into());
+}
