@@ -9,7 +9,7 @@ use crate::{
 use anyhow::{Context, anyhow, bail};
 use client::text_file;
 use node_core::{chain, home};
-use protocol::{Distinct, Genesis};
+use protocol::{Distinct, Genesis, Limits, MAX_TASK_LABEL, limits::TASK_WALL_MS};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
 
@@ -29,6 +29,8 @@ pub struct Config {
     pub idle_exit_ms: u64,
     /// The price of a billion units of fuel on this node, in credits; 0: free.
     pub price: u64,
+    /// The longest wall time that this node gives to a task of another owner, or of a guest.
+    pub max_task_ms: u64,
     /// Labels that the owner gives this node, for instance `zone = "north"`. Jobs can ask for them.
     pub labels: BTreeMap<String, String>,
     /// How this node lies. Only a network that was founded as a demonstration allows it.
@@ -90,6 +92,7 @@ impl Default for Config {
             executors: 1,
             idle_exit_ms: 0,
             price: 0,
+            max_task_ms: TASK_WALL_MS,
             labels: BTreeMap::new(),
             misbehave: None,
             slurm_worker: None,
@@ -125,7 +128,11 @@ impl Config {
     /// # Errors
     /// The first setting that is wrong, in one sentence for the owner.
     pub(crate) fn check(&self, genesis: &Genesis, data_dir: &Path) -> anyhow::Result<()> {
-        protocol::check_labels(&self.labels).context("config.toml")?;
+        protocol::check_labels(&self.published_labels()).context("config.toml")?;
+        let min_ms = Limits::default().wall_ms;
+        if self.max_task_ms < min_ms {
+            bail!("config.toml: max_task_ms must be at least {min_ms}, the default time of a task");
+        }
         if self.executors == 0 || self.executors > MAX_EXECUTORS {
             bail!(
                 "config.toml says executors = {}; 1 to {MAX_EXECUTORS} are possible",
@@ -153,6 +160,15 @@ impl Config {
             bail!(gateway::Error::NotLoopback(self.gateway.addr));
         }
         Ok(())
+    }
+
+    /// The labels in the node's profile.
+    pub(crate) fn published_labels(&self) -> BTreeMap<String, String> {
+        let mut labels = self.labels.clone();
+        if self.max_task_ms != TASK_WALL_MS {
+            labels.insert(MAX_TASK_LABEL.into(), self.max_task_ms.to_string());
+        }
+        labels
     }
 
     /// Reads `config.toml` in `dir`. Without that file all settings have their defaults.

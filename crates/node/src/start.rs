@@ -190,7 +190,7 @@ impl Node {
             started: Instant::now(),
             keyed_orders: KeyedOrders::default(),
             revocation_quota: RevocationQuota::default(),
-            guests: crate::api_service::Guests::new(config.guests.clone()),
+            guests: crate::api_service::Guests::new(config.guests.clone(), config.max_task_ms),
             verified_tokens: Default::default(),
             interpreters: StoredInterpreters::default(),
             program_names: crate::api_service::ProgramNames::open(context.data.root()),

@@ -120,7 +120,9 @@ pub async fn call_verified(
         limits: LimitsOrder {
             memory_bytes: Some(memory_bytes),
             wall_ms: Some(service.timeout_ms),
-            ..LimitsOrder::default()
+            // The same limits as for a call that is not verified.
+            fuel: Some(protocol::Limits::default().fuel),
+            output_bytes: Some(protocol::Limits::default().output_bytes),
         },
         ..JobOrder::of(program.module)
     };

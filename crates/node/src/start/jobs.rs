@@ -133,7 +133,7 @@ pub(super) fn start_measuring(
         engine,
         store: parts.store.clone(),
         dir: startup.options.data.root().join("store"),
-        labels: startup.config.labels.clone(),
+        labels: startup.config.published_labels(),
         price: startup.config.price,
         cores: u16::try_from(startup.config.execution.threads()).unwrap_or(u16::MAX),
         box_gpus: Box::new(move || boxes.gpu_names()),

@@ -112,7 +112,10 @@ impl SharedParts {
             submit,
             restrictions,
             accounting: Accounting::default(),
-            worker_control: Arc::new(WorkerControl::new(config.slurm_worker.is_some())),
+            worker_control: Arc::new(
+                WorkerControl::new(config.slurm_worker.is_some())
+                    .with_max_task_ms(config.max_task_ms),
+            ),
             ipfs,
         };
         Ok((parts, inbound))

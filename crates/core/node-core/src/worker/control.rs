@@ -17,6 +17,7 @@ type JobFilter = Box<dyn Fn(&Job) -> bool + Send + Sync>;
 #[derive(Default)]
 pub struct WorkerControl {
     serves_only_owner: bool,
+    max_task_ms: Option<u64>,
     /// Those of the node's own executor, which starts first.
     replicas: OnceLock<Arc<Mutex<Replicas>>>,
     assignments: AtomicU64,
@@ -28,6 +29,15 @@ impl WorkerControl {
     /// With `serves_only_owner`, the worker refuses the jobs of all other owners.
     pub fn new(serves_only_owner: bool) -> Self {
         Self { serves_only_owner, ..Self::default() }
+    }
+
+    /// The worker refuses other owners' jobs with a longer wall time. The default is a day.
+    pub fn with_max_task_ms(self, max_task_ms: u64) -> Self {
+        Self { max_task_ms: Some(max_task_ms), ..self }
+    }
+
+    pub(super) fn max_task_ms(&self) -> u64 {
+        self.max_task_ms.unwrap_or(protocol::limits::TASK_WALL_MS)
     }
 
     /// Whether a replica runs, or its home has not closed it yet.

@@ -403,6 +403,10 @@ impl Worker {
         if self.parts.control.serves_only_owner() && owner != Some(Job::submitter(order)) {
             return Err("this node runs only the jobs of its owner");
         }
+        let is_too_long = order.payload.limits.wall_ms > self.parts.control.max_task_ms();
+        if is_too_long && owner != Some(Job::submitter(order)) {
+            return Err("its tasks may take longer than max_task_ms allows");
+        }
         if ledger.check_order_is_live(order).is_err() {
             return Err("its submitter's key is unknown or replaced, or its home was removed");
         }
@@ -437,11 +441,16 @@ impl Worker {
         if !self.parts.fault_injection.answers() {
             return;
         }
+        let Job { limits, expires, .. } = replica.order.payload;
+        let clock = &self.parts.clock;
+        let expiry = async { clock.pause(expires.since_ms(clock.now())).await };
         let executed = tokio::select! {
             executed = self.outcome_of(&replica) => executed,
             // The home closed the replica, for example because its job was cancelled: the program
             // ends here.
             _closed = closed => return,
+            // A home that is gone closes nothing.
+            () = expiry, if limits.wall_ms > limits::TASK_WALL_MS => Err(NoResult::Cancelled),
         };
         match executed {
             Ok(execution) => self.finish(replica, execution),

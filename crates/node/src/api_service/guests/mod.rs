@@ -50,6 +50,7 @@ impl Default for GuestConfig {
 /// What this machine remembers of guests, by the expiry and id of the owner's grant.
 pub(crate) struct Guests {
     config: GuestConfig,
+    max_task_ms: u64,
     grants: Mutex<BTreeMap<(Time, Digest), Arc<GrantState>>>,
 }
 
@@ -62,8 +63,8 @@ struct GrantState {
 }
 
 impl Guests {
-    pub(crate) fn new(config: GuestConfig) -> Self {
-        Self { config, grants: Mutex::default() }
+    pub(crate) fn new(config: GuestConfig, max_task_ms: u64) -> Self {
+        Self { config, max_task_ms, grants: Mutex::default() }
     }
 
     fn guest(&self, caller: &Caller) -> Option<Guest> {

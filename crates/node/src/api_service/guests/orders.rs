@@ -81,6 +81,12 @@ impl GuestView {
                 refused("a guest cannot use the class restricted").next("leave out --class")
             );
         }
+        let max_ms = self.service().guests.max_task_ms;
+        if job.limits.wall_ms > max_ms {
+            let max = client::text::duration_arg(std::time::Duration::from_millis(max_ms));
+            return Err(refused("this node does not give a guest's task so much time")
+                .next(format!("the maximum is: --time {max}")));
+        }
         // The home refuses a longer list before it looks at any job.
         for other in after.iter().take(protocol::limits::AFTER) {
             self.check_job(*other).await?;

@@ -16,7 +16,7 @@ use node_core::{
     home::table_block,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Checkpoints, Job, JobId, Scheduling, TaskIndex, TaskTable, port::Blobs};
+use protocol::{Checkpoints, Job, JobId, Limits, Scheduling, TaskIndex, TaskTable, port::Blobs};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
@@ -72,6 +72,7 @@ impl ApiService {
         self.context.survey_for(order.verify).await;
         let (job, verify_reason) =
             self.complete(&order, program, engine, &table, table_block.cid, nonce)?;
+        let job = self.with_default_limits(job, &order, guest.is_some());
         let job = Job { owner: (owner != key.public()).then_some(owner), ..job };
         let mut signed = Signed::new(job, self.home().chain.network(), &key);
         if order.idempotency_key.is_some() {
@@ -186,6 +187,22 @@ impl ApiService {
         }
         let common = protocol::Common { places: Vec::new(), ..table.common().clone() };
         table.with_common(common)
+    }
+
+    /// Sets the limits and the expiry that an order leaves open. They depend on who may run the job.
+    fn with_default_limits(&self, mut job: Job, order: &JobOrder, is_of_guest: bool) -> Job {
+        let status = self.current_status(Totals::default());
+        let ledger = self.home().chain.ledger();
+        let nodes = ledger.roster().nodes().map(|(node, record)| (*node, record.owner));
+        if !is_of_guest && defaults::is_unlimited(&job, &status, nodes) {
+            job.limits = order.limits.with_defaults(Limits::UNLIMITED);
+        }
+        if order.timeout_ms.is_none() {
+            let lifetime_ms = defaults::lifetime_for(&job.limits, job.tasks as usize);
+            let expires = job.issued.after_ms(lifetime_ms.min(status.job_lifetime_ms));
+            job.expires = job.expires.max(expires);
+        }
+        job
     }
 
     /// The whole order, and why this verification was chosen.
