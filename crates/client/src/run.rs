@@ -295,11 +295,24 @@ async fn find_known<N: NodeApi>(
     whole: &Job,
     observer: &mut dyn Observer,
 ) -> Result<KnownResults, Failure> {
-    let keys: Vec<TaskKey> =
-        plan.table.tasks().map(|task| whole.key_of(&plan.table, &task)).collect();
+    let table = &plan.table;
     let pins = NetworkPins::one(session.home.genesis.network(), "data directory");
-    let query = ResultQuery { keys: &keys, k: whole.verification.k, placement: whole.placement };
-    let known = known::find(&session.node, &pins, &query).await?;
+    let mut known = KnownResults::default();
+    // A task that succeeded under lower limits does not need the higher ones.
+    for limits in [whole.limits].into_iter().chain(session.used_limits.lower_than(whole, table)) {
+        let job = Job { limits, ..whole.clone() };
+        let indexes = known.missing(table.len());
+        let tasks = indexes.iter().filter_map(|at| table.task(*at));
+        let keys: Vec<TaskKey> = tasks.map(|task| job.key_of(table, &task)).collect();
+        let query = ResultQuery { keys: &keys, k: job.verification.k, placement: job.placement };
+        let mut found = known::find(&session.node, &pins, &query).await?;
+        for (at, ..) in found.parts.iter_mut().flat_map(|part| &mut part.tasks) {
+            *at = indexes[*at];
+        }
+        known.parts.append(&mut found.parts);
+        known.refused.append(&mut found.refused);
+    }
+    known.parts.sort_by_key(|part| std::cmp::Reverse(part.tasks.len()));
     for (job, failure) in known.refused.iter().take(known::REFUSALS) {
         let job = text::short_id(job);
         observer.message(&format!(
@@ -307,7 +320,7 @@ async fn find_known<N: NodeApi>(
         ));
     }
     if known.count() > 0 {
-        observer.message(&known.summary(keys.len()));
+        observer.message(&known.summary(table.len()));
     }
     Ok(known)
 }

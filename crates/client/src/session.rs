@@ -16,6 +16,7 @@ use crate::{
         reruns::Reruns,
         results::{ResultsDir, remove_foreign_witnesses},
         upload,
+        used_limits::UsedLimits,
     },
 };
 use api::{Client, Code, NodeApi, Status, Submission};
@@ -34,6 +35,7 @@ pub struct Session<N> {
     pub home: Home,
     orders: RecentOrders,
     pub(crate) reruns: Reruns,
+    pub(crate) used_limits: UsedLimits,
 }
 
 /// A job that has ended, with its results on disk.
@@ -70,7 +72,13 @@ impl<N: NodeApi> Session<N> {
 
     fn with_status(node: N, data: &DataDir, status: Status) -> Result<Self, Failure> {
         let home = Home::of(data, status)?;
-        Ok(Self { node, home, orders: RecentOrders::of(data), reruns: Reruns::of(data) })
+        Ok(Self {
+            node,
+            home,
+            orders: RecentOrders::of(data),
+            reruns: Reruns::of(data),
+            used_limits: UsedLimits::of(data),
+        })
     }
 
     /// Like [`Self::open`], and finds out at the same time which blocks of `plan` the node lacks.
@@ -129,6 +137,9 @@ impl<N: NodeApi> Session<N> {
         let digest = duplicate_order::order_digest(&unsalted(&job, &plan.table), after);
         let sealed = job.placement == Placement::Sealed;
         let order = self.home.sign(job)?;
+        if let Err(error) = self.used_limits.remember(&order.payload, &plan.table) {
+            observer.message(&format!("a run with higher limits will repeat these tasks: {error}"));
+        }
         plan.store_public_files(&self.node).await?;
         let table = plan.table.clone();
         let blobs = upload::missing_blocks(plan, missing);

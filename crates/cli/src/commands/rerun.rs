@@ -74,7 +74,7 @@ those whose wave never opened.
 {EXIT_CODES}
 
 Examples:
-  polity rerun --failed --fuel 5T -o out/
+  polity rerun --failed --time 3h -o out/
   polity rerun abcd1234 --verify 3of5"
     )
 }
@@ -137,7 +137,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         if ends.contains(&LastEnd::Failed) && limits == ordered.limits {
             context.out.print_message(
                 "A program that failed on its own will fail again. If it hit a limit, raise it: \
-                 --fuel, --memory, --output-limit",
+                 --time, --memory, --output-limit",
             );
         }
         if let Some(dir) = &result_options.output {
@@ -151,6 +151,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     };
     let request = OrderRequest {
         plan,
+        has_default_limits: false,
         execution,
         old_verification,
         result_options,

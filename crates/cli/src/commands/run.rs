@@ -55,9 +55,9 @@ succeeds. This needs no option, because the command removes only files that it
 wrote itself and that nobody has changed since.
 
 Tasks with known results do not run again. A result is known if the program,
-the input, the seed, the limits and Polity's engine were the same; the command
-fetches and checks its receipt. If the same job is still running, the command
-waits for that one. --fresh runs every task.
+the input, the seed and Polity's engine were the same, and the limits were no
+higher; the command fetches and checks its receipt. If the same job is still
+running, the command waits for that one. --fresh runs every task.
 
 Ctrl-C leaves the job running. The same command waits for it again.
 
@@ -90,7 +90,7 @@ Examples:
   polity run roll.wasm --array 20 --seed mine
   polity run fit.wasm --input a.csv b.csv --arg --seed=7 --verify 3of5
   polity run fit.wasm --each 'data/*.csv' --save fit.toml --dry-run
-  polity run fit.toml --fuel 5G --after last
+  polity run fit.toml --time 3h --after last
   polity run sim.wasm --array 5000 --priority low --deadline 12h
   polity run fit.py --each 'data/*.csv' --price 20 --budget 500
   polity run train.wasm --gpus 1 --label zone=north --class internal

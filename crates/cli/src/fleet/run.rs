@@ -42,6 +42,8 @@ pub(crate) fn run(
     check_supported(&options.execution, &options.result_options, &of_sweeps)?;
     let output = options.result_options.output.take();
     let (plan, launch) = prepare(&options, fleet, context)?;
+    client::job::caps::check_inputs(&plan.table, protocol::SizeCaps::IN_MEMORY)
+        .map_err(|failure| failure.next("send smaller files"))?;
     let undo = fleet.undo.clone().map(|program| {
         let mut options = RunOptions { program, ..options.clone() };
         if !fleet.undo_arg.is_empty() {

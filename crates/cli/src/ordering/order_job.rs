@@ -3,7 +3,7 @@
 
 use super::{
     conclude::{RunContext, announce, conclude},
-    job::{collect, cost::CostEstimate, origin::RunOrigin, program_names, select},
+    job::{collect, cost::CostEstimate, limit_options, origin::RunOrigin, program_names, select},
     private_job,
     run_options::{ExecutionOptions, ResultOptions},
 };
@@ -24,7 +24,7 @@ use client::{
     exit::Exit,
     failure::Failure,
     job::{
-        eligibility,
+        caps, eligibility,
         follow::WaitOptions,
         job_progress::Wait,
         known::KnownResults,
@@ -37,12 +37,14 @@ use client::{
     witness::WitnessOptions,
 };
 use objects::{CHUNK_BYTES, Cid};
-use protocol::{JobId, Placement, TaskSpec, Verification, limits};
+use protocol::{JobId, Limits, Placement, TaskSpec, Verification, limits};
 use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
 /// What `run` or `rerun` asks for.
 pub(crate) struct OrderRequest {
     pub(crate) plan: Plan,
+    /// Whether unset limits are the defaults, not those of a model or of an earlier job.
+    pub(crate) has_default_limits: bool,
     pub(crate) execution: ExecutionOptions,
     /// Whether the verification is that of an earlier job, not one that the user asked for.
     pub(crate) old_verification: bool,
@@ -72,6 +74,7 @@ pub(crate) async fn order_with_dir(
 ) -> Result<(Exit, Option<PathBuf>), Failure> {
     let OrderRequest {
         plan,
+        has_default_limits,
         execution,
         old_verification,
         result_options,
@@ -100,8 +103,9 @@ pub(crate) async fn order_with_dir(
         missing.remove(&table);
         missing.insert(plan.table_block.cid);
     }
-    let request =
+    let mut request =
         run_request(&session, data, plan, missing, &execution, old_verification, out).await?;
+    settle_limits(&mut request, &execution, has_default_limits, &session, data, out).await?;
     if result_options.witness {
         let job = request.plan.job(&session.home, &request.options)?;
         client::witness::check_before_job(&session, data, &job).await?;
@@ -255,17 +259,11 @@ async fn run_request(
         bytes => format!(", {} of program and inputs", text::format_size(bytes)),
     };
     let queue = execution.needs.queue_text().map(|text| format!(", {text}")).unwrap_or_default();
-    out.print_message(format!("{count}{size}, verification {how}, placement {placement}{queue}"));
-    let max_fuel = home.genesis.params.verdict_fuel;
-    let allows_disputes = !is_private && plan.box_arch.is_none();
-    if allows_disputes && plan.limits.fuel > max_fuel {
-        out.print_message(format!(
-            "This job is too large to be disputed while it runs: a task may use {} fuel, and \
-             validators rerun at most {}. If nodes disagree, the task may end without a result.",
-            text::count_arg(plan.limits.fuel),
-            text::count_arg(max_fuel),
-        ));
-    }
+    let draw = match placement {
+        Placement::Fast => "",
+        Placement::Sealed => ", nodes drawn after the ledger has the job",
+    };
+    out.print_message(format!("{count}{size}, verification {how}{draw}{queue}"));
     let mut after = Vec::new();
     for text in &execution.after {
         let job = select::job(node, data, text).await?;
@@ -287,12 +285,51 @@ async fn run_request(
     let timeout = execution.timeout;
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
-    if !nodes.is_empty() {
-        let job = plan.job(home, &options)?;
+    Ok(RunRequest { plan, options, after, missing, refusal })
+}
+
+/// Completes the limits, which depend on whose nodes may run the job, and checks that enough nodes
+/// accept it.
+async fn settle_limits(
+    RunRequest { plan, options, .. }: &mut RunRequest,
+    execution: &ExecutionOptions,
+    has_default_limits: bool,
+    session: &Session<impl NodeApi>,
+    data: &DataDir,
+    out: Out,
+) -> Result<(), Failure> {
+    let home = &session.home;
+    let mut job = plan.job(home, options)?;
+    let is_own = limit_options::is_unlimited(&job, session, data).await?;
+    plan.limits = execution.limits(match is_own {
+        true if has_default_limits => Limits::UNLIMITED,
+        true => plan.limits,
+        false => plan.limits.bounded(),
+    });
+    job.limits = plan.limits;
+    let is_long = !is_own && job.limits.wall_ms > Limits::default().wall_ms;
+    if is_long || execution.needs.has_requirements() {
+        let nodes = session.node.nodes().await?;
         let selection = execution.needs.node_selection();
         eligibility::check_selected(&job, &home.owner(), &nodes, selection)?;
+        let host =
+            nodes.iter().find(|node| node.node == job.home).and_then(|node| node.profile.as_ref());
+        if let (Some(host), Some(_)) = (host, data.guest_grant()?) {
+            caps::check_limits(&job.limits, &Limits { wall_ms: host.max_task_ms(), ..job.limits })?;
+        }
     }
-    Ok(RunRequest { plan, options, after, missing, refusal })
+    let max_fuel = home.genesis.params.verdict_fuel;
+    let is_too_large = job.kind.is_audited() && job.limits.bounded().fuel > max_fuel;
+    if is_too_large && !(is_own && has_default_limits) {
+        let consequence = match home.status.allows_large_tasks() {
+            true => "the validators' owners repeat the task, and their majority decides",
+            false => "the task may end without a result",
+        };
+        out.print_message(format!(
+            "This job is too large to be disputed. If nodes disagree, {consequence}."
+        ));
+    }
+    Ok(())
 }
 
 /// Prints what would be ordered.

@@ -118,19 +118,26 @@ pub(crate) struct ExecutionOptions {
     /// steer either draw, so reviewers need witnesses. Default: fast
     #[arg(long, value_name = "fast|sealed")]
     pub(crate) placement: Option<Placement>,
-    /// Maximum work per task, at about one unit per instruction: 500G, 5T. Default: 1T
+    /// How long each task may run: 30m, 3h. Sets --fuel, --wall and --timeout to match. A job that only
+    /// your own machines can run has no limits, unless you set them
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    pub(crate) time: Option<Duration>,
+    /// Maximum work per task, at about one unit per instruction: 500G, 5T. Default on others'
+    /// machines: 1T
     #[arg(long, value_name = "N", value_parser = text::parse_count)]
     pub(crate) fuel: Option<u64>,
-    /// Maximum memory per task: 64M, 2G. Default: 512M
+    /// Maximum memory per task: 64M, 2G. Default on others' machines: 512M
     #[arg(long, value_name = "M", value_parser = text::parse_size)]
     pub(crate) memory: Option<u64>,
-    /// Maximum size of everything that a task writes and prints: 64M, 1G. Default: 64M
+    /// Maximum size of everything that a task writes and prints: 64M, 1G. Default on others'
+    /// machines: 64M
     #[arg(long, value_name = "B", value_parser = text::parse_size)]
     pub(crate) output_limit: Option<u64>,
-    /// How long a task may run on one node before another node tries it: 30s, 1h. Default: 10m
+    /// How long a task may run on one node before another node tries it: 30s, 1h. Default on
+    /// others' machines: 10m
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     pub(crate) wall: Option<Duration>,
-    /// How long the whole job may take: 90s, 10m, 2h. Default: 1d
+    /// How long the whole job may take: 90s, 10m, 2h. Default: 1d; up to 7d if tasks may be long
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     pub(crate) timeout: Option<Duration>,
     /// Start only after this job has succeeded, which means that every task ended with exit code 0
@@ -289,6 +296,7 @@ pub(crate) fn merge_params(now: Vec<String>, before: Vec<String>) -> Vec<String>
 impl ExecutionOptions {
     /// The limits for each task, with `defaults` for options that are not given.
     pub(crate) fn limits(&self, defaults: Limits) -> Limits {
+        let defaults = self.time.map_or(defaults, |time| defaults.with_time(text::as_ms(time)));
         Limits {
             fuel: self.fuel.unwrap_or(defaults.fuel),
             memory_bytes: self.memory.unwrap_or(defaults.memory_bytes),

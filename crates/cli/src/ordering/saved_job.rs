@@ -74,6 +74,7 @@ impl GivenOptions {
             (ARGS.iter().any(|name| line.has(name)), &ARGS as &[_]),
             (names_tasks, &["each", "input", "null"]),
             (line.has("each"), &["null"]),
+            (line.has("time"), &["fuel", "wall", "timeout"]),
             (line.has("detach") || line.has("wait"), &["witness"]),
             (line.has("witness"), &["detach", "wait"]),
             (line.has("detach"), &["collect", "collect-header", "durability", "with-page"]),

@@ -47,6 +47,7 @@ pub(crate) async fn order_and_wait(
     let program_name = program_names::request_for(&program, &plan);
     let request = OrderRequest {
         plan,
+        has_default_limits: true,
         execution,
         old_verification: false,
         result_options,

@@ -505,6 +505,11 @@ impl<N: NodeApi> Campaign<'_, N> {
             scheduling,
         };
         let mut plan = plan_of(original, table)?;
+        let ceilings = owner.nodes.iter().filter_map(|node| node.profile.as_ref());
+        let max_ms = ceilings.map(protocol::Profile::max_task_ms).max();
+        let max_ms = max_ms.unwrap_or(limits::TASK_WALL_MS).min(home.status.job_lifetime_ms);
+        let max_fuel = fuel.iter().copied().max().unwrap_or(0);
+        plan.limits.wall_ms = witness_wall_ms(&plan.limits, max_fuel).min(max_ms);
         self.files.supply(&mut plan, original, node).await?;
         let job = Job { engine: original.job().engine, ..plan.job(home, &options)? };
         let job = job.concealed_by(&plan.table).for_witness();
@@ -539,10 +544,24 @@ fn plan_of(original: &OriginalJob, table: TaskTable) -> Result<Plan, Failure> {
     let first = &original.receipt.body.table;
     let salt = machine::nonce()?;
     let terms = first.private().map(|terms| PrivateTerms { salt, ..terms.clone() });
-    // Wall time is not part of a task's key, and a witness may have slower machines.
-    let wall_ms = (job.limits.wall_ms * 2).clamp(Limits::default().wall_ms, limits::TASK_WALL_MS);
-    let limits = Limits { wall_ms, ..job.limits };
-    Plan::of_table(job.program_for(first), table.with_private(terms), limits, job.seed_for(first))
+    Plan::of_table(
+        job.program_for(first),
+        table.with_private(terms),
+        job.limits,
+        job.seed_for(first),
+    )
+}
+
+/// Wall time is not part of a task's key, and a witness may have slower machines. Without a limit in
+/// the original, the fuel that its longest task used decides.
+fn witness_wall_ms(original: &Limits, max_fuel: u64) -> u64 {
+    let default_ms = Limits::default().wall_ms;
+    let wall_ms = match original.wall_ms == Limits::UNLIMITED.wall_ms {
+        true => default_ms + max_fuel / FUEL_PER_MS,
+        false => original.wall_ms,
+    };
+    // More than a day needs rules that only a longer original proves.
+    (2 * wall_ms).clamp(default_ms, original.wall_ms.max(limits::TASK_WALL_MS))
 }
 
 fn cost<'a>(price: Option<Amount>, fuel: impl Iterator<Item = &'a u64>) -> Amount {
@@ -568,5 +587,13 @@ mod tests {
         assert_eq!(limit(50_000, 0), Time(50_000));
         assert_eq!(limit(u64::MAX, 0), Time(100_000));
         assert_eq!(limit(u64::MAX, 100_000), Time(100_000 + PATIENCE_MS));
+    }
+
+    #[test]
+    fn a_witness_of_an_unlimited_job_gets_time_for_the_fuel_that_was_used() {
+        let minutes = |limits, fuel| witness_wall_ms(&limits, fuel) / 60_000;
+        assert_eq!(minutes(Limits::UNLIMITED, 1), 20);
+        assert_eq!(minutes(Limits::UNLIMITED, 6_000_000_000_000), 220);
+        assert_eq!(minutes(Limits::default().with_time(limits::TASK_WALL_MS), 1), 24 * 60);
     }
 }

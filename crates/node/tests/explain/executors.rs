@@ -6,7 +6,7 @@ use super::{
     test_network::{NOTHING, Node, fast_blocks, found, up_all},
 };
 use identity::Digest;
-use protocol::Params;
+use protocol::{Limits, Params};
 use std::{fs, path::Path};
 
 /// With these settings a home keeps a job open after its executors have given no result.
@@ -132,4 +132,38 @@ fn a_home_names_its_lost_objects_and_the_receipt_that_it_cannot_write() {
     back.polity(&["job", "cancel", &job.to_string()]).ok();
     let receipt_facts = ["the receipt is being written", " failed: its task table "];
     until_explained(&back, job, &receipt_facts, "polity doctor");
+}
+
+#[test]
+fn a_node_limits_the_time_of_other_owners_but_not_of_its_own() {
+    let dir = tempfile::tempdir().unwrap();
+    let params = Params { rules: protocol::RULES, ..fast_blocks() };
+    let nodes = start_two(dir.path(), params, [RETRY_LATE, "max_task_ms = 7200000"]);
+    let long =
+        Order { limits: Limits::default().with_time(10_800_000), ..Order::of(NOTHING, "2of2") };
+    until_explained(
+        &nodes[0],
+        long.submit(&nodes[0]),
+        &["allows at most --time 2h"],
+        "max_task_ms",
+    );
+
+    let path = dir.path().join("nothing.wasm");
+    fs::write(&path, Order::of(NOTHING, "single").program).unwrap();
+    let run = |node: &Node, options: &[&str]| {
+        node.polity(&[&["run", path.to_str().unwrap()], options].concat())
+    };
+    let refused = run(&nodes[0], &["--time", "3h", "--dry-run"]);
+    assert!(refused.err.contains("1 allowing at most --time 2h"), "{}", refused.err);
+    run(&nodes[0], &["--time", "2h"]).ok();
+
+    let limits = |options: &[&str]| -> Limits {
+        let plan = run(&nodes[1], &[options, &["--dry-run", "--json"]].concat()).ok().json();
+        serde_json::from_value(plan["limits"].clone()).unwrap()
+    };
+    let own = ["--owner", "owner 2", "--verify", "single"];
+    assert_eq!([limits(&[]), limits(&own)], [Limits::default(), Limits::UNLIMITED]);
+    run(&nodes[1], &own).ok();
+    // On another owner's machine, the same job gets limits.
+    nodes[1].polity(&["rerun", "--owner", "owner 1"]).ok();
 }

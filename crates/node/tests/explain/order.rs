@@ -30,6 +30,7 @@ pub(crate) const RANDOM: &str = r#"(module
 
 /// The parameters of an order.
 pub(crate) struct Order<'a> {
+    pub(crate) limits: Limits,
     pub(crate) program: Vec<u8>,
     pub(crate) tasks: u32,
     pub(crate) verify: &'a str,
@@ -44,6 +45,7 @@ impl<'a> Order<'a> {
     /// An order for one task of a program in WebAssembly text format.
     pub(crate) fn of(program: &str, verify: &'a str) -> Self {
         Self {
+            limits: Limits::default(),
             program: wat::parse_str(program).unwrap(),
             tasks: 1,
             verify,
@@ -80,7 +82,7 @@ impl<'a> Order<'a> {
             table: Cid::of_value(&table),
             tasks: self.tasks,
             seed: nonce,
-            limits: Limits::default(),
+            limits: self.limits,
             placement: self.placement,
             verification,
             issued: now(),

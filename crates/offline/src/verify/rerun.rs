@@ -330,7 +330,11 @@ impl<'a> RerunContext<'a> {
         let order = RerunOrder {
             job: self.ids.get(task).ok_or_else(|| no_task(task))?,
             engine: self.job.engine,
-            limits: self.job.limits,
+            // The reviewer's machine may be slower, and the fuel still bounds the run.
+            limits: Limits {
+                wall_ms: self.job.limits.wall_ms.max(protocol::limits::TASK_WALL_MS),
+                ..self.job.limits
+            },
             program: self.files.program(&self.job.program)?,
             program_cid: self.job.program,
             args: table.args_of(&spec),

@@ -169,6 +169,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let table = plan.table.clone();
     let request = OrderRequest {
         plan,
+        has_default_limits: false,
         execution: args.execution,
         old_verification: false,
         result_options: ResultOptions {

@@ -10,7 +10,6 @@ use crate::{
     context::Context,
     diagnosis::flow_summary,
     local_node::connect,
-    ordering::job::limit_options,
     terminal::{interruption::Interruption, out::Out, pipes::stdout_closed},
 };
 use api::{
@@ -187,7 +186,11 @@ fn draft(args: Args) -> Result<FlowDraft, Failure> {
         output_bytes: args.output_limit.unwrap_or(default_output_bytes(spec.state_bytes)),
         wall_ms: args.wall.map_or(spec.limits.wall_ms, text::as_ms),
     };
-    limit_options::check(&spec.limits)?;
+    // Steps have the same maximums as in a flow file.
+    client::job::caps::check_limits(
+        &spec.limits,
+        &Limits::max_for(protocol::Kind::Standing, false),
+    )?;
     let format = args.format.unwrap_or_default();
     let source = SourceSpec { format, retention, ..SourceSpec::of(SourceAddress::Api {}) };
     let sink = |name: &str, input, agreed| {

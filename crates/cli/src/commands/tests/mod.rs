@@ -9,6 +9,7 @@ mod jobs;
 mod known;
 mod library;
 mod lies;
+mod limits;
 mod manual;
 mod parsing;
 pub(super) mod polity;

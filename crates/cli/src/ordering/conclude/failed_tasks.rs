@@ -4,8 +4,7 @@ use super::run_context::RunContext;
 use crate::{
     ordering::job::{
         explain::{Explanation, JobFacts},
-        limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
-        traceback,
+        limit_options, traceback,
     },
     terminal::{
         advice::{self, command_line, path_arg},
@@ -20,7 +19,7 @@ use client::{
     },
     text, whole_file,
 };
-use protocol::{End, JobId, NotAgreed, Trap};
+use protocol::{End, JobId, NoResult, NotAgreed, Trap};
 use std::{borrow::Cow, collections::BTreeSet};
 
 /// The maximum number of failed tasks that are listed with their ends.
@@ -46,16 +45,23 @@ pub(super) async fn print(
     let printed = printed.next();
     let explain = command_line(run.data, &format!("job explain {job}"), &[]);
     let lost = |(_, stage): (_, &Stage)| matches!(stage, Stage::Unsettled(_));
+    let mut longer_time = None;
     if followed_result.job_progress.stages().any(lost) {
         match explain_first(node, followed_result).await {
-            Ok(Some((name, explanation))) => {
+            Ok(Some((name, explanation, true))) => {
+                out.print_message(format!("{}: {}", text::escape(&name), explanation.text));
+                longer_time = limit_options::raised_wall(&run.limits);
+            }
+            Ok(Some((name, explanation, false))) => {
                 let text = explanation_text(&name, &explanation);
                 out.print_message(advice::for_data_dir(run.data, &text));
             }
             Ok(None) => {}
             Err(failure) => out.print_message(format!("Could not find out why: {failure}")),
         }
-        out.print_message(format!("See why with:\n  {explain}"));
+        if longer_time.is_none() {
+            out.print_message(format!("See why with:\n  {explain}"));
+        }
     } else if !failed.is_empty() && run.table.len() > 1 {
         if let Some((name, printed)) = &printed {
             let task = run.table.tasks().find(|task| task.name == **name);
@@ -85,7 +91,7 @@ pub(super) async fn print(
         ));
     }
     let ends: BTreeSet<End> = failed.iter().map(|(_, end)| *end).collect();
-    for suggestion in suggestions(run, id, &ends) {
+    for suggestion in suggestions(run, id, &ends, longer_time) {
         out.print_message(suggestion);
     }
     advice
@@ -120,11 +126,11 @@ fn has_partial_files(followed_result: &FollowResult) -> bool {
 }
 
 /// Explains the first task that no node could complete. `None` if every task has a result, or the
-/// reason is known already.
+/// reason is known already. The flag says whether the task ran out of time.
 async fn explain_first(
     node: &impl NodeApi,
     followed: &FollowResult,
-) -> Result<Option<(String, Explanation)>, Failure> {
+) -> Result<Option<(String, Explanation, bool)>, Failure> {
     let mut stages = followed.job_progress.stages();
     let first = stages.find_map(|(task, stage)| match stage {
         Stage::Unsettled(
@@ -143,29 +149,24 @@ async fn explain_first(
     let status = node.status().await?;
     let task = detail.tasks.iter().find(|task| task.task == first);
     let facts = JobFacts::new(&detail, &nodes, &status);
-    Ok(task.map(|task| (task.name.clone(), facts.task(task))))
+    Ok(task.map(|task| {
+        (task.name.clone(), facts.task(task), facts.no_results(task) == [NoResult::WallTime])
+    }))
 }
 
 /// The advice for programs that ended in these ways: an option that raises a limit, or a missing
 /// argument.
-fn suggestions(run: &RunContext<'_>, job: JobId, ends: &BTreeSet<End>) -> Vec<String> {
+fn suggestions(
+    run: &RunContext<'_>,
+    job: JobId,
+    ends: &BTreeSet<End>,
+    longer_time: Option<String>,
+) -> Vec<String> {
     let mut advice = Vec::new();
-    let options: Vec<_> =
-        ends.iter().filter_map(|end| limit_options::raised(*end, &run.limits)).collect();
+    let options = ends.iter().filter_map(|end| limit_options::raised(*end, &run.limits));
+    let options = Vec::from_iter(options.chain(longer_time).collect::<BTreeSet<_>>());
     if !options.is_empty() {
-        // With results that were known before, the job has only a part of the run in the directory.
-        // A rerun knows where the rest is.
-        let is_whole = run.known.is_empty() || Reruns::of(run.data).original(&job).is_some();
-        let (output, dir) = match is_whole {
-            true => (" -o", vec![path_arg(run.results.requested_dir())]),
-            false => ("", Vec::new()),
-        };
-        let words = format!("rerun {} --failed {}{output}", text::short_id(job), options.join(" "));
-        let command = command_line(run.data, &words, &dir);
-        if ends.contains(&End::OutOfFuel) {
-            advice.push(format!("Out of fuel: {FIRST_SEE_WHETHER_IT_ENDS}."));
-        }
-        advice.push(format!("To retry the failed tasks with a higher limit, run:\n  {command}"));
+        advice.push(retry_advice(run, job, &options.join(" ")));
     }
     let reads_a_file = run.table.rows().iter().all(|task| task.inputs.len() == 1);
     if ends.contains(&End::Trap(Trap::Unreachable)) && run.table.args.is_empty() && reads_a_file {
@@ -175,6 +176,19 @@ fn suggestions(run: &RunContext<'_>, job: JobId, ends: &BTreeSet<End>) -> Vec<St
         );
     }
     advice
+}
+
+/// Says how to complete the run with these higher limits.
+fn retry_advice(run: &RunContext<'_>, job: JobId, options: &str) -> String {
+    // With results that were known before, the job has only a part of the run in the directory. A
+    // rerun knows where the rest is.
+    let is_whole = run.known.is_empty() || Reruns::of(run.data).original(&job).is_some();
+    if !is_whole || run.table.private().is_some() {
+        return format!("To retry with a higher limit, repeat your command with: {options}");
+    }
+    let words = format!("rerun {} --failed {options} -o", text::short_id(job));
+    let command = command_line(run.data, &words, &[path_arg(run.results.requested_dir())]);
+    format!("To retry the failed tasks with a higher limit, run:\n  {command}")
 }
 
 /// Formats an explanation of a task with its suggestion.

@@ -4,6 +4,7 @@
 mod contests;
 mod failed_tasks;
 mod joined_outputs;
+mod long_run;
 mod notes;
 mod replaced_results;
 mod run_context;
@@ -97,6 +98,8 @@ pub(crate) async fn conclude<N: NodeApi>(
             let following =
                 follow(node, followed, known, results, wait_options, interrupted(), &mut display);
             let reporting = trust_watch::report(node, job, run.data, out);
+            let reporting =
+                futures::future::join(reporting, long_run::report(node, job, run.data, out));
             tokio::select! {
                 result = following => result,
                 Err(failure) = try_join(printing, reporting.map(Ok)) => Err(failure),

@@ -1,57 +1,109 @@
-//! Names the option that raises a limit which a task has hit, or that is too large.
+//! Chooses the limits of a job, and names the option that raises a limit which a task has hit.
 
-use client::{failure::Failure, text};
+use api::{NodeApi, defaults};
+use client::{
+    Session,
+    data::DataDir,
+    failure::Failure,
+    job::{caps, runs::short_count},
+    text,
+};
 use protocol::{
-    End, Limits,
-    limits::{TASK_MEMORY_BYTES, TASK_OUTPUT_BYTES, TASK_WALL_MS},
+    DAY_MS, Distinct, End, Job, Kind, Limits, NodeRequirements,
+    limits::{LARGE_OUTPUT_BYTES, TASK_MEMORY_BYTES},
 };
 use std::time::Duration;
 
 /// The minimum wall time that is worth trying next.
 const NEXT_WALL_MS: u64 = 1_800_000;
+/// The longest lifetime of a job in most networks.
+const MAX_WALL_MS: u64 = 7 * DAY_MS;
 
 /// What to do before raising the limit of fuel or time.
 pub(crate) const FIRST_SEE_WHETHER_IT_ENDS: &str =
     "first check that the program ends at all, for example with a smaller input";
 
-/// Refuses limits that no order can have, and names the option.
+/// Refuses limits that no network allows. The maximum wall time depends on the network.
 pub(crate) fn check(limits: &Limits) -> Result<(), Failure> {
-    let wall = |ms| text::duration_arg(Duration::from_millis(ms));
-    let Limits { memory_bytes, output_bytes, wall_ms, .. } = *limits;
-    let over = if memory_bytes > TASK_MEMORY_BYTES {
-        ("--memory", text::size_arg(memory_bytes), text::size_arg(TASK_MEMORY_BYTES))
-    } else if output_bytes > TASK_OUTPUT_BYTES {
-        ("--output-limit", text::size_arg(output_bytes), text::size_arg(TASK_OUTPUT_BYTES))
-    } else if wall_ms > TASK_WALL_MS {
-        ("--wall", wall(wall_ms), wall(TASK_WALL_MS))
-    } else {
-        return Ok(());
-    };
-    let (option, given, most) = over;
-    Err(Failure::usage(format!("{option} {given} is too much for one task"))
-        .next(format!("the maximum is: {option} {most}")))
+    if limits.fuel == 0 || limits.memory_bytes == 0 || limits.wall_ms == 0 {
+        return Err(Failure::usage("a task cannot run with a limit of zero")
+            .next("leave out the option to get the default"));
+    }
+    caps::check_limits(limits, &Limits { wall_ms: u64::MAX, ..Limits::max_for(Kind::Sweep, true) })
 }
 
-/// The option with a higher limit, such as `--fuel 5T`, for a task that ended at one. `None` for
+/// [`defaults::is_unlimited`], which lists the nodes only if the status leaves the answer open.
+pub(crate) async fn is_unlimited(
+    job: &Job,
+    session: &Session<impl NodeApi>,
+    data: &DataDir,
+) -> Result<bool, Failure> {
+    let status = &session.home.status;
+    if !status.allows_large_tasks() || data.guest_grant()?.is_some() {
+        return Ok(false);
+    }
+    let nodes = match status.distinct {
+        Distinct::Nodes => Vec::new(),
+        _ if status.parties > 1 && job.terms.needs == NodeRequirements::default() => {
+            return Ok(false);
+        }
+        Distinct::Owners => client::nodes::admitted(&session.node).await?,
+    };
+    Ok(defaults::is_unlimited(job, status, nodes.iter().map(|node| (node.node, node.owner))))
+}
+
+/// The limits that a task can reach.
+pub(crate) fn describe(limits: &Limits) -> String {
+    let Limits { fuel, memory_bytes, output_bytes, wall_ms } = *limits;
+    let none = Limits::UNLIMITED;
+    let wall = text::format_duration(Duration::from_millis(wall_ms));
+    let parts = [
+        (fuel != none.fuel).then(|| format!("{} fuel", short_count(fuel))),
+        Some(format!("{} memory", text::format_size(memory_bytes))),
+        Some(format!("{} output", text::format_size(output_bytes))),
+        Some(if wall_ms == none.wall_ms {
+            "no time limit".into()
+        } else {
+            format!("{wall} on a node")
+        }),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join(", ")
+}
+
+/// The option with a higher limit, such as `--memory 2G`, for a task that ended at one. `None` for
 /// other ends, and for limits that cannot be higher.
 pub(crate) fn raised(end: End, limits: &Limits) -> Option<String> {
     let Limits { fuel, memory_bytes, output_bytes, .. } = *limits;
     match end {
-        End::OutOfFuel => Some(format!("--fuel {}", text::count_arg(fuel.checked_mul(5)?))),
+        // More fuel alone would only lead to the limit of wall time.
+        End::OutOfFuel => match next_wall_ms(limits) {
+            Some(ms) if (Limits::default().fuel..limits.with_time(ms).fuel).contains(&fuel) => {
+                raised_wall(limits)
+            }
+            _ => Some(format!("--fuel {}", text::count_arg(fuel.checked_mul(5)?))),
+        },
         End::OutOfMemory => higher(memory_bytes, 4, TASK_MEMORY_BYTES)
             // No interpreter runs with much less than the default.
             .map(|bytes| bytes.max(Limits::default().memory_bytes))
             .map(|bytes| format!("--memory {}", text::size_arg(bytes))),
-        End::OutputLimit => higher(output_bytes, 4, TASK_OUTPUT_BYTES)
+        End::OutputLimit => higher(output_bytes, 4, LARGE_OUTPUT_BYTES)
             .map(|bytes| format!("--output-limit {}", text::size_arg(bytes))),
         End::Exit(_) | End::Trap(_) => None,
     }
 }
 
-/// The option with a longer wall time: `--wall 30m`. `None` if it cannot be longer.
+/// The option with a longer wall time: `--time 30m`, or `--wall` if that would lower the fuel. `None`
+/// if it cannot be longer.
 pub(crate) fn raised_wall(limits: &Limits) -> Option<String> {
-    let ms = higher(limits.wall_ms, 3, TASK_WALL_MS)?.max(NEXT_WALL_MS);
-    Some(format!("--wall {}", text::duration_arg(Duration::from_millis(ms))))
+    let ms = next_wall_ms(limits)?;
+    let option = if limits.with_time(ms).fuel < limits.fuel { "--wall" } else { "--time" };
+    Some(format!("{option} {}", text::duration_arg(Duration::from_millis(ms))))
+}
+
+fn next_wall_ms(limits: &Limits) -> Option<u64> {
+    // Most nodes give a day, so the advice stops there once.
+    let max_ms = if limits.wall_ms < DAY_MS { DAY_MS } else { MAX_WALL_MS };
+    Some(higher(limits.wall_ms, 3, max_ms)?.max(NEXT_WALL_MS))
 }
 
 fn higher(limit: u64, times: u64, most: u64) -> Option<u64> {
@@ -64,19 +116,15 @@ mod tests {
 
     #[test]
     fn a_limit_that_is_too_large_is_named() {
-        let most = Limits {
-            memory_bytes: TASK_MEMORY_BYTES,
-            output_bytes: TASK_OUTPUT_BYTES,
-            wall_ms: TASK_WALL_MS,
-            ..Limits::default()
-        };
+        let most = Limits::UNLIMITED;
         assert_eq!(check(&most), Ok(()));
-        for (limits, expected) in [
-            (Limits { memory_bytes: 8 << 30, ..most }, "the maximum is: --memory 4G"),
-            (Limits { output_bytes: 2 << 30, ..most }, "the maximum is: --output-limit 1G"),
-            (Limits { wall_ms: 2 * TASK_WALL_MS, ..most }, "the maximum is: --wall 1d"),
+        for (limits, option, next) in [
+            (Limits { memory_bytes: 8 << 30, ..most }, "--memory 8G", "the maximum is 4G"),
+            (Limits { output_bytes: 17 << 30, ..most }, "--output-limit 17G", "the maximum is 16G"),
         ] {
-            assert_eq!(check(&limits).unwrap_err().next.as_deref(), Some(expected));
+            let failure = check(&limits).unwrap_err();
+            assert!(failure.message.starts_with(option), "{failure}");
+            assert_eq!(failure.next.as_deref(), Some(next));
         }
     }
 
@@ -85,20 +133,18 @@ mod tests {
         let limits = Limits::default();
         let options = [End::OutOfFuel, End::OutOfMemory, End::OutputLimit, End::Exit(1)]
             .map(|end| raised(end, &limits));
-        let expected = [Some("--fuel 5T"), Some("--memory 2G"), Some("--output-limit 256M"), None];
+        let expected = [Some("--time 30m"), Some("--memory 2G"), Some("--output-limit 256M"), None];
         assert_eq!(options.each_ref().map(Option::as_deref), expected);
-        assert_eq!(raised_wall(&limits).as_deref(), Some("--wall 30m"));
-        let most = Limits {
-            fuel: u64::MAX,
-            memory_bytes: TASK_MEMORY_BYTES,
-            output_bytes: TASK_OUTPUT_BYTES,
-            wall_ms: TASK_WALL_MS,
-        };
+        let most = Limits { fuel: u64::MAX, ..Limits::UNLIMITED };
         for end in [End::OutOfFuel, End::OutOfMemory, End::OutputLimit] {
             assert_eq!(raised(end, &most), None);
         }
         assert_eq!(raised_wall(&most), None);
-        let long = Limits { wall_ms: 12 * 3_600_000, ..limits };
-        assert_eq!(raised_wall(&long).as_deref(), Some("--wall 1d"));
+        assert_eq!(raised_wall(&limits.with_time(DAY_MS / 2)).unwrap(), "--time 1d");
+        assert_eq!(raised_wall(&Limits { wall_ms: 1, ..most }).unwrap(), "--wall 30m");
+        assert_eq!(
+            raised(End::OutOfFuel, &Limits { fuel: limits.fuel, ..most }).unwrap(),
+            "--fuel 5T"
+        );
     }
 }

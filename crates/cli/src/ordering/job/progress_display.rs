@@ -15,7 +15,7 @@ use client::{
 };
 use identity::PublicKey;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use protocol::{JobEvent, TaskIndex, TaskTable, draw::SkipReason};
+use protocol::{JobEvent, NotAgreed, TaskIndex, TaskTable, draw::SkipReason};
 use std::{borrow::Cow, collections::BTreeSet, time::Duration};
 
 /// The maximum number of lines about single tasks.
@@ -47,8 +47,8 @@ pub(crate) struct ProgressDisplay<'a> {
     lost: BTreeSet<PublicKey>,
     /// Nodes that were reported because they refused a private job.
     refusing: BTreeSet<PublicKey>,
-    /// Tasks and nodes that were reported because the node had no result.
-    without_result: BTreeSet<(TaskIndex, PublicKey)>,
+    /// Tasks that were reported because a node had no result.
+    without_result: BTreeSet<TaskIndex>,
 }
 
 impl<'a> ProgressDisplay<'a> {
@@ -174,13 +174,11 @@ impl Observer for ProgressDisplay<'_> {
                 }
             }
             JobEvent::Skipped { task, node, reason: SkipReason::NoResult }
-                if self.without_result.insert((*task, *node)) =>
+                if self.without_result.insert(*task) =>
             {
                 let task = name(task);
                 let node = node.short();
-                self.remark(format!(
-                    "{task}: no result from node …{node}; another node takes over"
-                ));
+                self.remark(format!("{task}: no result from node …{node}, so others may try it"));
             }
             JobEvent::Skipped { task, node, reason: SkipReason::Lost }
                 if self.lost.insert(*node) =>
@@ -205,6 +203,9 @@ impl Observer for ProgressDisplay<'_> {
             {
                 self.remark(format!("node …{} declines tasks of this job", node.short()));
             }
+            // The task has had its line, and the end of the run gives the cause.
+            JobEvent::Unsettled { task, why: NotAgreed::NoCandidates | NotAgreed::Poison }
+                if self.without_result.contains(task) => {}
             JobEvent::Unsettled { task, why } => {
                 let line = format!("{}: {}", name(task), reason_text(why));
                 self.remark(self.out.paint(Tone::Bad, &line));

@@ -4,3 +4,4 @@ pub(crate) mod duplicate_order;
 pub mod known;
 pub mod reruns;
 pub mod run_history;
+pub(crate) mod used_limits;

@@ -99,7 +99,11 @@ fn reason_against(
         None => node.profile.as_ref().and_then(|profile| {
             let price = job.terms.price.filter(|_| node.owner != *submitter);
             let is_dearer = price.is_some_and(|price| price < Amount::from_units(profile.price));
+            let max_ms = profile.max_task_ms();
+            let is_too_long = node.owner != *submitter && job.limits.wall_ms > max_ms;
+            let max = || text::duration_arg(std::time::Duration::from_millis(max_ms));
             missing_requirement(job, profile)
+                .or_else(|| is_too_long.then(|| format!("allowing at most --time {}", max())))
                 .or_else(|| is_dearer.then(|| format!("asking for --price {}", profile.price)))
         }),
     }
@@ -129,10 +133,10 @@ fn missing_requirement(job: &Job, profile: &Profile) -> Option<String> {
             gpus => format!("with fewer than {gpus} GPUs"),
         });
     }
-    if needs.cpus > 0 && job.limits.memory_bytes > profile.memory_bytes {
+    if needs.cpus > 0 && job.limits.bounded().memory_bytes > profile.memory_bytes {
         return Some(format!(
             "with less than {} of memory",
-            text::format_size(job.limits.memory_bytes)
+            text::format_size(job.limits.bounded().memory_bytes)
         ));
     }
     None

@@ -1,5 +1,6 @@
 //! The order of a job: building it, checking it, and sending its content.
 
+pub mod caps;
 pub mod deadline;
 pub mod eligibility;
 pub mod order;

@@ -1,6 +1,6 @@
 //! Builds the order of a job: task table, verification, and the signed job.
 
-use super::{deadline::Deadline, program::Program};
+use super::{caps, deadline::Deadline, program::Program};
 use crate::{
     data::DataDir,
     exit::Exit,
@@ -115,6 +115,7 @@ impl Plan {
     ) -> Result<Self, Failure> {
         let places = inputs.places();
         let Inputs { mut contents, tasks, axes, common, env, each: _, paths: _ } = inputs;
+        caps::check_files(&contents)?;
         let mut named =
             compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;
         let NamedContent { content, cids } = program.into().into_named()?;
@@ -250,7 +251,11 @@ impl Plan {
         let longest = home.status.job_lifetime_ms;
         let lifetime_ms = defaults::lifetime_ms(options.timeout.map(text::as_ms), longest);
         let lifetime_ms = lifetime_ms.ok_or_else(|| too_long(longest))?;
-        let expires = issued.after_ms(lifetime_ms);
+        let for_tasks_ms = defaults::lifetime_for(&self.limits, self.table.len()).min(longest);
+        let expires = issued.after_ms(match options.timeout {
+            Some(_) => lifetime_ms,
+            None => lifetime_ms.max(for_tasks_ms),
+        });
         let deadline = options.deadline.map(|deadline| deadline.at(issued));
         let mut scheduling = protocol::Scheduling { deadline, ..options.scheduling.clone() };
         scheduling.needs.arch = self.box_arch.clone().or(scheduling.needs.arch);
@@ -258,6 +263,7 @@ impl Plan {
             Some(_) => (protocol::Kind::Box, box_engine()),
             None => (protocol::Kind::Sweep, self.engine.choose(&home.status)?),
         };
+        caps::check(&self.table, &self.limits, kind, &home.status)?;
         scheduling.check(issued, expires).map_err(|error| {
             let failure = Failure::usage(error.to_string());
             match deadline {

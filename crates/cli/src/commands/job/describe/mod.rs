@@ -8,18 +8,14 @@ use crate::{
     context::Context,
     fleet,
     local_node::connect,
-    ordering::job::{run_table, select},
+    ordering::job::{limit_options, run_table, select},
     terminal::out,
 };
 use api::{JobDetail, JobState, NodeApi, ReplicaDetail, ReplicaState, RunInfo, Status, TaskDetail};
 use client::{
     exit::Exit,
     failure::Failure,
-    job::{
-        fetch,
-        names::OwnerNames,
-        runs::{self, short_count},
-    },
+    job::{fetch, names::OwnerNames, runs},
     model::{program::ModelProgram, registry::MAX_MANIFEST_BYTES},
     text,
     verify::single_owner,
@@ -122,8 +118,7 @@ impl JobPage<'_> {
 
     fn head(&self) -> Vec<(&'static str, String)> {
         let (detail, order) = (self.detail, &self.detail.order.payload);
-        let limits = order.limits;
-        let wall = text::format_duration(Duration::from_millis(limits.wall_ms));
+
         let mut head = vec![
             ("job", detail.summary.job.to_string()),
             ("state", self.state()),
@@ -134,15 +129,7 @@ impl JobPage<'_> {
                 true => ("private", format!("open to {}; nobody audits it", self.readers())),
                 false => ("program", order.program.to_string()),
             },
-            (
-                "limits",
-                format!(
-                    "{} fuel, {} memory, {} output, {wall} on a node",
-                    short_count(limits.fuel),
-                    text::format_size(limits.memory_bytes),
-                    text::format_size(limits.output_bytes),
-                ),
-            ),
+            ("limits", limit_options::describe(&order.limits)),
             ("verification", self.verification()),
             ("placement", self.drawn()),
         ];

@@ -120,7 +120,7 @@ impl JobFacts<'_> {
         let text = match reason {
             NoResult::WallTime => {
                 let wall = self.duration(self.detail.order.payload.limits.wall_ms);
-                format!("Not agreed: it ran longer than {wall}, which is the limit of --wall.")
+                format!("Not agreed: it ran longer than its time limit of {wall}.")
             }
             NoResult::StackOverflow => "Not agreed: the program's stack overflowed.".into(),
             _ => return None,
@@ -130,7 +130,7 @@ impl JobFacts<'_> {
 
     /// The reasons why nodes returned no result for this task. The most informative one comes
     /// first.
-    fn no_results(&self, task: &TaskDetail) -> Vec<NoResult> {
+    pub(crate) fn no_results(&self, task: &TaskDetail) -> Vec<NoResult> {
         let mut all: Vec<_> =
             task.replicas.iter().filter_map(|replica| replica.no_result).collect();
         all.sort();
@@ -143,6 +143,9 @@ impl JobFacts<'_> {
         let ended =
             task.replicas.iter().filter(|replica| replica.node == *node && is_over(replica.state));
         let no_result = ended.filter_map(|replica| replica.no_result).next();
+        if let Some(max) = self.time_ceiling(node).filter(|_| reason == SkipReason::Refused) {
+            return format!("it allows at most --time {max}");
+        }
         let why = match (no_result, reason) {
             (Some(no_result), SkipReason::NoResult | SkipReason::Refused | SkipReason::Busy) => {
                 self.no_result_text(no_result)
@@ -165,6 +168,15 @@ impl JobFacts<'_> {
             Some(node_problem) => format!("{why} ({node_problem})"),
             None => why,
         }
+    }
+
+    /// The time that a node gives to a task, if the job asks for more.
+    fn time_ceiling(&self, node: &PublicKey) -> Option<String> {
+        let node = self.nodes.iter().find(|info| info.node == *node)?;
+        let max_ms = node.profile.as_ref()?.max_task_ms();
+        let is_exceeded = node.owner != self.detail.summary.submitter
+            && self.detail.order.payload.limits.wall_ms > max_ms;
+        is_exceeded.then(|| client::text::duration_arg(std::time::Duration::from_millis(max_ms)))
     }
 
     /// Why a node could not run it, in words.
@@ -202,7 +214,9 @@ impl JobFacts<'_> {
                 };
                 format!("{FIRST_SEE_WHETHER_IT_ENDS}; then allow more time: {command}")
             }
-            NoResult::HostOutOfMemory => "use less memory: polity run … --memory 512M".into(),
+            NoResult::HostOutOfMemory => {
+                "make the program use less memory, or run it on a larger machine".into()
+            }
             NoResult::MissingObject if !self.detail.missing.is_empty() => {
                 "submit it again with all its files: polity run …".into()
             }
@@ -211,6 +225,11 @@ impl JobFacts<'_> {
             }
             NoResult::HostFailure => {
                 "look for the problem on that machine with: polity doctor".into()
+            }
+            NoResult::Refused
+                if self.nodes.iter().any(|info| self.time_ceiling(&info.node).is_some()) =>
+            {
+                "give a shorter --time, or ask the owners to raise max_task_ms".into()
             }
             NoResult::Refused if self.is_private() => self.after_refusal(),
             NoResult::Refused => "compare the clocks with: polity doctor".into(),

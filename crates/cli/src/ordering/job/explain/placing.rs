@@ -196,7 +196,7 @@ impl JobFacts<'_> {
                 format!("fewer than {}", text::plural(needs.cpus.into(), "core"))
             }
             Ineligible::Memory => {
-                let bytes = self.detail.order.payload.limits.memory_bytes;
+                let bytes = self.detail.order.payload.limits.bounded().memory_bytes;
                 format!("less than {} of memory", text::format_size(bytes))
             }
             Ineligible::Gpus => {

@@ -40,7 +40,7 @@ fn an_ended_task_says_why_it_was_accepted_or_not() {
 #[test]
 fn an_option_that_raises_the_limit_is_suggested() {
     for (end, next) in [
-        (End::OutOfFuel, "--failed --fuel 5T"),
+        (End::OutOfFuel, "--failed --time 30m"),
         (End::OutOfMemory, "--failed --memory 2G"),
         (End::OutputLimit, "--failed --output-limit 256M"),
     ] {
@@ -55,8 +55,8 @@ fn an_option_that_raises_the_limit_is_suggested() {
     detail.tasks[0].replicas = vec![lost(1), lost(2)];
     let skip = |n| Skip { node: key(n), reason: SkipReason::NoResult };
     detail.tasks[0].skipped = vec![skip(1), skip(2)];
-    let facts = ["Not agreed: it ran longer than 10 min, which is the limit of --wall."];
-    check(&explain_task(&detail, &nodes()), &facts, Some("--failed --wall 30m"));
+    let facts = ["Not agreed: it ran longer than its time limit of 10 min."];
+    check(&explain_task(&detail, &nodes()), &facts, Some("--failed --time 30m"));
 }
 
 #[test]

@@ -1,0 +1,67 @@
+//! Refuses limits and inputs that no node would accept, before anything is sent.
+
+use crate::{failure::Failure, job::content::Content, text};
+use api::Status;
+use protocol::{Kind, Limits, SizeCaps, TaskTable, limits};
+use std::time::Duration;
+
+const SPLIT: &str = "split the data, and run one task for each part: --each 'parts/*'";
+
+/// # Errors
+/// The first limit that is above `max`, by its option.
+pub fn check_limits(limits: &Limits, max: &Limits) -> Result<(), Failure> {
+    let time = |ms| text::duration_arg(Duration::from_millis(ms));
+    let (option, given, most) = if limits.memory_bytes > max.memory_bytes {
+        ("--memory", text::size_arg(limits.memory_bytes), text::size_arg(limits::TASK_MEMORY_BYTES))
+    } else if limits.output_bytes > max.output_bytes {
+        ("--output-limit", text::size_arg(limits.output_bytes), text::size_arg(max.output_bytes))
+    } else if limits.wall_ms > max.wall_ms {
+        ("a time of", time(limits.wall_ms), time(max.wall_ms))
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("{option} {given} is too much for one task"))
+        .next(format!("the maximum is {most}")))
+}
+
+/// # Errors
+/// The limit, file or task that is too large for this kind of job on the network of `home`.
+pub fn check(table: &TaskTable, limits: &Limits, kind: Kind, home: &Status) -> Result<(), Failure> {
+    let check_under = |has_new_rules| {
+        let mut max = Limits::max_for(kind, has_new_rules);
+        if limits.wall_ms != Limits::UNLIMITED.wall_ms {
+            max.wall_ms = max.wall_ms.min(home.job_lifetime_ms.max(limits::TASK_WALL_MS));
+        }
+        check_limits(limits, &max)?;
+        check_inputs(table, SizeCaps::of(kind, has_new_rules))
+    };
+    check_under(true)?;
+    if home.allows_large_tasks() {
+        return Ok(());
+    }
+    check_under(false).map_err(|failure| Failure {
+        message: format!("{} until all nodes of the network are updated", failure.message),
+        ..failure
+    })
+}
+
+/// # Errors
+/// The first file or task that exceeds `caps`.
+pub fn check_inputs(table: &TaskTable, caps: SizeCaps) -> Result<(), Failure> {
+    caps.check_inputs(table)
+        .map_err(|reason| Failure::usage(format!("{reason}, the maximum for one task")).next(SPLIT))
+}
+
+/// Refuses a file that is too large for every network, without the minutes that it takes to read it.
+pub(super) fn check_files(contents: &[Content]) -> Result<(), Failure> {
+    let max_bytes = SizeCaps::LARGE.file_bytes;
+    for path in contents.iter().filter_map(Content::path) {
+        let size_bytes = path.metadata().map_err(|error| Failure::file(path, &error))?.len();
+        if size_bytes > max_bytes {
+            let [size, max] = [size_bytes, max_bytes].map(text::format_size);
+            let message = format!("{} has {size}; a task can read at most {max}", text::path(path));
+            return Err(Failure::usage(message).next(SPLIT));
+        }
+    }
+    Ok(())
+}
