@@ -33,7 +33,7 @@ fn a_silent_executor_is_named_with_the_end_of_its_lease() {
     let job = Order::of(NOTHING, "2of2").submit(&nodes[0]);
     let facts = [
         "No answer yet from …",
-        "(owner owner 2), asked ",
+        "(run by owner 2), asked ",
         "counts as lost)",
         "finished, with a result that stays secret",
     ];
@@ -62,11 +62,11 @@ fn a_disconnected_executor_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_two(dir.path(), fast_blocks(), ["", ""]);
     let job = Order::of(&counting(100_000), "2of2").submit(&nodes[0]);
-    until_explained(&nodes[0], job, &["No answer yet from …", "(owner owner 2)"], "");
+    until_explained(&nodes[0], job, &["No answer yet from …", "(run by owner 2)"], "");
     drop(nodes.remove(1).kill());
     let facts = [
         "of 2 owners only owner 1 is connected. Not connected: owner 2.",
-        "(owner owner 2): did not answer in time",
+        "(run by owner 2): did not answer in time",
     ];
     until_explained(&nodes[0], job, &facts, "polity up");
 }
@@ -78,8 +78,10 @@ fn an_executor_that_is_busy_with_other_jobs_is_named() {
     let first = Order::of(&counting(100_000), "2of2").submit(&nodes[0]);
     until_explained(&nodes[0], first, &["No answer yet from …"], "");
     let second = Order::of(NOTHING, "2of2").submit(&nodes[0]);
-    let facts =
-        ["none can take its tasks now. Busy with their maximum number of tasks", "(owner owner 2)"];
+    let facts = [
+        "none can take its tasks now. Busy with their maximum number of tasks",
+        "(run by owner 2)",
+    ];
     until_explained(&nodes[0], second, &facts, "");
 }
 
@@ -89,7 +91,7 @@ fn an_invalid_program_is_reported_during_and_after_the_job() {
     let nodes = start_two(dir.path(), fast_blocks(), [RETRY_LATE, RETRY_SOON]);
     let order = || Order { program: b"#!/bin/sh".to_vec(), ..Order::of(NOTHING, "2of2") };
     let job = order().submit(&nodes[0]);
-    let facts = ["(owner owner 1)", "(owner owner 2)", "it cannot run this kind of program"];
+    let facts = ["(run by owner 1)", "(run by owner 2)", "it cannot run this kind of program"];
     until_explained(&nodes[0], job, &facts, "wasm32-wasip1");
     let final_facts =
         ["Finished: 0 of 1 task final, 1 not agreed.", facts[2], "too few nodes could"];

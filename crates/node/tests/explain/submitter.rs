@@ -22,7 +22,7 @@ fn expired_held_and_cancelled_jobs_say_why_they_ended() {
         // The text depends on how long the node has been disconnected, and so on the speed of this
         // test.
         "…",
-        "(owner owner 2)",
+        "(run by owner 2)",
     ];
     until_explained(&nodes[0], job, &facts, "--timeout");
 

@@ -64,8 +64,9 @@ fn compare(node: &NodeAnswers, now: Time) -> Check {
     if let Some((info, about)) = odd.first() {
         let off = direction(about.ahead_ms);
         let (name, node) = (&info.owner_name, info.node.short());
-        let message =
-            format!("It agrees with most others; the clock of …{node} (owner {name}) is {off} it.");
+        let message = format!(
+            "It agrees with most others; the clock of …{node} (run by {name}) is {off} it."
+        );
         return Check::warn("clock", message).next("tell this owner to set the clock");
     }
     let ahead_ms = node.status.head_time.since_ms(now);

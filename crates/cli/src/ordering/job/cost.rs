@@ -23,6 +23,8 @@ pub(crate) struct OwnerUsage {
     tasks: u64,
     fuel: u64,
     cost: Sum,
+    #[serde(skip)]
+    is_submitter: bool,
 }
 
 /// The owner with the most fuel comes first.
@@ -39,6 +41,7 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
                 tasks: 0,
                 fuel: 0,
                 cost: Sum::ZERO,
+                is_submitter: owner == report.submitter,
             });
             usage.tasks += 1;
             usage.fuel = usage.fuel.saturating_add(fuel);
@@ -63,11 +66,15 @@ pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
         let name = names
             .owner_name(&used.owner)
             .map_or_else(|| text::short_id(used.owner), |name| text::escape(name).into());
-        format!("{} at {name}", text::format_number(used.fuel))
+        let whose = if used.is_submitter { "your".into() } else { format!("{name}'s") };
+        format!("{} on {whose} nodes", client::job::runs::short_count(used.fuel))
     };
     let mut parts: Vec<_> = usage.iter().take(NAMED).map(part).collect();
     if usage.len() > NAMED {
-        parts.push(format!("and more at {}", text::plural(usage.len() - NAMED, "other owner")));
+        parts.push(format!(
+            "and more on those of {}",
+            text::plural(usage.len() - NAMED, "other owner")
+        ));
     }
     match usage.iter().map(|owner| owner.cost).sum() {
         Sum::ZERO => format!("Fuel used: {}", parts.join(", ")),

@@ -31,10 +31,10 @@ impl OwnerNames {
         self.0.values().find(|(of, _)| of == owner).map(|(_, name)| name.as_str())
     }
 
-    /// Formats a node with its owner: `…abcd1234 (owner Elm)`.
+    /// Formats a node with its owner: `…abcd1234 (run by Elm)`.
     pub fn node(&self, node: &PublicKey) -> String {
         match self.owner(node) {
-            Some((_, name)) => format!("…{} (owner {name})", node.short()),
+            Some((_, name)) => format!("…{} (run by {name})", node.short()),
             None => format!("…{}", node.short()),
         }
     }

@@ -146,7 +146,7 @@ fn a_waiting_task_lists_available_disconnected_and_sanctioned_owners() {
         "2 different owners must agree, and of 4 owners 2 are connected (owner 1, owner 3).",
         "Not connected: owner 4.",
         "owner 2 gets no tasks until 1970-01-01T00:17:40Z (in 60.0 s).",
-        "(owner owner 4): not connected.",
+        "(run by owner 4): not connected.",
     ];
     let mut waiting = waiting();
     waiting.tasks[0].replicas = vec![replica(1, ReplicaState::Committed)];
@@ -319,7 +319,7 @@ fn ineligible_nodes_are_listed_with_reason_and_suggestion() {
         needs.labels.insert("zone".into(), "north".into());
         (needs.cpus, needs.gpus, needs.disk_bytes) = (8, 2, 1 << 30);
         (needs.near_ms, needs.class) = (Some(20), protocol::Class::Internal);
-        let facts = ["Of 3 nodes, 1 can take its tasks now.", fact, "(owner owner 2)"];
+        let facts = ["Of 3 nodes, 1 can take its tasks now.", fact, "(run by owner 2)"];
         check(&explain_task(&detail, &nodes()), &facts, next);
         detail.order.payload.verification.k = 1;
         assert_eq!(explain_task(&detail, &nodes()).next, None, "one is enough");
@@ -385,7 +385,7 @@ fn missing_results_are_explained_with_suggestions() {
         detail.tasks[0].skipped = vec![Skip { node: key(2), reason: skip }];
         check(
             &explain_task(&detail, &nodes()),
-            &["These nodes did not run it: ", "(owner owner 2)", fact],
+            &["These nodes did not run it: ", "(run by owner 2)", fact],
             next,
         );
     }
@@ -414,7 +414,7 @@ fn the_state_of_every_replica_is_shown() {
     detail.tasks[0].awaited = vec![key(2)];
     let facts = [
         "It runs (2of3): 2 different owners must agree.",
-        "(owner owner 4), not connected now, asked 3.0 s ago",
+        "(run by owner 4), not connected now, asked 3.0 s ago",
         "(a node without an answer at 1970-01-01T00:16:49Z (in 9.0 s) counts as lost)",
         "finished, with a result that stays secret until others have theirs: …",
         "next, when other tasks there have ended: …",
