@@ -78,6 +78,7 @@ they return, until --timeout. Exit code 120 means that some have no result yet.
 Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
+  polity run count.py --samples samplesheet.csv --time 3h
   polity run analysis.ipynb --input data/ --requirements requirements.txt
   polity run sweep.wasm --each 'data/*.csv' -o out/
   polity run box:tools --each 'data/*.bam' --arg flagstat --arg {{}}
@@ -147,7 +148,13 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
 fn print_warnings(options: &RunOptions, table: &TaskTable, out: Out) {
     let of_collect = options.result_options.collect.iter().filter_map(Collect::ambiguity_warning);
     let of_params = param_warnings::of_options(&options.tasks.param);
-    let of_table = options.tasks.param_file.iter().flat_map(|_| param_warnings::of_table(table));
+    let of_table = options
+        .tasks
+        .param_file
+        .iter()
+        .chain(&options.tasks.samples)
+        .take(1)
+        .flat_map(|_| param_warnings::of_table(table));
     for warning in of_collect.chain(of_params).chain(of_table) {
         out.print_message(warning);
     }

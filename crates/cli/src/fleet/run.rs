@@ -35,6 +35,7 @@ pub(crate) fn run(
     let of_sweeps = [
         ("--each", !tasks.each.is_empty()),
         ("--param", !tasks.param.is_empty() || tasks.param_file.is_some()),
+        ("--samples", tasks.samples.is_some()),
         ("--array", tasks.array.is_some()),
         ("--seed", tasks.seed.is_some()),
         ("--input - with --undo", fleet.undo.is_some() && tasks.input.contains(&"-".into())),

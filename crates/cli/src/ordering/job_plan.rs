@@ -39,6 +39,7 @@ pub(crate) fn plan_of(
         *args = script.args(mem::take(args), !tasks.each.is_empty());
     }
     let mut inputs = tasks.inputs()?;
+    inputs.notes.iter().for_each(|note| out.print_message(note));
     if let Some(message) = renamed_text(&inputs.renamed()) {
         out.print_message(message);
     }

@@ -18,7 +18,7 @@ use client::{
         inputs::{self, Inputs},
         job_progress::Wait,
         path_list::ListBase,
-        pattern,
+        pattern, samples,
         stored::StoredInputs,
     },
     text,
@@ -49,11 +49,16 @@ pub(crate) struct RunFlags {
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 #[command(next_help_heading = "Tasks")]
 pub(crate) struct TaskOptions {
-    /// Run one task for each file. Give paths, quoted patterns such as 'data/*.csv', - for a list
-    /// of paths on stdin, or @LIST for a file with such a list. {} in --arg stands for the file's
-    /// name. A pattern can also begin with s3://BUCKET/, a name or a CID
+    /// Run one task for each file or directory. Give paths, quoted patterns such as 'data/*.csv' or
+    /// 'samples/*/', - for a list of paths on stdin, or @LIST for a file with such a list. {} in
+    /// --arg stands for the name. A pattern of files can also begin with s3://BUCKET/, a name or a
+    /// CID
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1..)]
     pub(crate) each: Vec<String>,
+    /// Run one task for each row of a sample sheet. Each task gets the files that its row names,
+    /// and all columns as parameters
+    #[arg(long, value_name = "FILE.csv", conflicts_with = "each")]
+    pub(crate) samples: Option<PathBuf>,
     /// Paths in the lists of --each end with a NUL byte, as from 'find -print0'
     #[arg(short = '0', long)]
     pub(crate) null: bool,
@@ -191,7 +196,13 @@ impl TaskOptions {
     pub(crate) fn inputs(&mut self) -> Result<Inputs, Failure> {
         let grid = Grid::of(&self.param, self.param_file.as_deref(), self.array.as_deref())?;
         grid.check(1)?;
-        let mut inputs = if self.each.is_empty() {
+        let mut inputs = if let Some(sheet) = &self.samples {
+            let dir = match &self.lists {
+                ListBase::Here => Path::new(""),
+                ListBase::In(dir) | ListBase::HereOrIn(dir) => dir.as_path(),
+            };
+            samples::read(sheet, dir)?.with_common(&self.input)?
+        } else if self.each.is_empty() {
             inputs::single(&self.input)?
         } else {
             let stdin = Path::new("-");
@@ -214,11 +225,11 @@ impl TaskOptions {
         inputs.for_each_case(&grid, &mut self.args.0)
     }
 
-    /// The files that list tasks: the parameter table and the lists of `--each`.
+    /// The files that list tasks: the two kinds of tables, and the lists of `--each`.
     pub(crate) fn tables(&self) -> impl Iterator<Item = PathBuf> {
         let dir = self.dir.as_deref().unwrap_or(Path::new(""));
         let lists = self.each.iter().filter_map(|pattern| pattern.strip_prefix('@'));
-        lists.map(|list| dir.join(list)).chain(self.param_file.clone())
+        lists.map(|list| dir.join(list)).chain(self.param_file.clone()).chain(self.samples.clone())
     }
 
     fn pattern_options(&self, lists: ListBase) -> files::PatternOptions<'_> {
@@ -234,7 +245,7 @@ impl TaskOptions {
             ListBase::Here => Path::new("."),
             ListBase::In(begin) => begin,
             ListBase::HereOrIn(beside) => {
-                let is_in = |begin| files::all(&lists, &self.pattern_options(begin)).is_ok();
+                let is_in = |begin| inputs::sweep(&lists, &self.pattern_options(begin)).is_ok();
                 if is_in(ListBase::Here) {
                     Path::new(".")
                 } else if is_in(ListBase::In(beside.clone())) {
@@ -266,7 +277,10 @@ impl TaskOptions {
         if let Some(path) = pattern.strip_prefix('@') {
             return Ok(format!("@{}", path_text(&below(path), dir)?));
         }
-        let seen = path_text(&below(pattern), dir)?;
+        let mut seen = path_text(&below(pattern), dir)?;
+        if pattern.ends_with('/') && !seen.ends_with('/') {
+            seen.push('/');
+        }
         // The added part of the path must not contain characters that patterns interpret.
         let way = seen.strip_suffix(pattern.trim_start_matches("./")).unwrap_or_default();
         if !pattern::is_plain(way) {

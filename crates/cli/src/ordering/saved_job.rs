@@ -68,12 +68,13 @@ impl GivenOptions {
         let param = merge_params(line.take("param"), self.take("param"));
         let env = [self.take("env"), line.take("env")].concat();
         // Files of every task can be replaced alone. Otherwise either option names the tasks.
-        let has_both = self.has("each") && self.has("input");
+        let has_both = (self.has("each") || self.has("samples")) && self.has("input");
         let names_tasks = !has_both && (line.has("each") || line.has("input"));
         for (is_replaced, names) in [
             (ARGS.iter().any(|name| line.has(name)), &ARGS as &[_]),
             (names_tasks, &["each", "input", "null"]),
-            (line.has("each"), &["null"]),
+            (line.has("each"), &["null", "samples"]),
+            (line.has("samples"), &["each", "null"]),
             (line.has("time"), &["fuel", "wall", "timeout"]),
             (line.has("detach") || line.has("wait"), &["witness"]),
             (line.has("witness"), &["detach", "wait"]),
@@ -174,10 +175,15 @@ impl RunOptions {
                 }
             }
         }
-        let line_names_tasks = line.has("each") || (line.has("input") && tasks.each.is_empty());
+        let line_names_tasks = line.has("each")
+            || line.has("samples")
+            || (line.has("input") && tasks.each.is_empty() && tasks.samples.is_none());
         if !line_names_tasks {
             tasks.dir = Some(dir.into());
             tasks.lists = lists;
+        }
+        if !line.has("samples") {
+            tasks.samples = tasks.samples.take().map(below);
         }
         if !line.has("param-file") {
             tasks.param_file = tasks.param_file.take().map(below);
@@ -231,6 +237,7 @@ impl RunOptions {
         // A script finds its inputs under their paths from here, wherever the job file is.
         let has_paths = Interpreter::of(&self.program).is_some()
             && self.tasks.input.iter().any(|path| path.is_relative());
+        let has_paths = has_paths || self.tasks.samples.is_some();
         let here = has_paths.then(|| path_text(Path::new("."), dir)).transpose()?;
         let here = here.filter(|here| here != ".");
         if let Some(directory) = self.tasks.directory(dir)?.or(here) {
@@ -259,6 +266,7 @@ impl RunOptions {
                 };
                 self.tasks.input.iter().map(text).collect()
             }
+            "samples" => self.tasks.samples.iter().map(|path| path_text(path, dir)).collect(),
             "param-file" => self.tasks.param_file.iter().map(|path| path_text(path, dir)).collect(),
             "requirements" => {
                 self.tasks.requirements.iter().map(|path| path_text(path, dir)).collect()

@@ -20,4 +20,4 @@ pub(crate) use reuse::{duplicate_order, used_limits};
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{caps, deadline, eligibility, order, private, program, standing, upload};
-pub use tasks::{argument, files, inputs, path_list, pattern, stored};
+pub use tasks::{argument, files, inputs, path_list, pattern, samples, stored};

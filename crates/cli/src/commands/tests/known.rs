@@ -367,3 +367,28 @@ fn a_task_that_is_left_out_is_a_doubt_and_a_replaced_one_is_not() {
     let doubts = doubts_about(&checked.unwrap());
     assert!(doubts.contains("leave out 1 of 3 signed tasks"), "{doubts}");
 }
+
+#[test]
+fn a_new_sample_runs_alone() {
+    for tasks in ["--samples @sheet.csv", "--each @smp/*/"] {
+        let world = World::new();
+        world.write("smp/README", b"not a sample");
+        let mut rows = String::new();
+        let mut add = |sample: &str| {
+            world.write(&format!("smp/{sample}/1.fq"), sample.as_bytes());
+            world.write(&format!("smp/{sample}/2.fq"), b"mate");
+            rows.insert_str(0, &format!("{sample},smp/{sample}/1.fq,smp/{sample}/2.fq\n"));
+            world.write("sheet.csv", format!("sample,fastq_1,fastq_2\n{rows}").as_bytes());
+        };
+        add("b");
+        add("c");
+        let run = format!("run @program.wasm {tasks} --param k=1,2 -o @out --save @job.toml");
+        assert_eq!(world.run_polity(&run), Exit::Success);
+        add("a");
+        assert_eq!(world.run_polity("run @job.toml"), Exit::Success);
+        let ordered: Vec<_> = world.polity.orders().iter().map(|(job, _)| job.tasks).collect();
+        assert_eq!(ordered, [4, 2], "{tasks}");
+        let mixed = "run @program.wasm --each @smp/a @smp/README --dry-run";
+        assert_eq!(world.run_polity(mixed), Exit::Usage);
+    }
+}

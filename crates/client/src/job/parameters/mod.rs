@@ -2,6 +2,6 @@
 
 mod csv;
 pub mod grid;
-mod param_file;
+pub(super) mod param_file;
 pub mod param_warnings;
 mod range;

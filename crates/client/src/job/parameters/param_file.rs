@@ -23,15 +23,26 @@ const TABLE: &str = "write the names of the parameters in the first line, such a
                      values of one task in every other line, such as 1,a; put a value with a comma \
                      in quotes";
 
+/// The names of the columns, and each row with the number of its line.
+pub(in crate::job) struct ParamTable {
+    pub(in crate::job) names: Vec<String>,
+    pub(in crate::job) rows: Vec<(usize, Vec<String>)>,
+}
+
 pub(super) fn read(path: &Path) -> Result<Axis, Failure> {
+    let ParamTable { names, rows } = read_table(path)?;
+    Ok(Axis { names, steps: rows.into_iter().map(|(_, values)| Step::Row(values)).collect() })
+}
+
+pub(in crate::job) fn read_table(path: &Path) -> Result<ParamTable, Failure> {
     let text = text_file::read(path, FILE_BYTES)?;
-    let axis = csv::records(&text).map_err(|reason| (reason, TABLE)).and_then(axis);
-    axis.map_err(|(reason, next)| {
+    let table = csv::records(&text).map_err(|reason| (reason, TABLE)).and_then(table);
+    table.map_err(|(reason, next)| {
         Failure::usage(format!("{}: {reason}", text::path(path))).next(next)
     })
 }
 
-fn axis(records: Vec<CsvRecord>) -> Result<Axis, TableError> {
+fn table(records: Vec<CsvRecord>) -> Result<ParamTable, TableError> {
     let wrong = |reason: String| Err((reason, TABLE));
     let mut records = records.into_iter();
     let Some(first) = records.next() else { return wrong("the file is empty".into()) };
@@ -53,7 +64,7 @@ fn axis(records: Vec<CsvRecord>) -> Result<Axis, TableError> {
     if let Some(name) = columns.iter().filter(named).find(|name| !known.insert(name.as_str())) {
         return wrong(format!("two columns in line {} have the name {name}", first.line));
     }
-    let mut steps = Vec::new();
+    let mut rows = Vec::new();
     let mut lines = HashMap::new();
     for CsvRecord { line, fields } in records {
         let values = values(&columns, fields)
@@ -62,13 +73,13 @@ fn axis(records: Vec<CsvRecord>) -> Result<Axis, TableError> {
             let next = "remove one of them; to run every line N times, add --array N";
             return Err((format!("line {line} repeats line {before}"), next));
         }
-        steps.push(Step::Row(values));
+        rows.push((line, values));
     }
-    if steps.is_empty() {
+    if rows.is_empty() {
         return wrong("the file has only a line with names, and no line with values".into());
     }
     columns.retain(|name| !name.is_empty());
-    Ok(Axis { names: columns, steps })
+    Ok(ParamTable { names: columns, rows })
 }
 
 /// The values of a row in the named columns.

@@ -114,7 +114,7 @@ impl Plan {
         seed: Digest,
     ) -> Result<Self, Failure> {
         let places = inputs.places();
-        let Inputs { mut contents, tasks, axes, common, env, each: _, paths: _ } = inputs;
+        let Inputs { mut contents, tasks, axes, common, env, .. } = inputs;
         caps::check_files(&contents)?;
         let mut named =
             compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;

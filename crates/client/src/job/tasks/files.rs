@@ -33,6 +33,19 @@ pub struct PatternOptions<'a> {
 /// be a plain path, so it does not matter if the shell has expanded patterns already. `-` reads a
 /// list of paths from stdin, `@FILE` reads one from a file.
 pub fn all(patterns: &[String], from: &PatternOptions<'_>) -> Result<Vec<PathBuf>, Failure> {
+    let paths = all_with_notes(patterns, from, &mut Vec::new())?;
+    let Some(directory) = paths.iter().find(|path| path.is_dir()) else { return Ok(paths) };
+    let all = text::path(&directory.join("*"));
+    Err(Failure::usage(format!("{} is a directory", text::path(directory)))
+        .next(format!("for each file in it, use: --each '{all}'")))
+}
+
+/// As [`all`], with directories. Adds a note for each pattern that may mean something else.
+pub(super) fn all_with_notes(
+    patterns: &[String],
+    from: &PatternOptions<'_>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     let mut read = false;
     for pattern in patterns {
@@ -52,7 +65,7 @@ pub fn all(patterns: &[String], from: &PatternOptions<'_>) -> Result<Vec<PathBuf
                 let name = text::path(&path);
                 files.extend(path_list::paths(&name, bytes, from.null, &from.lists)?);
             }
-            None => files.extend(matches(pattern, from.dir)?),
+            None => files.extend(matches(pattern, from.dir, notes)?),
         }
     }
     Ok(files)
@@ -68,24 +81,26 @@ fn stdin() -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// The files that match a pattern. Matching directories are left out.
-fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failure> {
+/// The files that match a pattern, or the directories if no file does.
+fn matches(
+    pattern: &str,
+    dir: Option<&Path>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<PathBuf>, Failure> {
     let literal = dir.map_or_else(|| pattern.into(), |dir| dir.join(pattern));
-    if literal.is_file() {
+    if literal.is_file() || literal.is_dir() {
         return Ok(vec![literal]);
     }
-    if literal.is_dir() {
-        // Without a slash at its end.
-        let literal: PathBuf = literal.components().collect();
-        return Err(Failure::usage(format!("{} is a directory", text::path(&literal))).next(
-            format!(
-                "to run one task for each file in it, run: --each '{}/*'",
-                text::path(&literal)
-            ),
+    let (directories, mut files): (Vec<_>, Vec<_>) =
+        pattern::matches(pattern, dir)?.into_iter().partition(|path| path.is_dir());
+    if files.is_empty() {
+        files = directories;
+    } else if !directories.is_empty() && !pattern.contains("**") {
+        notes.push(format!(
+            "'{pattern}' also matches directories, which are left out. For a task per directory, \
+             use: --each '{pattern}/'"
         ));
     }
-    let mut files = pattern::matches(pattern, dir)?;
-    files.retain(|path| !path.is_dir());
     if files.is_empty() {
         if let (Err(error), Some(_)) = (literal.metadata(), spelling::look_alike(&literal)) {
             return Err(Failure::file(&literal, &error));
@@ -147,6 +162,9 @@ fn deduplicate(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Failure> {
     let mut named = Vec::with_capacity(paths.len());
     for path in paths {
         refuse_pipe(&path)?;
+        // `.` and `..` have no names of their own.
+        let path =
+            if path.file_name().is_none() { path.canonicalize().unwrap_or(path) } else { path };
         let name = path.file_name().and_then(OsStr::to_str).ok_or_else(|| invalid_name(&path))?;
         check_name(name, &path)?;
         named.push((name.to_string(), path));
@@ -193,7 +211,7 @@ pub(super) fn invalid_name(path: &Path) -> Failure {
     ))
 }
 
-fn check_name(name: &str, path: &Path) -> Result<(), Failure> {
+pub(super) fn check_name(name: &str, path: &Path) -> Result<(), Failure> {
     if name.chars().any(char::is_control) {
         return Err(invalid_name(path));
     }
@@ -261,7 +279,7 @@ pub mod tests {
     fn found(dir: &tempfile::TempDir, rest: &[&str]) -> Result<Vec<String>, Failure> {
         let patterns: Vec<_> = rest.iter().map(|rest| (*rest).to_string()).collect();
         let from = PatternOptions { dir: Some(dir.path()), ..PatternOptions::default() };
-        let named = with_distinct_names(all(&patterns, &from)?)?;
+        let named = with_distinct_names(all_with_notes(&patterns, &from, &mut Vec::new())?)?;
         Ok(named.into_iter().map(|(name, _)| name).collect())
     }
 
@@ -304,10 +322,12 @@ pub mod tests {
     }
 
     #[test]
-    fn directories_are_refused_with_advice() {
-        let dir = dir_with(&["sub/x"]);
-        let failure = found(&dir, &["sub"]).unwrap_err();
-        assert!(failure.next.unwrap().contains("sub/*'"));
+    fn a_pattern_gives_directories_if_it_ends_with_a_slash_or_matches_no_file() {
+        let dir = dir_with(&["sub/a/x", "sub/b/x", "README"]);
+        assert_eq!(found(&dir, &["sub/*"]).unwrap(), ["a", "b"]);
+        assert_eq!(found(&dir, &["sub/b/", "sub/a"]).unwrap(), ["b", "a"]);
+        assert_eq!(found(&dir, &["*"]).unwrap(), ["README"]);
+        assert_eq!(found(&dir, &["*/"]).unwrap(), ["sub"]);
         assert!(found(&dir, &["*.csv"]).unwrap_err().message.contains("no file matches"));
     }
 
@@ -329,7 +349,7 @@ pub mod tests {
         write(format!("{a}\n{}\n", path("gone")));
         assert!(found(&dir, &["@list.txt"]).unwrap_err().message.contains("list.txt:2: "));
         write(format!("{}\n", path("")));
-        assert!(found(&dir, &["@list.txt"]).unwrap_err().message.contains("directory"));
+        assert_eq!(found(&dir, &["@list.txt"]).unwrap().len(), 1, "a directory");
         write("\n".into());
         assert!(found(&dir, &["@list.txt"]).unwrap_err().message.contains("lists no file"));
     }

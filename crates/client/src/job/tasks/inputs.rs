@@ -42,7 +42,7 @@ pub struct Inputs {
     pub tasks: Vec<TaskDraft>,
     /// Parameter axes with which every task runs, if there are too many combinations for rows.
     pub axes: Vec<Axis>,
-    /// Whether every task has its own file (`--each`).
+    /// Whether every task has its own files (`--each`, `--samples`).
     pub each: bool,
     /// Files that every task finds besides its own: paths and indexes.
     pub common: Vec<(String, usize)>,
@@ -50,25 +50,68 @@ pub struct Inputs {
     pub env: Vec<(String, String)>,
     /// The paths under which the user gave inputs, by name; `None` for those that Polity adds.
     pub paths: BTreeMap<String, Option<String>>,
+    /// What the user should know about how the tasks were found.
+    pub notes: Vec<String>,
 }
 
-/// Creates one task for each file, in the order of the files.
+/// Creates one task for each file or for each directory, in their order.
 pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<Inputs, Failure> {
-    let files = files::with_distinct_names(files::all(patterns, from)?)?;
-    check_count(files.len())?;
     let mut inputs = Inputs { each: true, ..Inputs::default() };
-    for (at, (name, path)) in files.into_iter().enumerate() {
-        inputs.contents.push(Content::File(path));
-        let stdin = None;
-        let params = Case::new();
-        inputs.tasks.push(TaskDraft {
-            name: name.clone(),
-            inputs: vec![(name, at)],
-            stdin,
-            params,
-        });
+    let paths = files::all_with_notes(patterns, from, &mut inputs.notes)?;
+    let (directories, plain): (Vec<&PathBuf>, Vec<&PathBuf>) =
+        paths.iter().partition(|path| path.is_dir());
+    if let (Some(directory), Some(file)) = (directories.first(), plain.first()) {
+        let [directory, file] = [directory, file].map(|path| text::path(path));
+        return Err(Failure::usage(format!(
+            "--each: {directory} is a directory, but {file} is a file"
+        ))
+        .next("use 'data/*' in quotes for the files, or 'data/*/' for the directories"));
+    }
+    if let [only] = directories[..] {
+        let all = only.join("*");
+        inputs.notes.push(format!(
+            "One task gets all of {}. For a task per file, use: --each '{}'",
+            text::path(only),
+            text::path(&all)
+        ));
+    }
+    let has_directories = !directories.is_empty();
+    let named = files::with_distinct_names(paths)?;
+    check_count(named.len())?;
+    for (name, path) in named {
+        let own =
+            if has_directories { files_below(&name, &path)? } else { vec![(name.clone(), path)] };
+        let mut task = TaskDraft {
+            name,
+            inputs: Vec::with_capacity(own.len()),
+            stdin: None,
+            params: Case::new(),
+        };
+        for (name, path) in own {
+            task.inputs.push((name, inputs.contents.len()));
+            inputs.contents.push(Content::File(path));
+        }
+        inputs.tasks.push(task);
     }
     Ok(inputs)
+}
+
+/// The files of a directory that a task finds under `name`.
+pub(super) fn files_below(name: &str, path: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let mut files = files_in(path)?;
+    for (own, _) in &mut files {
+        own.replace_range(..own.find('/').unwrap_or(0), name);
+    }
+    Ok(files)
+}
+
+fn files_in(path: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let files = directory::files(path, directory::is_input)?;
+    if files.is_empty() {
+        let message = format!("{}: this directory has no files", text::path(path));
+        return Err(Failure::usage(message).next("programs see only files, not empty directories"));
+    }
+    Ok(files)
 }
 
 /// Creates one task with all these files, and those in these directories. `-` is the stdin of this
@@ -128,6 +171,7 @@ impl Inputs {
     /// Files that have other names in the job, because several of `--each` have the same one.
     pub fn renamed(&self) -> Vec<(&Path, &str)> {
         let own = self.tasks.iter().filter(|_| self.each).flat_map(|task| &task.inputs);
+        let own = own.filter(|(name, _)| !name.contains('/'));
         let named = own.filter_map(|(name, at)| Some((self.contents[*at].path()?, name.as_str())));
         let mut renamed: Vec<_> =
             named.filter(|(path, name)| path.file_name().is_none_or(|own| own != *name)).collect();
@@ -138,14 +182,9 @@ impl Inputs {
 
     fn add_directories(&mut self, directories: &[PathBuf]) -> Result<(), Failure> {
         for path in directories {
-            let files = directory::files(path, directory::is_input)?;
-            if files.is_empty() {
-                let message = format!("{}: this directory has no files", text::path(path));
-                return Err(
-                    Failure::usage(message).next("programs see only files, not empty directories")
-                );
-            }
-            files.into_iter().for_each(|(name, path)| self.add_common(name, Content::File(path)));
+            files_in(path)?
+                .into_iter()
+                .for_each(|(name, path)| self.add_common(name, Content::File(path)));
         }
         Ok(())
     }
@@ -182,7 +221,10 @@ impl Inputs {
         if grid.count().saturating_mul(self.tasks.len() as u64) > ROWS as u64 {
             let each = self.each;
             let row = |task: TaskDraft| match each {
-                true => TaskDraft { params: vec![(EACH.into(), task.name.clone())], ..task },
+                true => TaskDraft {
+                    params: [vec![(EACH.to_string(), task.name.clone())], task.params].concat(),
+                    ..task
+                },
                 false => TaskDraft { name: String::new(), ..task },
             };
             let tasks = self.tasks.into_iter().map(row).collect();
@@ -195,7 +237,7 @@ impl Inputs {
             let known = file.map(|file| (EACH.to_string(), file.to_string()));
             for case in &cases {
                 let name = case_name(file, case);
-                let params = known.iter().chain(case).cloned().collect();
+                let params = known.iter().chain(&task.params).chain(case).cloned().collect();
                 tasks.push(TaskDraft { name, params, ..task.clone() });
             }
         }

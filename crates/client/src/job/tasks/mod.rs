@@ -7,4 +7,5 @@ pub mod inputs;
 pub mod path_list;
 pub mod pattern;
 mod places;
+pub mod samples;
 pub mod stored;

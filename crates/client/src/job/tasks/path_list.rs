@@ -104,14 +104,7 @@ impl ListBase {
 }
 
 fn file_metadata(path: &Path) -> Result<Metadata, Failure> {
-    match fs::metadata(path) {
-        Ok(found) if found.is_dir() => {
-            Err(Failure::usage(format!("{} is a directory", text::path(path)))
-                .next("list the files in it"))
-        }
-        Ok(found) => Ok(found),
-        Err(error) => Err(Failure::file(path, &error)),
-    }
+    fs::metadata(path).map_err(|error| Failure::file(path, &error))
 }
 
 #[cfg(test)]
@@ -150,7 +143,6 @@ mod tests {
         let base = ListBase::In(dir.path().into());
         for (bytes, expected) in [
             (&b"gone.csv \n"[..], "list.txt:1: \""),
-            (b"\n/etc\n", "list.txt:2: /etc is a directory"),
             ("cafe\u{301}.csv\n".as_bytes(), "a file with the same name exists"),
             (b"a\0b\0", "list.txt:1: the list has zero bytes"),
             (b"PK\x03\x04", "list.txt: this is a workbook"),

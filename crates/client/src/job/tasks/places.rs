@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The directories of a task that cannot take inputs.
-const READ_ONLY: [&str; 3] = ["in", "dev", "usr"];
+pub(super) const READ_ONLY: [&str; 3] = ["in", "dev", "usr"];
 
 impl Inputs {
     /// Records the paths of the files of `--input`. `given` maps the files and directories that
@@ -93,12 +93,12 @@ impl Inputs {
     }
 }
 
-fn first_name(path: &str) -> &str {
+pub(super) fn first_name(path: &str) -> &str {
     path.split_once('/').map_or(path, |(first, _)| first)
 }
 
 /// A relative path without `.`; `None` if it is absolute or contains `..`.
-fn plain(path: PathBuf) -> Option<String> {
+pub(super) fn plain(path: PathBuf) -> Option<String> {
     let parts = path.components().filter(|part| *part != Component::CurDir);
     let names = parts.map(|part| match part {
         Component::Normal(name) => name.to_str(),

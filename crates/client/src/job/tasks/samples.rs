@@ -1,0 +1,247 @@
+//! Reads a sample sheet: each row is a task, which gets the files that the row names. What a task
+//! sees depends on no other row, so a new sample leaves the results of the others valid.
+
+use super::{
+    files,
+    inputs::{self, Inputs, TaskDraft},
+    places::{READ_ONLY, first_name, plain},
+};
+use crate::{
+    failure::Failure,
+    job::{
+        content::Content,
+        parameters::param_file::{self, ParamTable},
+    },
+    text,
+};
+use std::{
+    collections::{BTreeMap, HashMap},
+    path::{Path, PathBuf},
+};
+
+/// The first of these columns names the tasks; otherwise the sheet's first column does.
+const NAME_COLUMNS: [&str; 4] = ["sample", "sample_id", "sample_name", "id"];
+const PATHS_ADVICE: &str =
+    "give local paths: absolute, or relative to the sheet or the working directory";
+
+struct Sheet<'a> {
+    /// Where relative paths may start.
+    bases: [&'a Path; 2],
+    columns: &'a [String],
+    /// For each column, whether it names files.
+    has_files: Vec<bool>,
+    inputs: Inputs,
+    /// Indexes into the contents of `inputs`. Many rows may name the same large file.
+    indexes: HashMap<PathBuf, usize>,
+    rows_by_sample: HashMap<String, usize>,
+}
+
+/// Creates one task for each row. `dir` is the working directory.
+///
+/// # Errors
+/// What is wrong with the sheet or missing on the disk, with its line.
+pub fn read(path: &Path, dir: &Path) -> Result<Inputs, Failure> {
+    let ParamTable { names, rows } = param_file::read_table(path)?;
+    inputs::check_count(rows.len())?;
+    let shown = text::path(path);
+    let mut sheet = Sheet {
+        bases: [path.parent().unwrap_or(dir), dir],
+        columns: &names,
+        has_files: Vec::new(),
+        inputs: Inputs { each: true, ..Inputs::default() },
+        indexes: HashMap::new(),
+        rows_by_sample: HashMap::new(),
+    };
+    for (column, name) in names.iter().enumerate() {
+        let mut values = rows.iter().map(|(_, row)| &row[column]);
+        let has_files = values.clone().any(|value| sheet.names_file(value));
+        if let Some(value) = values.find(|value| !has_files && looks_like_file(value)) {
+            let value = text::escape(value);
+            sheet.inputs.notes.push(format!(
+                "{shown}: there is no file {value}, so tasks get the column {name} only as text"
+            ));
+        }
+        sheet.has_files.push(has_files);
+    }
+    let with_files = names.iter().zip(&sheet.has_files).filter(|(_, has_files)| **has_files);
+    let with_files: Vec<_> = with_files.map(|(name, _)| name.as_str()).collect();
+    if with_files.is_empty() {
+        return Err(Failure::usage(format!("{shown}: no column names a file that exists"))
+            .next(format!("{PATHS_ADVICE}; for a table without files, use --param-file")));
+    }
+    sheet.inputs.notes.push(format!("Each task gets its files from: {}", with_files.join(", ")));
+    let column_of = |wanted: &&str| names.iter().position(|name| name.eq_ignore_ascii_case(wanted));
+    let name_column = NAME_COLUMNS.iter().find_map(column_of).unwrap_or(0);
+    for (line, row) in &rows {
+        sheet.add_task(row, name_column).map_err(|failure| Failure {
+            message: format!("{shown}: line {line}: {}", failure.message),
+            ..failure
+        })?;
+    }
+    Ok(sheet.inputs)
+}
+
+impl Sheet<'_> {
+    /// A directory counts only with a slash, because samples often have the names of directories.
+    fn names_file(&self, value: &str) -> bool {
+        let written = with_slashes(value);
+        let may_be_directory = written.contains('/') && Path::new(&written).file_name().is_some();
+        let mut paths = self.bases.iter().map(|base| base.join(&written));
+        paths.any(|path| path.is_file() || (may_be_directory && path.is_dir()))
+    }
+
+    fn add_task(&mut self, row: &[String], name_column: usize) -> Result<(), Failure> {
+        // Both are sorted, so that the order of the columns changes no result.
+        let mut params = BTreeMap::new();
+        let mut own = BTreeMap::new();
+        for ((column, value), has_files) in self.columns.iter().zip(row).zip(&self.has_files) {
+            if !has_files || value.is_empty() {
+                params.insert(column.clone(), value.clone());
+                continue;
+            }
+            let written = PathBuf::from(with_slashes(value));
+            let name = name_in_task(column, &written)?;
+            let path = self.locate(&written)?;
+            let found = match path.is_dir() {
+                true => inputs::files_below(&name, &path)?,
+                false => vec![(name.clone(), path)],
+            };
+            for (name, path) in found {
+                if own.insert(name.clone(), path.clone()).is_some_and(|other| other != path) {
+                    return Err(Failure::usage(format!("two files would be {name} in the task"))
+                        .next("rename one of them"));
+                }
+            }
+            params.insert(column.clone(), name);
+        }
+        if own.is_empty() {
+            return Err(Failure::usage("this row names no file").next("fill it in, or remove it"));
+        }
+        let name = self.task_name(row, name_column)?;
+        let inputs = own.into_iter().map(|(name, path)| (name, self.index_of(path))).collect();
+        self.inputs.tasks.push(TaskDraft {
+            name,
+            inputs,
+            stdin: None,
+            params: params.into_iter().collect(),
+        });
+        Ok(())
+    }
+
+    fn locate(&self, written: &Path) -> Result<PathBuf, Failure> {
+        let [beside, here] = self.bases.map(|base| base.join(written));
+        match (beside.canonicalize(), here.canonicalize()) {
+            (Ok(one), Ok(other)) if one != other => Err(Failure::usage(format!(
+                "the path can mean two different files: {} and {}",
+                text::path(&one),
+                text::path(&other)
+            ))
+            .next("run the command in the sheet's directory, or give absolute paths")),
+            (Ok(_), _) => Ok(beside),
+            (_, Ok(_)) => Ok(here),
+            (Err(error), _) => {
+                let mut failure = Failure::file(&beside, &error);
+                failure
+                    .next
+                    .get_or_insert_with(|| format!("{PATHS_ADVICE}; or leave the cell empty"));
+                Err(failure)
+            }
+        }
+    }
+
+    /// A sample with several rows, such as one for each lane, becomes `S1`, `S1~2` and so on.
+    fn task_name(&mut self, row: &[String], column: usize) -> Result<String, Failure> {
+        let value = with_slashes(&row[column]);
+        let file_name = Path::new(&value).file_name().filter(|_| self.has_files[column]);
+        let sample = file_name.and_then(|name| name.to_str()).unwrap_or(&value).replace('/', "_");
+        if sample.is_empty() {
+            return Err(Failure::usage(format!("{} is empty", self.columns[column]))
+                .next("fill it in: this column names the results"));
+        }
+        files::check_name(&sample, Path::new(&sample))?;
+        let rows = self.rows_by_sample.entry(sample.clone()).or_default();
+        *rows += 1;
+        Ok(if *rows == 1 { sample } else { format!("{sample}~{rows}") })
+    }
+
+    fn index_of(&mut self, path: PathBuf) -> usize {
+        let contents = &mut self.inputs.contents;
+        *self.indexes.entry(path).or_insert_with_key(|path| {
+            contents.push(Content::File(path.clone()));
+            contents.len() - 1
+        })
+    }
+}
+
+/// Sheets from Windows have backslashes.
+fn with_slashes(value: &str) -> String {
+    value.replace('\\', "/")
+}
+
+/// The path as it is written, or `COLUMN/NAME` if a task cannot have that path.
+fn name_in_task(column: &str, written: &Path) -> Result<String, Failure> {
+    let Some(name) = written.file_name().and_then(|name| name.to_str()) else {
+        return Err(Failure::usage(format!("{column}: {} names no file", text::path(written)))
+            .next("leave the cell empty if the sample has none"));
+    };
+    let kept = plain(written.into()).filter(|path| !READ_ONLY.contains(&first_name(path)));
+    let prefix = if READ_ONLY.contains(&column) { "_" } else { "" };
+    Ok(kept.unwrap_or_else(|| format!("{prefix}{column}/{name}")))
+}
+
+fn looks_like_file(value: &str) -> bool {
+    value.rsplit_once('.').is_some_and(|(_, ending)| {
+        (2..=7).contains(&ending.len()) && ending.starts_with(|c: char| c.is_ascii_lowercase())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::files::tests::dir_with;
+
+    /// The sheet lies in `run`, below the working directory.
+    fn read_sheet(text: &str) -> Result<Inputs, Failure> {
+        let dir = dir_with(&["run/fq/a1", "run/fq/a2", "run/A/x", "ref.fa", "both", "run/both"]);
+        let path = dir.path().join("run/sheet.csv");
+        std::fs::write(&path, text).unwrap();
+        read(&path, dir.path())
+    }
+
+    fn tasks(text: &str) -> Vec<String> {
+        let line = |task: &TaskDraft| {
+            let files: Vec<_> = task.inputs.iter().map(|(name, _)| name.as_str()).collect();
+            let values: Vec<_> = task.params.iter().map(|(_, value)| value.as_str()).collect();
+            format!("{}: {} | {}", task.name, files.join(" "), values.join(","))
+        };
+        read_sheet(text).unwrap().tasks.iter().map(line).collect()
+    }
+
+    #[test]
+    fn each_row_gets_only_its_own_files() {
+        for text in [
+            "sample,r1,r2\nA,fq/a1,fq/a2\nA,ref.fa,\n",
+            "\u{feff}r2;r1;sample\r\nfq\\a2; ./fq/a1 ;A\r\n;ref.fa;A\r\n;;\r\n",
+        ] {
+            assert_eq!(tasks(text), ["A: fq/a1 fq/a2 | fq/a1,fq/a2,A", "A~2: ref.fa | ref.fa,,A"]);
+        }
+        assert_eq!(tasks("dir,ref\nA/,fq/../../ref.fa\n"), ["A: A/x ref/ref.fa | A,ref/ref.fa"]);
+    }
+
+    #[test]
+    fn mistakes_are_named_with_their_line() {
+        for (text, expected) in [
+            ("id,r1\nA,fq/a1\n\nB,fq/b1\n", "line 4: "),
+            ("id,r1\nA,fq/a1\nB,\n", "line 3: this row names no file"),
+            ("id,r1\nA,fq/a1\nB,.\n", "line 3: r1: . names no file"),
+            ("id,r1\n,fq/a1\n", "line 2: id is empty"),
+            ("id,r1\nA,both\n", "line 2: the path can mean two different files"),
+            ("id,r1\nA,gone\n", "no column names a file"),
+        ] {
+            let failure = read_sheet(text).unwrap_err();
+            assert!(failure.message.contains(expected) && failure.next.is_some(), "{failure}");
+        }
+        let notes = read_sheet("id,r1,r2\nA,fq/a1,gone.fq\n").unwrap().notes;
+        assert!(notes[0].contains("no file gone.fq"), "{notes:?}");
+    }
+}
