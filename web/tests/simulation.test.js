@@ -38,6 +38,14 @@ test("a node that is killed or cut off goes offline, and comes back", async () =
   }
 });
 
+test("those events keep their times in a new tab", async () => {
+  const other = await page.context().newPage();
+  await other.goto(new URL("/?events=all", page.url()).href);
+  const hasText = /\d:\d\d.* owner 49 node \S+ became unreachable/;
+  await other.getByRole("listitem").filter({ hasText }).nth(1).waitFor();
+  await other.close();
+});
+
 test("a node that is told to lie is marked, and 'polity top' shows the same network", async () => {
   await click("Let it lie");
   await page.locator(".network .secret").first().waitFor();

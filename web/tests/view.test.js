@@ -36,8 +36,14 @@ const sees = (text, on = page) =>
     .getByText(text, { exact: typeof text === "string" })
     .first()
     .waitFor();
-const visit = (name, on = page) =>
-  on.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+const menuEntry = (name, on = page) =>
+  on.getByRole("navigation").getByRole("link", { name, exact: true });
+async function visit(name, on = page) {
+  await menuEntry("Jobs", on).waitFor();
+  if (!(await menuEntry(name, on).isVisible())) await click("Show unused", on);
+  await menuEntry(name, on).click();
+}
+const fact = (name) => page.locator(`dt:text-is('${name}') + dd`);
 const curl = (...args) =>
   spawnSync(
     "curl",
@@ -92,6 +98,21 @@ test("results appear beside their proof, and stay text", async () => {
   await page.getByRole("cell", { name: "8", exact: true }).waitFor();
   await page.reload();
   await sees("Task 2: c.txt");
+});
+
+test("a finished job shows its script, arguments, fuel and timeline", async () => {
+  await page.locator("summary", { hasText: "sum.py" }).click();
+  assert.equal(
+    await page.getByRole("group", { name: "sum.py" }).locator("xpath=self::pre").textContent(),
+    SCRIPT,
+  );
+  assert.match(await fact("Fuel").innerText(), /^[\d.]+ [mb]illion$/);
+  assert.match(await fact("Took").innerText(), /^\d/);
+  const bars = page.locator(".timeline rect");
+  assert.equal(await bars.count(), 9);
+  await bars.filter({ hasText: "Task 1:" }).first().click();
+  await fact("Arguments").getByText("'b é.txt'").waitFor();
+  await click("c.txt");
 });
 
 test("the page verifies the job, and refuses one changed byte", async () => {
@@ -149,6 +170,10 @@ test("a job is paused, resumed and cancelled", async () => {
     .getByLabel("Choose files")
     .setInputFiles(write(`spin_${"long_".repeat(20)}.py`, "while True: pass"));
   await click("Run");
+  await fact("Running for")
+    .getByText(/illion fuel so far, on /)
+    .first()
+    .waitFor();
   await click("Pause");
   await sees("paused");
   await click("Resume");
@@ -228,7 +253,7 @@ test("below a prefix of nginx, a failed job is found, opens on its failure, and 
   await sees("Nothing matches.", user);
   await user.getByRole("searchbox").fill("PICKY");
   await user.reload();
-  const row = user.getByRole("row", { name: /^picky\.py job \S+ 1 failed .* \d+ (ms|s|min) / });
+  const row = user.getByRole("row", { name: /^picky\.py job \S+ 1 failed 1 of 2 \d+ (ms|s|min) / });
   await row.getByRole("link").click();
   await sees("Task 1: z.txt", user);
   await sees("no z.txt", user);
@@ -305,6 +330,22 @@ test("machines, data and grants have screens, and a reader is told what is the o
   await click("Search");
   await page.getByText(/^thesis@/).waitFor({ state: "hidden" });
   await sees("notes/sum");
+
+  await page.goto(`${server.origin}/content`);
+  await page.getByRole("row", { name: /^thesis@.* snapshot .* lost with one node/ }).waitFor();
+  // The pin and the name of sum.py are one copy.
+  await sees("2 of 2");
+  // This screen is the last that the menu checks.
+  await menuEntry("Keys and locks").waitFor();
+  assert.deepEqual(
+    [await menuEntry("Snapshots").count(), await menuEntry("Models").count()],
+    [1, 0],
+  );
+  await visit("Metrics");
+  await page
+    .locator(".chart", { hasText: "Tasks running" })
+    .getByText(/^peak [1-9]/)
+    .waitFor();
 
   await page.setViewportSize({ width: 360, height: 800 });
   await click("Menu");

@@ -69,6 +69,13 @@ export async function send(path, init = {}, secret = token()) {
 /** @type {(path: string) => Promise<any>} */
 export const get = async (path) => (await send(path)).json();
 
+/** A simulated or an older node lacks some requests, which then give `fallback`. @type {(path: string, fallback: unknown) => Promise<any>} */
+export const getIfSupported = (path, fallback) =>
+  get(path).catch((error) => {
+    if (hasCode(error, "unsupported", "not_found")) return fallback;
+    throw error;
+  });
+
 /** @type {(method: string, path: string, body?: unknown) => Promise<any>} */
 export async function call(method, path, body) {
   const json =

@@ -48,6 +48,7 @@ import {
   viewEvents,
 } from "./state.js";
 import { keepFollowing } from "./streaming.js";
+import { checkUnusedScreens } from "./unused_screens.js";
 
 /** @typedef {import("./types").OpenScreen} OpenScreen */
 
@@ -137,6 +138,7 @@ async function load(changed) {
         arrive();
         continue;
       }
+      void checkUnusedScreens(isOffered);
       if (hasChanged || own.error || !own.isLoaded) await own.screen.load?.();
       Object.assign(own, { isLoaded: true, error: "" });
     } catch (error) {

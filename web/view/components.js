@@ -95,7 +95,7 @@ export const nodeLink = (/** @type {string} */ node) =>
     h("bdi", null, ownerOf(node)),
     " ",
     nameOf(node) && [h("strong", null, h("bdi", null, nameOf(node))), " "],
-    h("small", null, short(node)),
+    h("small.unbroken", null, `node ${short(node)}`),
   );
 
 /** @type {(nodes: string[]) => Child} */
@@ -107,7 +107,19 @@ export const jobLink = (job, task) =>
     ? h("a.unbroken", { href: `/jobs/${job}` }, `job ${short(job)}`)
     : h("a", { href: `/jobs/${job}?task=${task}` }, `task ${task} of job ${short(job)}`);
 
-export const JOB_HEADINGS = ["Job", "State", "Tasks agreed", "Duration", "Submitted"];
+/** A bar with the tasks that are done, and then those that failed. @param {import("./types").JobSummary} job */
+function taskMeter({ tasks, agreed, failed, unsettled, cancelled }) {
+  const done = agreed - failed;
+  const bar = h(
+    "svg",
+    { viewBox: `0 0 ${Math.max(tasks, 1)} 1`, preserveAspectRatio: "none", "aria-hidden": "true" },
+    h("rect.shape.good", { width: done, height: 1 }),
+    h("rect.shape.bad", { x: done, width: failed + (cancelled ? 0 : unsettled), height: 1 }),
+  );
+  return h("span.meter", null, bar, `${number(done)} of ${number(tasks)}`);
+}
+
+export const JOB_HEADINGS = ["Job", "State", "Tasks done", "Duration", "Submitted"];
 
 /** @type {(job: import("./types").JobSummary) => Child[]} */
 export const jobRow = (job) => [
@@ -119,16 +131,7 @@ export const jobRow = (job) => [
     jobLink(job.job),
   ],
   tag(...jobState(job)),
-  h(
-    "span.meter",
-    null,
-    h(`progress.${job.failed > 0 ? "bad" : "good"}`, {
-      max: Math.max(job.tasks, 1),
-      value: job.agreed,
-      "aria-label": "Tasks agreed",
-    }),
-    `${number(job.agreed)} of ${number(job.tasks)}`,
-  ),
+  taskMeter(job),
   jobDuration(job, state.status.clock) || "–",
   date(job.issued),
 ];

@@ -1,11 +1,19 @@
 // Numbers, times and states in words.
 
 const NUMBERS = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const LARGE_NUMBERS = new Intl.NumberFormat("en", {
+  notation: "compact",
+  compactDisplay: "long",
+  maximumSignificantDigits: 3,
+});
 const TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
 const DAYS = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 const MINUTES = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 
 export const number = (/** @type {number} */ value) => NUMBERS.format(value);
+
+/** Such as `1.25 billion`. */
+export const largeNumber = (/** @type {number} */ value) => LARGE_NUMBERS.format(value);
 
 /** @type {(count: number, noun: string) => string} */
 export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
@@ -45,6 +53,15 @@ export function duration(ms) {
   ];
   const [unitMs, unit] = units.find(([unitMs]) => ms >= unitMs) ?? [1, "ms"];
   return `${Math.round(Math.max(ms, 0) / unitMs)} ${unit}`;
+}
+
+/** With two units, so that a running task visibly advances. @param {number} ms */
+export function preciseDuration(ms) {
+  if (ms < 1000) return duration(ms);
+  if (ms < 60_000) return `${number(ms / 1000)} s`;
+  const minutes = Math.floor(ms / 60_000);
+  if (minutes < 60) return `${minutes} min ${Math.floor(ms / 1000) % 60} s`;
+  return `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
 }
 
 /** Labels or metadata as `key=value`. A machine's name is shown elsewhere. */

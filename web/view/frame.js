@@ -6,6 +6,7 @@ import { button, heading, message } from "./components.js";
 import { h } from "./dom.js";
 import { date, short } from "./format.js";
 import { redraw, seesOnlyOwnJobs, state } from "./state.js";
+import { isUnused } from "./unused_screens.js";
 
 /** The groups of the menu, with their paths and labels. */
 const MENU = {
@@ -28,6 +29,7 @@ const FOR_THE_OWNER = ["slurm", "tiers", "datasets", "grants", "accounts"];
 
 /** On a narrow screen the menu is behind a button. */
 let isMenuOpen = false;
+let showsUnused = false;
 
 export const closeMenu = () => void (isMenuOpen = false);
 
@@ -52,6 +54,17 @@ function rightsText() {
   return `guest: ${guest.spent} spent${guest.budget_left ? `, ${guest.budget_left} left` : ""}`;
 }
 
+function unusedToggle() {
+  const paths = Object.values(MENU).flatMap(Object.keys);
+  if (!paths.some((path) => isOffered(path) && isUnused(path))) return null;
+  const onclick = () => {
+    showsUnused = !showsUnused;
+    redraw();
+  };
+  const props = { type: "button", "aria-expanded": String(showsUnused), onclick };
+  return h("button.link", props, showsUnused ? "Hide unused" : "Show unused");
+}
+
 export function header() {
   const brand = h("a.brand", { href: "/" }, "Polity");
   if (state.connection.is === "signed out" || !state.status.node) return h("div.bar", null, brand);
@@ -59,7 +72,7 @@ export function header() {
   const isLive = state.connection.is === "live";
   const groups = Object.entries(MENU).map(([title, entries]) => {
     const links = Object.entries(entries)
-      .filter(([path]) => isOffered(path))
+      .filter(([path]) => isOffered(path) && (showsUnused || path === section || !isUnused(path)))
       .map(([path, label]) =>
         h("a", { href: `/${path}`, "aria-current": path === section && "page" }, label),
       );
@@ -87,7 +100,12 @@ export function header() {
       isMenuOpen ? "nav.open" : "nav",
       { "aria-label": "Sections" },
       groups,
-      h("div", null, h("a", { href: "/verify.html", target: "_blank" }, "Verify files")),
+      h(
+        "div",
+        null,
+        h("a", { href: "/verify.html", target: "_blank" }, "Verify files"),
+        unusedToggle(),
+      ),
     ),
   ];
 }

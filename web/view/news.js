@@ -1,96 +1,80 @@
-// Tells in sentences what has happened between two looks at the network.
+// Tells in sentences what has happened lately, with the times that the node has recorded.
 
+import { fewAtATime, get } from "./api.js";
 import { jobLink, nodeLink, nodeLinks } from "./components.js";
-import { state } from "./state.js";
 import { plural } from "./format.js";
+import { lastHour, loadLastHour } from "./last_hour.js";
+import { state } from "./state.js";
 
-/** @typedef {{ tone: string, text: import("./types").Child }} News */
+/** @typedef {{ tone: string, text: import("./types").Child, time: number }} News */
+/** @typedef {import("./types").Dispute} Dispute */
 
-/** @type {(job: import("./types").JobSummary) => [string, News]} */
-function ofJob({ job, state, tasks, settled, failed, cancelled }) {
-  if (state === "running") {
-    return [
-      `${job} runs`,
-      {
-        tone: "busy",
-        text: ["Nodes are chosen for ", jobLink(job), `, which has ${plural(tasks, "task")}.`],
-      },
-    ];
+const MAX_JOBS = 100;
+const MAX_DISPUTES = 20;
+
+/** The times of blocks by their heights; 0 for a block that the node has pruned. @type {Map<number, number>} */
+let blockTimes = new Map();
+
+/** @type {(job: import("./types").JobSummary) => News} */
+function ofJob({ job, state, tasks, settled, failed, unsettled, cancelled, issued, finished }) {
+  const time = finished ?? issued;
+  const link = jobLink(job);
+  if (state === "running")
+    return { time, tone: "busy", text: ["Submitted: ", link, `, with ${plural(tasks, "task")}.`] };
+  if (cancelled) return { time, tone: "warning", text: ["Cancelled: ", link, "."] };
+  if (failed + unsettled > 0) {
+    const text = [`${plural(failed + unsettled, "task")} of `, link, " failed."];
+    return { time, tone: "bad", text };
   }
-  if (cancelled)
-    return [`${job} ended`, { tone: "warning", text: ["Cancelled: ", jobLink(job), "."] }];
-  if (failed > 0) {
-    const text = [`${plural(failed, "task")} of `, jobLink(job), " failed."];
-    return [`${job} ended`, { tone: "bad", text }];
-  }
-  const text = [
-    "The receipt of ",
-    jobLink(job),
-    ` is ready: ${plural(settled, "result")}, which anyone can verify.`,
-  ];
-  return [`${job} ended`, { tone: "good", text }];
+  const ready = ` is ready: ${plural(settled, "result")}, which anyone can verify.`;
+  return { time, tone: "good", text: ["The receipt of ", link, ready] };
 }
 
-/** @type {(dispute: import("./types").Dispute) => [string, News]} */
-function ofDispute({ id, job, task, claims, state }) {
+/** The block of a dispute's last change. @param {Dispute} dispute */
+const heightOf = ({ state, opened }) => ("height" in state && state.height) || opened;
+
+/** @type {(dispute: Dispute) => News} */
+function ofDispute(dispute) {
+  const { job, task, claims, state } = dispute;
+  const time = blockTimes.get(heightOf(dispute)) ?? 0;
+  const link = jobLink(job, task);
   if (state.status === "decided" && state.refuted.length > 0) {
-    const text = [
-      "Caught: the validators found that ",
-      nodeLinks(state.refuted),
-      " signed a wrong result for ",
-      jobLink(job, task),
-      ".",
-    ];
-    return [`${id} decided`, { tone: "bad", text }];
+    const found = ["Caught: the validators found that ", nodeLinks(state.refuted)];
+    return { time, tone: "bad", text: [found, " signed a wrong result for ", link, "."] };
   }
-  if (state.status === "decided" || state.status === "undecided") {
-    return [
-      `${id} closed`,
-      { tone: "warning", text: ["The validators refuted nobody in ", jobLink(job, task), "."] },
-    ];
-  }
-  const text = [
-    nodeLinks(claims.map((claim) => claim.node)),
-    " disagree on ",
-    jobLink(job, task),
-    ". The validators run it again.",
-  ];
-  return [`${id} open`, { tone: "warning", text }];
+  if (state.status === "decided" || state.status === "undecided")
+    return { time, tone: "warning", text: ["The validators refuted nobody in ", link, "."] };
+  const nodes = nodeLinks(claims.map((claim) => claim.node));
+  const text = [nodes, " disagree on ", link, ". The validators run it again."];
+  return { time, tone: "warning", text };
 }
 
-const KEPT = 30;
-/** @type {Set<string>} */
-let seenKeys = new Set();
-/** @type {Map<string, boolean>} */
-const wasConnected = new Map();
-/** Latest first. What had happened before the first look has no time. @type {(News & { time?: number })[]} */
-export let news = [];
+/** @type {(change: import("./types").LastHour["presence"][0]) => News} */
+function ofPresence({ time, node, online }) {
+  const who = [state.nodes.get(node)?.validator && "The validator ", nodeLink(node)];
+  if (online) return { time, tone: "good", text: [who, " came back."] };
+  return { time, tone: "warning", text: [who, " became unreachable."] };
+}
+
+/** @type {(height: number) => Promise<[number, number]>} */
+async function withTime(height) {
+  const ask = async () => (await get(`/v1/ledger/blocks?below=${height + 1}`))[0]?.time ?? 0;
+  return [height, blockTimes.get(height) ?? (await ask())];
+}
 
 /**
  * @param {import("./types").JobSummary[]} jobs latest first
- * @param {import("./types").Dispute[]} disputes
+ * @param {Dispute[]} disputes
+ * @returns {Promise<News[]>} latest first
  */
-export function noteNews(jobs, disputes) {
-  const isFirstLook = wasConnected.size === 0;
-  const byAge = disputes.toSorted((a, b) => a.opened - b.opened).slice(-KEPT);
-  const current = new Map([
-    ...jobs.slice(0, KEPT).toReversed().map(ofJob),
-    ...byAge.map(ofDispute),
-  ]);
-  const fresh = [...current].filter(([key]) => !seenKeys.has(key)).map(([, item]) => item);
-  seenKeys = new Set(current.keys());
-  for (const { node, connected } of state.nodes.values()) {
-    if (wasConnected.get(node) === !connected) {
-      fresh.push({
-        tone: connected ? "good" : "warning",
-        text: [
-          nodeLink(node),
-          connected ? " is online." : " is unreachable. Other nodes take over its tasks.",
-        ],
-      });
-    }
-    wasConnected.set(node, connected);
-  }
-  const time = isFirstLook ? undefined : state.status.clock;
-  news = [...fresh.map((item) => ({ ...item, time })).reverse(), ...news].slice(0, KEPT);
+export async function loadNews(jobs, disputes) {
+  const latest = disputes.toSorted((a, b) => heightOf(b) - heightOf(a)).slice(0, MAX_DISPUTES);
+  blockTimes = new Map(await fewAtATime([...new Set(latest.map(heightOf))], withTime));
+  await loadLastHour();
+  const all = [
+    ...jobs.slice(0, MAX_JOBS).map(ofJob),
+    ...latest.map(ofDispute),
+    ...lastHour.presence.map(ofPresence),
+  ];
+  return all.filter(({ time }) => time > 0).sort((a, b) => b.time - a.time);
 }

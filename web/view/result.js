@@ -2,7 +2,7 @@
 
 import { send } from "./api.js";
 import { h } from "./dom.js";
-import { extension, number, size } from "./format.js";
+import { extension, number, plural, size } from "./format.js";
 
 const TEXT_BYTES = 64 << 10;
 const PICTURE_BYTES = 32 << 20;
@@ -82,13 +82,45 @@ function tableOf(name, text, ending) {
   ];
 }
 
+/** A chat or a model's answer as prose; nothing for any other text. @type {(name: string, text: string) => import("./types").Child} */
+function conversationOf(name, text) {
+  let value;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    return null;
+  }
+  const isAnswer = typeof value?.text === "string" && typeof value.tokens === "number";
+  const turns = isAnswer
+    ? [
+        ...(value.reasoning ? [{ role: "reasoning", content: value.reasoning }] : []),
+        {
+          role: `answer, ${plural(value.tokens, "token")}${value.finish === "length" ? ", cut off" : ""}`,
+          content: value.text,
+        },
+      ]
+    : (value?.messages ?? value);
+  const isTurn = (/** @type {any} */ turn) =>
+    typeof turn?.role === "string" && typeof turn.content === "string";
+  if (!Array.isArray(turns) || !turns.every(isTurn)) return null;
+  return h(
+    "div.scrolls",
+    { tabindex: 0, role: "group", "aria-label": name },
+    turns.map(({ role, content }) => [
+      h("small", null, role),
+      h("p.value", { dir: "auto" }, content),
+    ]),
+  );
+}
+
 /**
  * @param {import("./types").ResultFile} file
  * @param {string} url
  * @param {AbortSignal} signal fires when the result is no longer shown
+ * @param {boolean} isOfModel whether a model reads or wrote it
  * @returns {Promise<import("./types").Child>}
  */
-export async function preview({ path, size_bytes }, url, signal) {
+export async function preview({ path, size_bytes }, url, signal, isOfModel) {
   if (size_bytes === 0) return h("p.quiet", null, "The file is empty.");
   const ending = extension(path);
   if (Object.hasOwn(PICTURES, ending) && (size_bytes ?? 0) <= PICTURE_BYTES) {
@@ -112,7 +144,8 @@ export async function preview({ path, size_bytes }, url, signal) {
     return h("p.quiet", null, "The file is not text. Download it to open it.");
   const shown = ["csv", "tsv"].includes(ending)
     ? tableOf(path, text, ending)
-    : h("pre.scrolls", { tabindex: 0, role: "group", "aria-label": path }, text);
+    : (isOfModel && conversationOf(path, text)) ||
+      h("pre.scrolls", { tabindex: 0, role: "group", "aria-label": path }, text);
   return [
     shown,
     bytes.length > TEXT_BYTES &&

@@ -3,8 +3,6 @@
 import { ApiError, get, hasCode } from "./api.js";
 import { capital, short } from "./format.js";
 
-/** Samples of the status that are kept: an hour's, at one each second. */
-const SAMPLES = 3600;
 const RELOAD_MS = 3000;
 
 /** @type {import("./types").Trust} */
@@ -21,8 +19,6 @@ export const state = {
   rights: { may_submit: false, may_manage: false },
   /** @type {import("./types").Simulation | null} */
   simulation: null,
-  /** @type {import("./types").Status[]} */
-  history: [],
 };
 
 /** Whether the user is a guest who may read nothing else. */
@@ -59,9 +55,6 @@ export async function loadNetwork() {
     trust,
     nodes: new Map(nodes.map((node) => [node.node, node])),
   });
-  if (Math.abs(status.clock - (state.history.at(-1)?.clock ?? 0)) >= 950) {
-    state.history = [...state.history.slice(1 - SAMPLES), status];
-  }
 }
 
 /** Why the ledger gets no new blocks; empty if enough validators are reachable. */

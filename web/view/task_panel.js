@@ -1,12 +1,14 @@
 // The tasks of a job as a table, and the results of the chosen one beside their proof.
 
 import { get } from "./api.js";
-import { card, downloadButton, facts, nodeLinks, table, tag } from "./components.js";
+import { card, facts, nodeLink, nodeLinks, table, tag } from "./components.js";
+import { Definition, commandLine, folded } from "./definition.js";
 import { h } from "./dom.js";
-import { ending, number, size, variant } from "./format.js";
+import { FileList } from "./file_list.js";
+import { ending, largeNumber, number, variant } from "./format.js";
 import { TONES } from "./progress.js";
-import { preview } from "./result.js";
 import { errorText, redraw, state, seesOnlyOwnJobs } from "./state.js";
+import { Timeline, runText } from "./timeline.js";
 
 /** @typedef {import("./types").Child} Child */
 /** @typedef {import("./progress.js").Task} Task */
@@ -20,12 +22,13 @@ const OPENED = 3;
 const hasTrouble = (/** @type {Task} */ task) =>
   task.stage === "failed" || task.stage === "disputed" || Boolean(task.refuted?.length);
 
-/** @param {Task} task */
-const proof = ({ stage, nodes, signers, refuted, outcome, height, why }) =>
+/** @type {(task: Task, details: [string, Child][]) => Child} */
+const proof = ({ stage, nodes, signers, refuted, outcome, height, why }, details) =>
   facts([
     ["State", tag(stage, TONES[stage])],
     ["No result", why ? variant(why) : null],
     ["Program", outcome && ending(outcome.end)],
+    ...details,
     signers ? ["Signed by", nodeLinks(signers)] : ["Run by", nodes.length > 0 && nodeLinks(nodes)],
     ["Caught lying", refuted?.length ? nodeLinks(refuted) : null],
     [
@@ -48,8 +51,9 @@ export class TaskPanel {
   #trouble = "";
   /** Until the user chooses a task, the panel shows the first of the table. */
   #hasChosen;
-  /** The opened files of the chosen task. @type {Map<string, Child>} */
-  #previews = new Map();
+  /** The files of the chosen task. */
+  #files;
+  timeline = new Timeline();
   /** A private job has its own path: the node would ask its peers for a CID at this one. */
   filesPath = "/v1/files";
 
@@ -60,6 +64,8 @@ export class TaskPanel {
   constructor(route, progress) {
     this.route = route;
     this.progress = progress;
+    this.definition = new Definition(route);
+    this.#files = new FileList(route.signal);
     this.#hasChosen = route.query.has("task");
     this.chosen = Math.min(2 ** 31, Math.max(0, Math.trunc(Number(route.query.get("task"))) || 0));
   }
@@ -108,7 +114,7 @@ export class TaskPanel {
 
   /** @param {number} task */
   #show(task) {
-    if (task !== this.chosen) this.#previews.clear();
+    if (task !== this.chosen) this.#files = new FileList(this.route.signal);
     this.chosen = task;
   }
 
@@ -122,38 +128,51 @@ export class TaskPanel {
     return failed.concat(others);
   }
 
-  /** @type {(file: import("./types").ResultFile, index: number) => Child} */
-  #file(file, index) {
-    const key = `${this.chosen} ${file.path} ${file.cid}`;
-    const url = `${this.filesPath}/${file.cid}`;
-    const ontoggle = async () => {
-      if (this.#previews.has(key)) return;
-      this.#previews.set(key, h("p.quiet", null, "Loading…"));
-      const shown = await preview(file, url, this.route.signal).catch((error) =>
-        h("p.quiet", null, errorText(error)),
-      );
-      if (this.#previews.has(key)) this.#previews.set(key, shown);
-      redraw();
-    };
-    return h(
-      "details.file",
-      { key, open: index < OPENED, ontoggle },
-      h(
-        "summary",
-        null,
-        h("bdi", null, file.path),
-        file.size_bytes !== undefined && h("small", null, ` ${size(file.size_bytes)}`),
-      ),
-      h("div", null, this.#previews.get(key)),
-      downloadButton("Download", url, this.#downloadName(file.path)),
+  /** @type {(given: import("./types").TaskDefinition | null) => Child} */
+  #inputs(given) {
+    const stdin = given?.stdin ? [{ path: "stdin", cid: given.stdin }] : [];
+    const inputs = [...stdin, ...(given?.inputs ?? [])].filter(
+      ({ path }) => path !== given?.script?.path,
     );
+    if (inputs.length === 0) return null;
+    const isOfModel = Boolean(this.definition.manifest);
+    const shown = inputs.map((file, index) => {
+      const path = isOfModel ? file.path.replace(/^items\//, "") : file.path;
+      const how = { isOfModel, open: isOfModel && index < OPENED };
+      return this.#files.render(this.filesPath, { ...file, path }, how);
+    });
+    return [h("h3", null, "Inputs"), folded(shown, "file")];
+  }
+
+  /** @type {(task: Task, given: import("./types").TaskDefinition | null) => [string, Child][]} */
+  #details({ outcome }, given) {
+    const all = given?.arguments ?? [];
+    const script = given?.script?.path;
+    const afterScript = script ? all.findIndex((word) => word.endsWith(script)) + 1 : 0;
+    const variables = Object.entries(given?.environment ?? {}).map((pair) => pair.join("="));
+    const runs = this.#runsOf(this.chosen).map((run) =>
+      h("div", null, `${runText(run)}, on `, nodeLink(run.node)),
+    );
+    return [
+      ["Running for", runs.length > 0 && runs],
+      ["Took", this.timeline.durationOf(this.chosen)],
+      ["Fuel", outcome && h("span", { title: number(outcome.fuel) }, largeNumber(outcome.fuel))],
+      ["Arguments", commandLine(all.slice(afterScript))],
+      ["Environment", commandLine(variables)],
+    ];
+  }
+
+  /** The last report may be older than the task's end. @param {number} task */
+  #runsOf(task) {
+    const { outcome, why } = this.progress.tasks[task];
+    return outcome || why ? [] : this.timeline.runs.filter((run) => run.task === task);
   }
 
   /** The files of different tasks often have equal names. @param {string} path */
   #downloadName(path) {
     const task = this.#names.get(this.chosen) ?? String(this.chosen);
     const isDistinct = this.progress.tasks.length === 1 || path === task;
-    return (isDistinct ? path : `${task}/${path}`).replaceAll("/", "-");
+    return isDistinct ? path : `${task}/${path}`;
   }
 
   /** @param {Task} task */
@@ -171,7 +190,13 @@ export class TaskPanel {
     ];
     const files = [...streams.filter(({ cid }) => cid !== EMPTY_FILE), ...outcome.outputs];
     if (files.length === 0) return h("p.quiet", null, "The task printed and wrote nothing.");
-    return files.map((file, index) => this.#file(file, index));
+    return files.map((file, index) =>
+      this.#files.render(this.filesPath, file, {
+        open: index < OPENED,
+        isOfModel: Boolean(this.definition.manifest),
+        saveAs: this.#downloadName(file.path),
+      }),
+    );
   }
 
   /** @param {number[]} order */
@@ -183,6 +208,8 @@ export class TaskPanel {
     const row = (/** @type {number} */ index) => {
       const { stage, outcome, why } = tasks[index];
       const cause = stage === "failed" && (outcome ? ending(outcome.end) : variant(why));
+      const [run] = this.#runsOf(index);
+      const note = run ? runText(run) : cause;
       const props = {
         type: "button",
         "aria-pressed": String(index === this.chosen),
@@ -190,7 +217,7 @@ export class TaskPanel {
       };
       return [
         h("button.link", props, h("bdi", null, this.#names.get(index) ?? index)),
-        [tag(stage, TONES[stage]), cause && h("div.cause", null, h("small", null, cause))],
+        [tag(stage, TONES[stage]), note && h("div.cause", null, h("small", null, note))],
       ];
     };
     /** @type {(label: string, to: number) => Child} */
@@ -228,12 +255,19 @@ export class TaskPanel {
     const task = this.progress.tasks[this.chosen];
     if (!task) return null;
     const name = this.#names.get(this.chosen) ?? "";
+    const given = this.definition.of(this.chosen, this.filesPath);
     const title = `Task ${this.chosen}${name && name !== "task" ? `: ${name}` : ""}`;
     return h(
       "div.columns.narrow-first",
       null,
       h("div.card", null, this.#table(order)),
-      card(title, proof(task), h("h3", null, "Results"), this.#results(task)),
+      card(
+        title,
+        proof(task, this.#details(task, given)),
+        h("div", { key: this.#files }, this.#inputs(given)),
+        h("h3", null, "Results"),
+        h("div", { key: this.#files }, this.#results(task)),
+      ),
     );
   }
 }

@@ -64,7 +64,14 @@ export interface JobSummary {
 
 export interface JobDetail {
   summary: JobSummary;
-  order: { payload: { program: string; kind?: string; verification: { k: number; n: number } } };
+  order: {
+    payload: {
+      program: string;
+      kind?: string;
+      verification: { k: number; n: number };
+      limits: { fuel: number; memory_bytes: number; wall_ms: number };
+    };
+  };
   drawn: number | null;
   troubles?: { reason: string }[];
   tasks: { task: number; name: string; state: string; why?: unknown }[];
@@ -76,9 +83,50 @@ export interface ResultFile {
   size_bytes?: number;
 }
 
+export interface TaskDefinition {
+  script: ResultFile | null;
+  arguments: string[];
+  environment: Record<string, string>;
+  inputs: ResultFile[];
+  shared_inputs: ResultFile[];
+  omitted_inputs: number;
+  stdin: string | null;
+}
+
+export interface TaskSpan {
+  task: number;
+  began: number;
+  agreed: number | null;
+  nodes: string[];
+}
+
+/** A replica whose program runs now, by its node's own report. */
+export interface Run {
+  task: number;
+  node: string;
+  elapsed_ms: number;
+  fuel: number;
+}
+
+export interface LoadSample {
+  time: number;
+  open_jobs: number;
+  queued_tasks: number;
+  running_tasks: number;
+  agreed_tasks: number;
+  online_nodes: number;
+  block_age_ms: number;
+}
+
+export interface LastHour {
+  samples: LoadSample[];
+  presence: { time: number; node: string; online: boolean }[];
+}
+
 export interface Outcome {
   task: number;
   end: End;
+  fuel: number;
   outputs: ResultFile[];
   stdout: string;
   stderr: string;
@@ -110,9 +158,10 @@ export interface Dispute {
   claims: Claim[];
   rulings: Claim[];
   state:
-    | { status: "filed" | "undecided" }
+    | { status: "filed" }
+    | { status: "undecided"; height: number | null }
     | { status: "open"; rulings: number; quorum: number }
-    | { status: "decided"; outcome: string; refuted: string[] };
+    | { status: "decided"; outcome: string; refuted: string[]; height: number | null };
 }
 
 export interface Sanction {
@@ -382,6 +431,7 @@ export interface Allocator {
 
 export interface Entry {
   reference: string;
+  writer: string;
   type: string;
   cid: string | null;
   tags: string[];

@@ -1,37 +1,142 @@
 // Stored content: where it is, and what the loss of a node would take with it.
 
-import { fewAtATime, get, hasCode } from "../api.js";
+import { call, fewAtATime, get, getIfSupported } from "../api.js";
 import { h } from "../dom.js";
-import { button, heading, nodeLinks, emptyState, table, tag, tile } from "../components.js";
-import { redraw, errorText } from "../state.js";
+import { button, heading, nodeLinks, emptyState, tag, text, tile } from "../components.js";
+import { Choices, withQuery } from "../listing.js";
+import { errorText, redraw, state } from "../state.js";
 import { number, plural, size } from "../format.js";
 
-/** @typedef {{ cid: string, name?: string, isPinned: boolean, found?: import("../types").Placement[], error?: string }} Item */
+/**
+ * @typedef {object} Item
+ * @property {string} cid
+ * @property {string[]} names
+ * @property {string} kind
+ * @property {unknown} [bytes] from metadata, which can have any type
+ * @property {string[]} keepers the nodes that are known to keep all of it
+ * @property {import("../types").Placement[]} [found] its shards; absent until their holders have answered
+ * @property {string} [error]
+ */
 
-/** Each object is located by asking its holders, so only this many are. */
-const LISTED = 100;
+/** Names or CIDs in one request. */
+const PAGE = 1000;
+const MAX_PAGES = 100;
+
+/**
+ * @template T
+ * @param {(previous: T[]) => Promise<T[]>} pageAfter gives no entries at the end
+ */
+async function allPages(pageAfter) {
+  const pages = [await pageAfter([])];
+  while (pages[pages.length - 1].length > 0) {
+    if (pages.length > MAX_PAGES)
+      throw new Error("this node has more content than this screen can list");
+    pages.push(await pageAfter(pages[pages.length - 1]));
+  }
+  return pages.flat();
+}
+
+/** @returns {Promise<import("../types").Entry[]>} */
+function ownNames() {
+  /** @type {string | null} */
+  let after = "";
+  return allPages(async () => {
+    if (after === null) return [];
+    const query = `owner=${state.status.owner}`;
+    const page = await get(withQuery("/v1/names", { query, after, limit: String(PAGE) }));
+    after = page.next ?? null;
+    return page.entries;
+  });
+}
+
+/** @param {string[]} cids */
+async function storedHere(cids) {
+  const stored = new Set();
+  for (let from = 0; from < cids.length; from += PAGE) {
+    const asked = cids.slice(from, from + PAGE);
+    const answers = await call("POST", "/v1/blobs/has", asked);
+    asked.forEach((cid, at) => answers[at] && stored.add(cid));
+  }
+  return stored;
+}
+
+/** Everything that the owner has named, pinned or spread. Content with several names counts once. */
+async function listItems() {
+  /** @type {[import("../types").Entry[], { root: string, name?: string }[], string[], import("../types").Cluster]} */
+  const [names, pins, spread, cluster] = await Promise.all([
+    ownNames(),
+    allPages((/** @type {{ root: string }[]} */ previous) => {
+      const root = previous.at(-1)?.root;
+      return get(
+        withQuery("/v1/storage/pins", {
+          label: "user",
+          after_label: root && "user",
+          after_root: root,
+        }),
+      );
+    }),
+    allPages((/** @type {string[]} */ previous) =>
+      get(withQuery("/v1/storage/where", { after: previous.at(-1) })),
+    ),
+    get("/v1/cluster"),
+  ]);
+  const stored = await storedHere(names.flatMap(({ cid }) => cid ?? []));
+  const voters = cluster.members.filter(({ votes }) => votes).map(({ node }) => node);
+  /** @type {Map<string, Item>} */
+  const all = new Map();
+  /** @type {(cid: string, kind: string, keepers: string[], name?: string) => Item} */
+  const add = (cid, kind, keepers, name) => {
+    const item = all.get(cid) ?? { cid, kind, names: [], keepers: [], found: [] };
+    if (name) item.names.push(name);
+    item.keepers = [...new Set([...item.keepers, ...keepers])];
+    all.set(cid, item);
+    return item;
+  };
+  for (const { cid, type, reference, metadata, writer } of names) {
+    if (!cid) continue;
+    // A name copies nothing, so it proves at most one copy. Every voter copies a bucket.
+    const keeper = stored.has(cid)
+      ? [state.status.node]
+      : [writer].filter((node) => node !== state.status.node);
+    const item =
+      "polity-bucket" in metadata
+        ? add(cid, "bucket", voters, reference)
+        : add(cid, type, all.get(cid)?.keepers.length ? [] : keeper, reference);
+    item.bytes ??= metadata.size;
+  }
+  for (const { root, name } of pins) add(root, "pin", [state.status.node], name);
+  for (const cid of spread) add(cid, "shards", []).found = undefined;
+  return [...all.values()];
+}
+
+const isOnline = (/** @type {string} */ node) => state.nodes.get(node)?.connected;
 
 /** How many nodes may be lost: -1 if a part is lost already, undefined while that is not known. @param {Item} item */
-function toleratedLosses({ isPinned, found }) {
+function toleratedLosses({ keepers, found }) {
   if (!found) return undefined;
-  return Math.max(isPinned ? 0 : -1, ...found.map((it) => it.tolerance?.nodes ?? -1));
+  return Math.max(
+    keepers.filter(isOnline).length - 1,
+    ...found.map(({ tolerance }) => tolerance?.nodes ?? -1),
+  );
 }
 
 /** @param {Item} item */
 function safety(item) {
   const losses = toleratedLosses(item);
   if (losses === undefined) return item.error ?? "checking…";
-  if (losses < 0) return tag("cannot be read now", "bad");
+  if (losses < 0) return tag("no known copy online", "bad");
   return losses === 0
     ? tag("lost with one node", "warning")
     : tag(`survives ${plural(losses, "lost node")}`, "good");
 }
 
 /** @param {Item} item */
-function holdersOf({ found, isPinned }) {
+function holdersOf({ found, keepers }) {
   if (!found) return null;
-  const holders = found.flatMap((it) => it.holders);
-  if (holders.length === 0) return isPinned ? "only on this node" : "nowhere";
+  const holders = found.flatMap((placement) => placement.holders);
+  if (holders.length === 0 && keepers.length === 0) return "not on this node";
+  if (holders.length === 0)
+    return keepers.join() === state.status.node ? "only on this node" : nodeLinks(keepers);
   const whole = holders
     .filter((it) => !it.unreachable && it.present >= it.shards)
     .map((it) => it.node);
@@ -44,45 +149,37 @@ function holdersOf({ found, isPinned }) {
 
 /** @param {Item} item */
 const row = (item) => [
-  [item.name && h("div", null, h("bdi", null, item.name)), h("code.whole", null, item.cid)],
+  [
+    item.names.length > 0 && h("div", null, text(item.names.slice(0, 3).join(", "))),
+    h("code.whole.quiet", null, item.cid),
+  ],
+  item.kind,
+  typeof item.bytes === "number" ? size(item.bytes) : "–",
   safety(item),
   holdersOf(item),
 ];
 
-/** @type {(route: import("../types").Route) => import("../types").Screen} */
+/** @type {import("../types").OpenScreen} */
 export function contentScreen({ query, signal }) {
-  const from = Math.max(0, Number(query.get("from")) || 0);
+  const choices = new Choices(query);
   /** @type {Item[]} */
   let items = [];
-  let count = 0;
   let store = { bytes: 0, free_bytes: 0, damaged: 0 };
 
   /** @param {Item[]} own */
   const locate = (own) =>
     fewAtATime(own, async (item) => {
-      if (signal.aborted || own !== items) return;
+      if (item.found || signal.aborted || own !== items) return;
       try {
-        item.found = await get(`/v1/storage/where/${item.cid}`);
+        item.found = await getIfSupported(`/v1/storage/where/${item.cid}`, []);
       } catch (error) {
-        if (hasCode(error, "not_found")) item.found = [];
-        else item.error = errorText(error);
+        item.error = errorText(error);
       }
       redraw();
     });
 
   async function load() {
-    /** @type {[{ root: string, name?: string }[], string[], typeof store]} */
-    const [pins, spread, stats] = await Promise.all([
-      get("/v1/storage/pins?label=user"),
-      get("/v1/storage/where"),
-      get("/v1/storage"),
-    ]);
-    /** @type {Map<string, Item>} */
-    const all = new Map(pins.map(({ root, name }) => [root, { cid: root, name, isPinned: true }]));
-    spread.forEach((cid) => all.has(cid) || all.set(cid, { cid, isPinned: false }));
-    store = stats;
-    count = all.size;
-    items = [...all.values()].slice(from, from + LISTED);
+    [items, store] = await Promise.all([listItems(), get("/v1/storage")]);
     void locate(items);
   }
 
@@ -96,7 +193,8 @@ export function contentScreen({ query, signal }) {
     return [
       heading(
         "Content",
-        "Content pinned on this node or spread over others, most at risk first.",
+        "Your models, snapshots, buckets, names and pins, most at risk first.",
+        choices.searchField(),
         checkAgain,
       ),
       h(
@@ -112,8 +210,12 @@ export function contentScreen({ query, signal }) {
         tile(number(store.damaged), "damaged blocks", store.damaged > 0 ? "bad" : "plain"),
       ),
       items.length > 0
-        ? h("div.card", null, table(["Content", "Safety", "Location"], worstFirst.map(row)))
-        : emptyState("Nothing is pinned.", "polity put FILE"),
+        ? h(
+            "div.card",
+            null,
+            choices.table(["Content", "Kind", "Size", "Safety", "Location"], worstFirst.map(row)),
+          )
+        : emptyState("Nothing is named or pinned.", "polity put FILE"),
       atRisk > 0 &&
         h(
           "p",
@@ -121,7 +223,11 @@ export function contentScreen({ query, signal }) {
           "To spread content over other nodes, run: ",
           h("code", null, "polity storage protect CID 4+2"),
         ),
-      count > from + LISTED && h("a", { href: `/content?from=${from + LISTED}` }, "More content"),
+      h(
+        "p.quiet",
+        null,
+        "Copies in tiers, in caches and in other nodes' pins are not counted, nor are the results of jobs until you name or pin them.",
+      ),
     ];
   }
 

@@ -138,12 +138,9 @@ function commandState({ halt, failed, recorded }, isOpen, devices) {
 
 /** @type {(key: string, name?: string) => Child} */
 const deviceLink = (key, name) =>
-  h(
-    state.nodes.has(key) ? "a.node" : "span",
-    { href: state.nodes.has(key) && `/nodes/${key}` },
-    name && [h("bdi", null, name), " "],
-    h("small", null, short(key)),
-  );
+  state.nodes.has(key)
+    ? nodeLink(key)
+    : [name && [text(name), " "], h("small", null, `device ${short(key)}`)];
 
 /** @type {OpenScreen} */
 export const devicesScreen = (route) =>

@@ -204,6 +204,8 @@ export function jobScreen(route) {
     const took = jobDuration(summary, state.status.clock);
     const isFinished = summary.state === "finished";
     const hasFailed = progress.tasks.some((task) => task.stage === "failed");
+    // This may choose another task, which the timeline marks.
+    const tasks = panel.render();
     const archive = `/v1/jobs/${summary.job}/archive`;
     return [
       heading(
@@ -221,8 +223,14 @@ export function jobScreen(route) {
       h("div", null, notices(detail, progress)),
       steps(detail, progress),
       h("div", null, isFinished && !hasFailed && receipt),
-      card("Tasks", canvas, h("ul.legend", null, legend)),
-      h("div", null, panel.render()),
+      h(
+        "div.columns.narrow-first.level",
+        null,
+        card("Tasks", canvas, h("ul.legend", null, legend)),
+        panel.definition.render(detail, progress.tasks, panel.filesPath),
+      ),
+      h("div", null, panel.timeline.render(summary, panel)),
+      h("div", null, tasks),
       h("div", null, isFinished && hasFailed && receipt),
     ];
   }
@@ -233,7 +241,10 @@ export function jobScreen(route) {
     if (isFirst || detail.summary.state === "running")
       detail = await get(`/v1/jobs/${route.id}?from=${NO_TASKS}`);
     if (detail.order.payload.kind === "private") panel.filesPath = `/v1/jobs/${route.id}/files`;
-    if (isFirst) void progress.follow(route.id, route.signal);
+    if (isFirst) {
+      void progress.follow(route.id, route.signal);
+      void panel.timeline.follow(route, () => detail.summary.state === "finished");
+    }
     panel.limitTo(detail.summary.tasks);
   }
 

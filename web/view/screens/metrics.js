@@ -1,44 +1,40 @@
-// Figures over time, since the page was opened.
+// Figures of the last hour.
 
 import { h } from "../dom.js";
-import { heading } from "../components.js";
+import { emptyState, heading } from "../components.js";
+import { lastHour, loadLastHour } from "../last_hour.js";
 import { state } from "../state.js";
 import { number, timeOfDay } from "../format.js";
 
-/** @typedef {import("../types").Status} Status */
+/** @typedef {import("../types").LoadSample} LoadSample */
 
-/** @type {[string, (status: Status) => number][]} */
+/** @type {[string, (sample: LoadSample) => number][]} */
 const FIGURES = [
-  ["Tasks running", ({ totals }) => totals.running],
-  [
-    "Tasks waiting for a node",
-    ({ totals }) => totals.queued.reduce((sum, count) => sum + count, 0),
-  ],
-  ["Results waiting for the ledger", ({ totals }) => totals.agreed],
-  ["Open jobs", ({ totals }) => totals.jobs],
-  ["Nodes online", ({ peers }) => peers + 1],
-  [
-    "Seconds since the last block",
-    ({ clock, head_time }) => Math.max(0, Math.round((clock - head_time) / 1000)),
-  ],
+  ["Tasks running", (sample) => sample.running_tasks],
+  ["Tasks waiting for a node", (sample) => sample.queued_tasks],
+  ["Results waiting for the ledger", (sample) => sample.agreed_tasks],
+  ["Open jobs", (sample) => sample.open_jobs],
+  ["Nodes online", (sample) => sample.online_nodes],
+  ["Seconds since the last block", (sample) => Math.round(sample.block_age_ms / 1000)],
 ];
 const MIN_SPAN_MS = 60_000;
 
 /** @type {(figure: typeof FIGURES[0]) => import("../types").Child} */
 function chart([title, valueOf]) {
-  const { history, status } = state;
-  const samples = [...history, status];
-  const begin = Math.min(samples[0].clock, status.clock - MIN_SPAN_MS);
+  const now = state.status.clock;
+  const latest = { ...lastHour.samples[lastHour.samples.length - 1], time: now };
+  const samples = [...lastHour.samples, latest];
+  const begin = Math.min(samples[0].time, now - MIN_SPAN_MS);
   const peak = Math.max(...samples.map(valueOf));
-  const x = (/** @type {Status} */ { clock }) =>
-    ((1000 * (clock - begin)) / (status.clock - begin)).toFixed(1);
+  const x = (/** @type {LoadSample} */ { time }) =>
+    ((1000 * (time - begin)) / (now - begin)).toFixed(1);
   const points = samples
     .map((sample) => `${x(sample)},${(98 - (94 * valueOf(sample)) / Math.max(peak, 1)).toFixed(1)}`)
     .join(" ");
   return h(
     "section.card.chart",
     null,
-    h("h2", null, title, h("strong", null, number(valueOf(status)))),
+    h("h2", null, title, h("strong", null, number(valueOf(latest)))),
     h("small", null, `peak ${number(peak)}`),
     h(
       "svg",
@@ -53,12 +49,16 @@ function chart([title, valueOf]) {
 /** @returns {import("../types").Screen} */
 export const metricsScreen = () => ({
   title: "Metrics",
+  topics: ["status"],
+  load: loadLastHour,
   render: () => [
     heading("Metrics", [
-      "Since this page was opened, for up to an hour. For a longer history, let Prometheus scrape ",
+      "The last hour, or since this node started. For a longer history, let Prometheus scrape ",
       h("code", null, "/metrics"),
       ".",
     ]),
-    h("div.charts", null, FIGURES.map(chart)),
+    lastHour.samples.length > 0
+      ? h("div.charts", null, FIGURES.map(chart))
+      : emptyState("This node keeps no history. Restart it with this version of Polity."),
   ],
 });

@@ -2,7 +2,8 @@
 
 import { get } from "../api.js";
 import { h } from "../dom.js";
-import { news, noteNews } from "../news.js";
+import { Choices } from "../listing.js";
+import { loadNews } from "../news.js";
 import {
   activity,
   card,
@@ -19,7 +20,7 @@ import {
 } from "../components.js";
 import { loadPrograms } from "../programs.js";
 import { nameOf, redraw, state } from "../state.js";
-import { duration, number, plural, short, timeOfDay } from "../format.js";
+import { date, duration, number, plural, short } from "../format.js";
 
 /** @typedef {import("../types").NodeInfo} NodeInfo */
 
@@ -28,6 +29,7 @@ const RING = 56;
 const DRAWN = 4 * RING;
 /** Up to this number, nodes have names in the picture. */
 const NAMED = 16;
+const FIRST_EVENTS = 7;
 
 const radiusFor = (/** @type {number} */ count) => (count <= NAMED ? 190 : 250);
 
@@ -162,8 +164,27 @@ function introduction(nodes) {
   return "All nodes are yours; one machine can run several. When they agree, that shows that a result is reproducible, not that it is honest.";
 }
 
-/** @returns {import("../types").Screen} */
-export function networkScreen() {
+/** @type {(news: import("../news.js").News[], choices: Choices) => import("../types").Child} */
+function newsCard(news, choices) {
+  const shown = choices.get("events") ? news : news.slice(0, FIRST_EVENTS);
+  const items = shown.map(({ tone, text, time }) =>
+    h(`li.${tone}`, null, h("small", null, date(time)), " ", text),
+  );
+  const onclick = () => choices.set("events", "all");
+  return card(
+    "Recent events",
+    news.length > 0
+      ? h("ol.news", null, items)
+      : emptyState("Jobs, disputes and lost nodes appear here."),
+    news.length > shown.length && h("button.link", { type: "button", onclick }, "Earlier events"),
+  );
+}
+
+/** @type {import("../types").OpenScreen} */
+export function networkScreen({ query }) {
+  const choices = new Choices(query);
+  /** @type {import("../news.js").News[]} */
+  let news = [];
   /** @type {import("../types").JobSummary[]} */
   let jobs = [];
   /** @type {import("../types").Dispute[]} */
@@ -245,26 +266,7 @@ export function networkScreen() {
                 )
               : emptyState("No job yet.", "polity run script.py"),
           ),
-          card(
-            "Recent events",
-            news.length > 0
-              ? h(
-                  "ol.news",
-                  null,
-                  news
-                    .slice(0, 7)
-                    .map(({ tone, text, time }) =>
-                      h(
-                        `li.${tone}`,
-                        null,
-                        h("small", null, time ? timeOfDay(time) : "earlier"),
-                        " ",
-                        text,
-                      ),
-                    ),
-                )
-              : emptyState("Jobs, disputes and lost nodes appear here."),
-          ),
+          newsCard(news, choices),
         ),
       ),
     ];
@@ -272,11 +274,11 @@ export function networkScreen() {
 
   return {
     title: "Network",
-    topics: ["work", "ledger", "peers"],
+    topics: ["work", "ledger", "peers", "status"],
     async load() {
       [jobs, disputes] = await Promise.all([get("/v1/jobs"), get("/v1/ledger/disputes")]);
       void loadPrograms(jobs.slice(0, 3));
-      noteNews(jobs, disputes);
+      news = await loadNews(jobs, disputes);
     },
     render,
   };
