@@ -21,6 +21,9 @@ pub struct RunInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LiveOutput {
+    /// The checkpoints that the task has passed. Offsets begin again after each.
+    #[serde(default)]
+    pub checkpoints: u32,
     pub stdout: OutputPiece,
     pub stderr: OutputPiece,
 }

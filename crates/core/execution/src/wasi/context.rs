@@ -17,7 +17,7 @@ use crate::{
 };
 use bytes::Bytes;
 use identity::Digest;
-use protocol::{End, InputPlace, limits, port::SpilledOutputs};
+use protocol::{Checkpoints, End, InputPlace, limits, port::SpilledOutputs};
 use wasmtime::component::ResourceTable;
 
 /// The time at which every guest starts and its inputs were created: 2000-01-01T00:00:00Z, in
@@ -25,6 +25,8 @@ use wasmtime::component::ResourceTable;
 pub(crate) const START_NS: u64 = 946_684_800 * 1_000_000_000;
 
 const PROGRAM: &str = "program";
+/// Tells a guest that it may stop at a checkpoint, and how much fuel it has until then.
+const SEGMENT_FUEL: &str = "POLITY_SEGMENT_FUEL";
 
 /// Arguments, environment, files, clock, randomness and output of one guest.
 pub(crate) struct WasiContext {
@@ -46,6 +48,7 @@ pub(crate) struct WasiContext {
     pub(crate) devices: HostDevices,
     fuel: u64,
     slept_ns: u64,
+    has_checkpoints: bool,
     pub(crate) watch: Option<OutputWatch>,
     random: Random,
 }
@@ -69,6 +72,10 @@ impl WasiContext {
             GuestInterface::V6 => InputPlace::take_from(&mut request.env),
             _ => Vec::new(),
         };
+        let has_checkpoints = places.iter().any(|place| place.name == Checkpoints::STATE_DIR);
+        if has_checkpoints {
+            request.env.push((SEGMENT_FUEL.into(), request.limits.fuel.to_string()));
+        }
         let env: Vec<_> =
             request.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let zero = request.args.iter().chain(&env).any(|text| text.contains('\0'));
@@ -93,8 +100,12 @@ impl WasiContext {
             None => FileData::Shared(request.stdin.unwrap_or_default()),
         };
         let backing = Backing::new(stored, stop.clone());
+        let is_state = |name: &str| has_checkpoints && Checkpoints::state_path(name).is_some();
+        let state = own.extract_if(.., |(name, _)| is_state(name)).collect();
         let task = TaskFiles { own, common, places: &places, host: request.host.as_ref(), backing };
         let mut tree = FileTree::of_task(files, interface, task)?;
+        let mut budget = OutputBudget::new(request.limits.output_bytes);
+        tree.restore_state(state, &mut budget)?;
         let host = request.host.unwrap_or_default();
         interface.preopens().iter().for_each(|preopen| tree.hold(preopen.node));
         Some(Self {
@@ -104,7 +115,8 @@ impl WasiContext {
             tree,
             descriptors: DescriptorTable::new(interface),
             resources: components::resource_table(),
-            budget: OutputBudget::new(request.limits.output_bytes),
+            budget,
+            has_checkpoints,
             stdin,
             stdin_offset: 0,
             stdout: FileData::default(),
@@ -189,7 +201,11 @@ impl WasiContext {
             host_changes: self.tree.take_host_changes(),
         };
         let backing = self.tree.backing.clone();
-        let files = self.tree.into_outputs();
+        let files = if self.has_checkpoints && end == Checkpoints::END {
+            self.tree.into_state()
+        } else {
+            self.tree.into_outputs()
+        };
         let is_in_memory = |data: &FileData| data.in_memory().is_some();
         if files.iter().map(|(_, data)| data).chain([&self.stdout, &self.stderr]).all(is_in_memory)
         {

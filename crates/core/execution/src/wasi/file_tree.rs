@@ -11,6 +11,7 @@ mod initial;
 mod names;
 mod node;
 mod outputs;
+mod state;
 mod working_directory;
 
 use super::{

@@ -62,7 +62,11 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::GetLiveOutput(GetLiveOutput { stdout, stderr, .. }) => {
             let [stdout, stderr] = [stdout, stderr]
                 .map(|from| api::OutputPiece { from, bytes: api::datasets::Base64("line".into()) });
-            GetLiveOutput::reply(ready(Ok(Some(api::LiveOutput { stdout, stderr }))))
+            GetLiveOutput::reply(ready(Ok(Some(api::LiveOutput {
+                checkpoints: 0,
+                stdout,
+                stderr,
+            }))))
         }
         Any::MeasureLink(_) => MeasureLink::reply(ready(Ok(Some(api::LinkInfo {
             rtt_us: 30_000,

@@ -6,6 +6,7 @@ use super::{
     output_writer::OutputWriter,
     preparations::{CONTENT_MEMORY_KIB, Preparations, ReservedContent},
     preparing_jobs::{PreparingJobs, Stage},
+    segments::AcceptedSegments,
     shared_inputs::{SharedFiles, SharedInputs},
     store_reader::StoreReader,
     task_inputs::{
@@ -112,6 +113,7 @@ pub struct Executor {
     runs: Runs,
     downloads: Downloads,
     tables: TaskTables,
+    segments: AcceptedSegments,
     shared_inputs: SharedInputs,
     common_files: RecentCommonFiles,
     /// Without it, the newest rules apply.
@@ -142,6 +144,7 @@ impl Executor {
             runs: Runs::default(),
             downloads: Downloads::default(),
             tables: TaskTables::default(),
+            segments: AcceptedSegments::default(),
             shared_inputs: SharedInputs::new(shared_bytes),
             common_files: RecentCommonFiles::default(),
             chain: None,
@@ -333,6 +336,12 @@ impl Executor {
             patience: HOME_PATIENCE,
             ..self.sources_of(order, &replica.from)
         };
+        if order.has_checkpoints() && replica.addition.is_some() {
+            let signed =
+                self.table(replica.order.payload.id(), &replica.order.payload, from).await?;
+            let added = self.table(source.id, order, from).await?;
+            self.segments.accept(replica, &signed, &added)?;
+        }
         let (done, fingerprint) =
             self.run(&self.replicas, &source, replica.task, from, edit).await?;
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();

@@ -17,6 +17,7 @@ mod progress;
 mod replicas;
 mod run_outcome;
 mod runs;
+mod segments;
 mod shared_inputs;
 mod statement_sender;
 mod store_reader;

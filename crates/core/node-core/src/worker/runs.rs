@@ -73,7 +73,11 @@ impl Runs {
         let run = lock(&self.0).get(replica)?.clone();
         let mut state = lock(&run.0);
         state.started?;
-        Some(LiveOutput { stdout: state.stdout.read(stdout), stderr: state.stderr.read(stderr) })
+        Some(LiveOutput {
+            checkpoints: 0,
+            stdout: state.stdout.read(stdout),
+            stderr: state.stderr.read(stderr),
+        })
     }
 }
 

@@ -104,12 +104,24 @@ impl ApiService {
         }
         runs.sort_by_key(|run| Reverse(run.elapsed_ms));
         runs.truncate(path::TASKS);
+        home.cluster.read_local(|work| {
+            for run in &mut runs {
+                if let Some(record) = work.job(&run.job) {
+                    run.task = record.segments().task_of(run.task);
+                }
+            }
+        });
         runs
     }
 
     async fn live_output(&self, request: GetLiveOutput) -> Result<Option<LiveOutput>, ApiError> {
         let GetLiveOutput { job, task, stdout, stderr } = request;
         let home = self.home();
+        let (latest, _) = home.cluster.read_local(|work| {
+            let segments = work.job(&job)?.segments();
+            Some((segments.last(task), segments.number(segments.last(task)) - 1))
+        });
+        let (task, checkpoints) = latest.unwrap_or((task, 0));
         let ((is_compared, nodes), _) = home.cluster.read_local(|work| {
             let is_compared =
                 work.job(&job).is_some_and(|record| record.order().payload.verification.k > 1);
@@ -138,7 +150,8 @@ impl ApiService {
             outputs.extend(replies.into_iter().filter_map(|(_, output)| output));
         }
         // All replicas print the same, so the one that is ahead has the most to show.
-        Ok(outputs.into_iter().max_by_key(|LiveOutput { stdout, stderr }| {
+        let outputs = outputs.into_iter().map(|output| LiveOutput { checkpoints, ..output });
+        Ok(outputs.max_by_key(|LiveOutput { stdout, stderr, .. }| {
             stdout.bytes.0.len() + stderr.bytes.0.len()
         }))
     }

@@ -17,12 +17,21 @@ impl FileTree {
     /// The files under `/out`, by path relative to it, and all others that the guest has created or
     /// changed outside `/tmp`, by path relative to `/`. Where two would have the same path, or one
     /// would be a directory of the other, the one under `/out` counts. The paths are sorted.
-    pub(crate) fn into_outputs(mut self) -> Vec<(String, FileData)> {
+    pub(crate) fn into_outputs(self) -> Vec<(String, FileData)> {
+        self.into_files("", Some(OUT))
+    }
+
+    /// The same files by their paths from `/`, for [`Self::restore_state`].
+    pub(crate) fn into_state(self) -> Vec<(String, FileData)> {
+        self.into_files("out", None)
+    }
+
+    fn into_files(mut self, out_path: &str, preferred: Option<NodeId>) -> Vec<(String, FileData)> {
         self.copy_directories_above_changes();
         let with_files = self.directories_with_files(OUT);
         let mut found = Vec::new();
-        for (node, preferred) in [(OUT, None), (ROOT, Some(OUT))] {
-            let mut open = vec![OpenDirectory { node, path: String::new(), preferred }];
+        for (node, path, preferred) in [(OUT, out_path, None), (ROOT, "", preferred)] {
+            let mut open = vec![OpenDirectory { node, path: path.into(), preferred }];
             while let Some(directory) = open.pop() {
                 self.collect(&directory, &with_files, &mut open, &mut found);
             }
