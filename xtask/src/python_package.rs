@@ -144,7 +144,8 @@ fn copy_sources(root: &Path, into: &Path) -> anyhow::Result<()> {
             fs::copy(&path, package.join(name)).with_context(|| path.display().to_string())?;
         }
     }
-    let files = ["pyproject.toml", "README.md"].map(|name| (python.join(name), name));
+    let files = ["pyproject.toml", "README.md", "polity_checkpoint.py"]
+        .map(|name| (python.join(name), name));
     let licenses = LICENSES.map(|name| (root.join(name), name));
     for (path, name) in files.into_iter().chain(licenses) {
         fs::copy(&path, into.join(name)).with_context(|| path.display().to_string())?;

@@ -213,7 +213,10 @@ impl<N: NodeApi> Session<N> {
         options: &JobOptions,
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
-        let plan = plan.with_places_for(&self.home.status)?;
+        let plan = match options.scheduling.checkpoints {
+            Some(_) => plan.with_checkpoints_for(&self.home.status)?,
+            None => plan.with_places_for(&self.home.status)?,
+        };
         let job = plan.job(&self.home, options)?;
         if let Some(running) = self.find_running(&unsalted(&job, &plan.table), &[]).await? {
             let events = self.node.events(running).await?;

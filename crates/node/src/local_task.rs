@@ -1,6 +1,6 @@
 //! Runs tasks on this machine without a node or a network.
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context, anyhow, bail};
 use client::verify::RerunOrder;
 use concurrency::lock;
 use execution::{Engine, GuestInterface, RunResult};
@@ -12,9 +12,14 @@ use node_core::{
 };
 use protocol::{
     Outcome,
-    port::{Preparation, Runtime},
+    port::{Preparation, RunOutput, Runtime},
 };
-use std::sync::{Arc, Mutex};
+use std::{
+    fs,
+    io::Write,
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
 /// Engines for tasks of receipts. They keep the programs that they have compiled, so that the next task
 /// starts at once.
@@ -89,6 +94,9 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
     };
     let outcome = match engine.run(request).await {
         RunResult::Done(done) => {
+            if let Some(dir) = &order.outputs_dir {
+                write_outputs(&done, dir).with_context(|| dir.display().to_string())?;
+            }
             OutputBlocks::new(job, task, done, Engine::fingerprint_with(interface))
                 .into_outcome()
                 .await
@@ -96,6 +104,25 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         RunResult::NoResult(reason) => Err(reason),
     };
     outcome.map_err(|reason| anyhow!("this machine has no result of the task: {reason}"))
+}
+
+/// The files are numbered, because a rerun finds them by their content.
+fn write_outputs(done: &RunOutput, dir: &Path) -> anyhow::Result<()> {
+    const PIECE_BYTES: usize = 1 << 20;
+    fs::create_dir_all(dir)?;
+    for (number, (_, bytes)) in done.outputs.iter().enumerate() {
+        fs::write(dir.join(number.to_string()), bytes)?;
+    }
+    let spilled = done.spilled.iter().flat_map(|spilled| &spilled.outputs);
+    for (number, (_, output)) in spilled.enumerate() {
+        let mut file = fs::File::create(dir.join(number.to_string()))?;
+        for offset in (0..output.size_bytes).step_by(PIECE_BYTES) {
+            let mut piece = vec![0; (output.size_bytes - offset).min(PIECE_BYTES as u64) as usize];
+            (output.read_at)(offset, &mut piece[..]).map_err(|reason| anyhow!("{reason}"))?;
+            file.write_all(&piece)?;
+        }
+    }
+    Ok(())
 }
 
 /// Runs programs whose outcome is the same on every sound machine, and returns the digest of the

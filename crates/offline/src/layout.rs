@@ -91,6 +91,14 @@ pub fn files(table: &TaskTable, outcome: &Outcome) -> Vec<ResultFile> {
 /// The files of all outcomes of a receipt. The tasks of a standing order can have equal names, so
 /// their index takes the place of the name.
 pub fn files_in(body: &Body) -> Vec<ResultFile> {
+    if body.order.payload.has_checkpoints() {
+        let tables = body.tables();
+        let results = body.outcomes.iter().filter(|outcome| !body.is_checkpoint(outcome));
+        let named = results.filter_map(|outcome| Some((tables.name(outcome.task)?, outcome)));
+        return named
+            .flat_map(|(name, last)| files_of(&name, body.table.len() == 1, last))
+            .collect();
+    }
     if !body.order.payload.kind.accepts_tasks() {
         return body.outcomes.iter().flat_map(|outcome| files(&body.table, outcome)).collect();
     }

@@ -18,6 +18,7 @@ pub mod manifest;
 pub mod notebook;
 mod quantity;
 pub mod read;
+pub mod segments;
 pub mod spelling;
 pub mod text;
 pub mod thread_pool;

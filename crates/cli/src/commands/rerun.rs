@@ -39,6 +39,10 @@ pub(super) struct Args {
     /// 0
     #[arg(long)]
     failed: bool,
+    /// For a job with --segments: continue the tasks that did not succeed from their last
+    /// checkpoints, in a new directory
+    #[arg(long, conflicts_with = "failed")]
+    resume: bool,
     /// Check everything, but submit no job
     #[arg(long)]
     dry_run: bool,
@@ -80,13 +84,16 @@ Examples:
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let Args { job, failed, dry_run, force, waves, mut execution, result_options } = args;
+    let Args { job, failed, resume, dry_run, force, waves, mut execution, result_options } = args;
     result_options.check()?;
     let data = context.data()?;
     let node = connect::node(&data)?;
     let genesis = orders::network_genesis(&data, &node.status().await?)?;
     let job = select::job(&node, &data, &job).await?;
     if let Some(info) = client::fleet::find(&node, job).await? {
+        if resume {
+            return Err(no_checkpoints());
+        }
         let remaining = if failed { Remaining::Failed } else { Remaining::All };
         let options = FollowUpOptions {
             execution: &execution,
@@ -117,7 +124,15 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let limits = execution.limits(ordered.limits);
     limit_options::check(&limits)?;
-    let plan = Plan::of_table(ordered.program, history.table().clone(), limits, ordered.seed)?;
+    if resume && !ordered.has_checkpoints() {
+        return Err(no_checkpoints());
+    }
+    let table = if resume { history.resumed_table() } else { history.table().clone() };
+    if table.is_empty() {
+        context.out.print_message("All tasks of this job have succeeded.");
+        return Ok(Exit::Success);
+    }
+    let plan = Plan::of_table(ordered.program, table, limits, ordered.seed)?;
     let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == protocol::Kind::Box);
     let plan = Plan { box_arch, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
     let old_verification = execution.verify.is_none();
@@ -144,6 +159,14 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             check_directory(dir, &plan, &job)?;
         }
         Reuse::Only { known: history.successful_results(&ends, &genesis), rerun_of: job }
+    } else if resume {
+        // The earlier receipt proves the states, so its directory must stay.
+        if let Some(dir) = &result_options.output {
+            results::check(dir, &plan.run())?;
+        }
+        let tasks = text::plural(plan.table.len(), "task");
+        context.out.print_message(format!("job …{short}: resuming {tasks}"));
+        Reuse::Known
     } else {
         let tasks = text::plural(plan.table.len(), "task");
         context.out.print_message(format!("job …{short}: running {tasks} again"));
@@ -162,6 +185,10 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         dry_run,
     };
     order(request, &data, context.out).await
+}
+
+fn no_checkpoints() -> Failure {
+    Failure::usage("this job has no checkpoints").next("use --failed instead of --resume")
 }
 
 /// Checks that results of this run can be written to a directory. The job may have had only a part

@@ -17,11 +17,11 @@ use client::{
     embargo,
     exit::Exit,
     failure::Failure,
-    job::{interpreter, script::notebook},
+    job::{interpreter, script::notebook, segments},
     text,
     verify::{
         self, Checked, Expectation, NetworkPins, ProofCheck, QuestionCheck, RerunInputs,
-        RerunOrder, Review, Summary, Verdict, statement::StatementCheck,
+        RerunOrder, Review, Sample, Summary, Verdict, statement::StatementCheck,
     },
 };
 use identity::{NetworkId, PublicKey};
@@ -118,6 +118,9 @@ pub(super) struct Args {
     /// For --rerun: run only the tasks with these names
     #[arg(long = "task", value_name = "NAME", num_args = 1.., requires = "rerun")]
     tasks: Vec<String>,
+    /// For --rerun: run only N random tasks, or segments of tasks with checkpoints
+    #[arg(long, value_name = "N", requires = "rerun", conflicts_with = "tasks")]
+    sample: Option<std::num::NonZeroUsize>,
     /// Also write verify.html beside the receipt: a page that does these checks in a browser
     #[arg(long)]
     with_page: bool,
@@ -179,7 +182,12 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
     if args.rerun {
         let scripts = notebook::scripts_below(&args.inputs)?;
+        let seed = client::machine::nonce()?;
+        let has_states = checked.tables().iter().any(|table| table.has_checkpoints());
+        let state_dir = has_states.then(rerun_files::temp_dir).transpose()?;
         let mut rerun_inputs = RerunInputs {
+            sample: args.sample.map(|size| Sample { size: size.get(), seed }),
+            state_dir: state_dir.as_ref().map(|dir| dir.path().into()),
             program: args.program.clone(),
             inputs: args
                 .inputs
@@ -193,11 +201,13 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         };
         let saved = rerun_files::saved_in(args.outputs.as_deref().unwrap_or(directory));
         rerun_inputs.inputs.extend(saved.is_dir().then_some(saved));
+        let states = segments::dir_in(args.outputs.as_deref().unwrap_or(directory));
+        rerun_inputs.inputs.extend((args.sample.is_some() && states.is_dir()).then_some(states));
         let _copies = rerun_files::complete(&checked, &mut rerun_inputs, context)?;
         let bar = Bar::of_tasks(context.out);
         let on_progress = |done: usize, all: usize| {
             if done == 0 {
-                let tasks = text::plural(all, "task");
+                let tasks = text::plural(all, if has_states { "segment" } else { "task" });
                 context.out.print_message(format!("running {tasks} again on this machine"));
             }
             bar.set(done as u64, Some(all as u64));
@@ -217,6 +227,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let out = context.out;
     let summary = Summary::of(&checked, &args.review()?);
+    let summary = if args.sample.is_some() { summary.map(Summary::of_sample) } else { summary };
     let mut value = if out.json { checked.json() } else { json!({}) };
     let exit = summary.as_ref().map_or(checked.exit(), |summary| summary.exit);
     let mut caveats: Vec<_> =
@@ -224,6 +235,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     if let Some(summary) = &summary {
         let overview = summary.overview(out.json || args.details);
         value["exit"] = json!(exit.code());
+        value["sample"] = json!(summary.sample);
         value["verdict"] = json!(summary.verdict);
         value["summary"] = json!(overview);
         out.data(&value, || match args.details {

@@ -85,7 +85,7 @@ impl WaveOptions {
 /// Refuses the options of sweeps that mean nothing for a command. `more` are further ones, each
 /// with whether the user gave it.
 pub(super) fn check_supported(
-    ExecutionOptions { verify, placement, after, needs, .. }: &ExecutionOptions,
+    ExecutionOptions { verify, placement, after, segments, state_limit, needs, .. }: &ExecutionOptions,
     results: &ResultOptions,
     more: &[(&str, bool)],
 ) -> Result<(), Failure> {
@@ -93,6 +93,9 @@ pub(super) fn check_supported(
         ("--verify", verify.is_some()),
         ("--placement", placement.is_some()),
         ("--after", !after.is_empty()),
+        ("--segments", segments.is_some()),
+        ("--state-limit", state_limit.is_some()),
+        ("--keep-states", results.keep_states),
         ("--priority", needs.priority.is_some()),
         ("--deadline", needs.deadline.is_some()),
         ("--arch", needs.arch.is_some()),

@@ -98,7 +98,13 @@ pub(crate) async fn order_with_dir(
     }
     let (session, mut missing) = Session::open_for(connect::node(data)?, data, &plan).await?;
     let table = plan.table_block.cid;
-    let plan = plan.with_places_for(&session.home.status)?;
+    let plan = match execution.checkpoints()? {
+        Some(_) => plan.with_checkpoints_for(&session.home.status)?,
+        None if result_options.keep_states => {
+            return Err(Failure::usage("--keep-states needs --segments"));
+        }
+        None => plan.with_places_for(&session.home.status)?,
+    };
     if plan.table_block.cid != table {
         missing.remove(&table);
         missing.insert(plan.table_block.cid);
@@ -152,6 +158,7 @@ pub(crate) async fn order_with_dir(
         results: &mut results,
         collect: &result_options.collect,
         header: result_options.collect_header,
+        keep_states: result_options.keep_states,
         witness,
         quiet: result_options.detach || result_options.collects_to_stdout(),
     };
@@ -281,7 +288,8 @@ async fn run_request(
         true => DeviceNames::default(),
         false => DeviceNames::fetch(node).await?,
     };
-    let scheduling = execution.needs.scheduling(&nodes, &names)?;
+    let mut scheduling = execution.needs.scheduling(&nodes, &names)?;
+    scheduling.checkpoints = execution.checkpoints()?;
     let timeout = execution.timeout;
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };

@@ -23,7 +23,7 @@ use client::{
     },
     text,
 };
-use protocol::{Durability, Limits, Placement, Verification};
+use protocol::{Checkpoints, Durability, Limits, Placement, Verification};
 use std::{
     collections::BTreeMap,
     env,
@@ -145,6 +145,13 @@ pub(crate) struct ExecutionOptions {
     /// How long the whole job may take: 90s, 10m, 2h. Default: 1d; up to 7d if tasks may be long
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     pub(crate) timeout: Option<Duration>,
+    /// Turn on checkpoints: a task that exits with 85 runs again with the files that it wrote, in
+    /// at most N segments. The limits apply to each segment, and the job may take four weeks
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) segments: Option<u32>,
+    /// With --segments: stop when the states of all tasks together are larger. Default: 64G
+    #[arg(long, value_name = "B", value_parser = text::parse_size)]
+    pub(crate) state_limit: Option<u64>,
     /// Start only after this job has succeeded, which means that every task ended with exit code 0
     #[arg(long, value_name = "JOB")]
     pub(crate) after: Vec<String>,
@@ -177,6 +184,9 @@ pub(crate) struct ResultOptions {
     /// If the job succeeds, have the owners of most validators repeat it, as 'polity witness' does
     #[arg(long, conflicts_with_all = ["detach", "wait"])]
     pub(crate) witness: bool,
+    /// With --segments: also save the state after each segment, for 'polity verify --sample'
+    #[arg(long, conflicts_with = "detach")]
+    pub(crate) keep_states: bool,
     /// Submit the job, print its id, and do not wait
     #[arg(long, conflicts_with = "collect")]
     pub(crate) detach: bool,
@@ -308,6 +318,15 @@ pub(crate) fn merge_params(now: Vec<String>, before: Vec<String>) -> Vec<String>
 }
 
 impl ExecutionOptions {
+    pub(crate) fn checkpoints(&self) -> Result<Option<Checkpoints>, Failure> {
+        let before = self.needs.defaults.checkpoints;
+        let state_bytes = self.state_limit.or(before.map(|before| before.state_bytes));
+        match self.segments.or(before.map(|before| before.segments)) {
+            None if state_bytes.is_some() => Err(Failure::usage("--state-limit needs --segments")),
+            segments => Ok(segments.map(|segments| Checkpoints::new(segments, state_bytes))),
+        }
+    }
+
     /// The limits for each task, with `defaults` for options that are not given.
     pub(crate) fn limits(&self, defaults: Limits) -> Limits {
         let defaults = self.time.map_or(defaults, |time| defaults.with_time(text::as_ms(time)));

@@ -77,6 +77,8 @@ impl GivenOptions {
             (line.has("samples"), &["each", "null"]),
             (line.has("time"), &["fuel", "wall", "timeout"]),
             (line.has("detach") || line.has("wait"), &["witness"]),
+            (line.has("detach"), &["keep-states"]),
+            (line.has("keep-states"), &["detach"]),
             (line.has("witness"), &["detach", "wait"]),
             (line.has("detach"), &["collect", "collect-header", "durability", "with-page"]),
             (["collect", "durability", "with-page"].iter().any(|name| line.has(name)), &["detach"]),

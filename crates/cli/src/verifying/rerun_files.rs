@@ -66,6 +66,13 @@ fn large_temp_dir() -> PathBuf {
     machine::cache_dir().unwrap_or_else(std::env::temp_dir)
 }
 
+/// A directory with room for a model or a state.
+pub(crate) fn temp_dir() -> Result<TempDir, Failure> {
+    let cache = large_temp_dir();
+    let dir = fs::create_dir_all(&cache).and_then(|()| TempDir::with_prefix_in("rerun-", &cache));
+    dir.map_err(|error| Failure::file(&cache, &error))
+}
+
 /// Adds the files of a model's job that `inputs` lacks, as temporary copies from the user's node.
 /// If that fails, the rerun lists the missing files.
 pub(crate) fn complete(
@@ -88,9 +95,7 @@ pub(crate) fn complete(
     if missing.is_empty() {
         return Ok(None);
     }
-    let cache = large_temp_dir();
-    let dir = fs::create_dir_all(&cache).and_then(|()| TempDir::with_prefix_in("rerun-", &cache));
-    let dir = dir.map_err(|error| Failure::file(&cache, &error))?;
+    let dir = temp_dir()?;
     let copied = block_on(async {
         let node = connect::node(&data)?;
         for cid in missing {

@@ -8,6 +8,7 @@ mod parameters;
 mod progress;
 mod reuse;
 pub mod script;
+pub mod segments;
 mod submission;
 mod tasks;
 

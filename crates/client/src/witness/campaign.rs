@@ -110,11 +110,12 @@ pub async fn witness<N: NodeApi>(
     let available_ms = text::as_ms(timeout).min(session.home.status.job_lifetime_ms);
     let genesis = session.home.genesis.clone();
     let members = ProvenMembers { genesis, hand_overs: Vec::new(), membership: None };
+    let states = Some(crate::job::segments::dir_in(dir)).filter(|states| states.is_dir());
     let mut campaign = Campaign {
         session,
         observer: &mut *observer,
         data,
-        files: TaskFiles::new(options.inputs.clone())?,
+        files: TaskFiles::new(options.inputs.iter().cloned().chain(states).collect())?,
         options,
         last_due: machine::now().after_ms(available_ms / 4),
         originals,

@@ -38,7 +38,9 @@ impl OriginalJob {
             let path = layout::known_receipt(dir, &known.job);
             let mut original = Self::read(if path.exists() { &path } else { main }, network)?;
             let tasks: BTreeSet<_> = known.tasks.iter().map(|(task, _)| task).collect();
-            original.fuel.retain(|task, _| tasks.contains(task));
+            original
+                .fuel
+                .retain(|task, _| tasks.contains(&original.report.segments.task_of(*task)));
             known_tasks += known.tasks.len();
             all.push(original);
         }
@@ -93,10 +95,24 @@ pub(super) fn tables_for(
     let mut groups = BTreeMap::new();
     let found: Vec<_> =
         tasks.iter().filter_map(|task| Some((tables.find(*task)?, *task))).collect();
-    for part in found.chunk_by(|((one, _), _), ((next, _), _)| std::ptr::eq(*one, *next)) {
-        let ((table, _), _) = part[0];
-        let common = Common { cover: None, ..table.common().clone() };
-        let frame = TaskTable::of(table.args.clone(), Vec::new()).with_common(common);
+    // The segments of a task share its name. With few tasks, each gets a table with that name filled
+    // into the arguments, so that its segments run side by side.
+    let is_by_task = tables.tables().next().is_some_and(|signed| {
+        signed.has_checkpoints()
+            && signed.args.iter().any(|arg| arg.contains("{}"))
+            && signed.len() * signed.len() < tasks.len()
+    });
+    for part in
+        found.chunk_by(|((one, _), _), ((next, _), _)| !is_by_task && std::ptr::eq(*one, *next))
+    {
+        let ((table, index), _) = part[0];
+        let mut common = Common { cover: None, ..table.common().clone() };
+        let mut args = table.args.clone();
+        if is_by_task && let Some(task) = table.task_of(index) {
+            args = table.args_of(&task);
+            common.literal_args = (0..args.len() as u32).collect();
+        }
+        let frame = TaskTable::of(args, Vec::new()).with_common(common);
         let (_, rows) = groups.entry(frame.cid()).or_insert((frame, Vec::new()));
         let indexes: Vec<_> = part.iter().map(|((_, index), _)| index.0 as usize).collect();
         let selected = table.only(&indexes);

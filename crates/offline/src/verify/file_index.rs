@@ -1,7 +1,7 @@
 //! Finds local files by their content, whatever their names are.
 
 use super::local_reader::LocalReader;
-use crate::{content::Content, failure::Failure, read::read_bounded, text};
+use crate::{content::Content, failure::Failure, read::read_bounded, segments, text};
 use bytes::Bytes;
 use objects::{Cid, Codec};
 use protocol::limits::{FILE_BYTES, PROGRAM_BYTES};
@@ -20,7 +20,7 @@ const DEPTH: usize = 32;
 pub(super) type NeededFile = (String, Cid);
 
 /// Local files by the CIDs of their content.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct FileIndex {
     pub(super) files: BTreeMap<Cid, PathBuf>,
     pub(super) reader: Arc<LocalReader>,
@@ -33,8 +33,19 @@ impl FileIndex {
         for path in inputs {
             collect(path, 0, &mut paths)?;
         }
-        let mut files = BTreeMap::new();
-        let mut reader = LocalReader::default();
+        Self::default().with_files(paths)
+    }
+
+    /// This index with the files below another directory.
+    pub(super) fn with_dir(&self, dir: &Path) -> Result<Self, Failure> {
+        let mut paths = Vec::new();
+        collect(dir, 0, &mut paths)?;
+        self.clone().with_files(paths)
+    }
+
+    fn with_files(self, paths: Vec<PathBuf>) -> Result<Self, Failure> {
+        let mut files = self.files;
+        let mut reader = Arc::unwrap_or_clone(self.reader);
         for path in paths {
             let named = Content::File(path.clone()).compute_cids();
             let named = named.map_err(|error| Failure::file(&path, &error))?;
@@ -60,7 +71,9 @@ impl FileIndex {
 
     /// The needed files that are not in the index.
     pub(super) fn missing(&self, needed: impl IntoIterator<Item = NeededFile>) -> Vec<NeededFile> {
-        let is_there = |cid: &Cid| *cid == empty_cid() || self.files.contains_key(cid);
+        let is_there = |cid: &Cid| {
+            *cid == empty_cid() || self.files.contains_key(cid) || segments::is_python_module(cid)
+        };
         let mut named = BTreeSet::new();
         let is_new = |(_, cid): &NeededFile| !is_there(cid) && named.insert(*cid);
         needed.into_iter().filter(is_new).collect()
@@ -75,6 +88,9 @@ impl FileIndex {
     pub(super) fn input(&self, cid: &Cid) -> Result<Bytes, Failure> {
         if *cid == empty_cid() {
             return Ok(Bytes::new());
+        }
+        if !self.files.contains_key(cid) && segments::is_python_module(cid) {
+            return Ok(Bytes::from_static(segments::PYTHON_SOURCE));
         }
         let path = self.path(cid)?;
         let read = read_bounded(path, FILE_BYTES);

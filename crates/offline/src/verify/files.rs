@@ -66,7 +66,17 @@ impl Files {
         receipt: &Path,
         outputs: Option<&Path>,
     ) -> Result<Option<Self>, Failure> {
-        let placed: Vec<ResultFile> = layout::files_in(body);
+        Self::check_with(body, Vec::new(), receipt, outputs)
+    }
+
+    /// Also compares those of the `optional` files that exist.
+    pub(super) fn check_with(
+        body: &Body,
+        optional: Vec<ResultFile>,
+        receipt: &Path,
+        outputs: Option<&Path>,
+    ) -> Result<Option<Self>, Failure> {
+        let mut placed: Vec<ResultFile> = layout::files_in(body);
         let dir = match outputs {
             Some(dir) if dir.is_dir() => dir.to_path_buf(),
             Some(dir) => {
@@ -88,6 +98,7 @@ impl Files {
                 beside
             }
         };
+        placed.extend(crate::segments::present(&dir, optional));
         let compared = Self::compare(&dir, &placed);
         drop(placed);
         let unknown = unknown_files(&dir, receipt, &compared.known_paths());

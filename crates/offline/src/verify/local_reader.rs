@@ -17,14 +17,14 @@ use std::{
     sync::OnceLock,
 };
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LocalReader {
     files: BTreeMap<Cid, LocalFile>,
     /// Why the first read failed.
     pub(super) failure: OnceLock<String>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct LocalFile {
     path: PathBuf,
     size_bytes: u64,

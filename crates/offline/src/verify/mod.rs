@@ -17,6 +17,7 @@ mod receipt_groups;
 mod receipt_report;
 mod receipt_set;
 mod rerun;
+mod sample;
 pub mod single_owner;
 mod skips;
 pub mod statement;
@@ -31,13 +32,14 @@ pub use proof::{Expectation, ProofCheck};
 pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
 pub use receipt_set::ReceiptSet;
 pub use rerun::{OnProgress, Rerun, RerunInputs, RerunOrder, RunTask};
+pub use sample::{Sample, SampleReport};
 pub use summary::{Overview, Review, Summary, Verdict};
 
 use crate::{
     exit::Exit,
     failure::Failure,
-    layout::{self, RECEIPT},
-    text,
+    layout::{self, RECEIPT, ResultFile},
+    segments, text,
     thread_pool::ThreadPool,
 };
 use identity::NetworkId;
@@ -226,7 +228,8 @@ impl Checked {
             }
             Self::Receipt(check) => {
                 if let Ok(valid) = &mut check.result {
-                    valid.rerun = Some(rerun::receipt(valid, inputs, run_task, on_progress)?);
+                    let tasks = rerun::selected(valid, &inputs.tasks)?;
+                    rerun::receipts(vec![(valid, tasks)], inputs, run_task, on_progress)?;
                 }
             }
             Self::ReceiptSet(receipt_set) => receipt_set.rerun(inputs, run_task, on_progress)?,
@@ -282,6 +285,17 @@ impl Checked {
             _ => None,
         };
         of_receipts.chain(of_command).flatten().collect()
+    }
+
+    /// The files of earlier segments that belong into the directory of the results.
+    pub fn segment_files(&self, all_states: bool) -> Vec<ResultFile> {
+        if let Self::ReceiptSet(receipt_set) = self {
+            return receipt_set.segment_files(all_states);
+        }
+        let receipts = self.valid_receipts().into_iter();
+        receipts
+            .flat_map(|valid| segments::files_in(&valid.receipt.body, &valid.report, all_states))
+            .collect()
     }
 
     /// The result files that have the signed content.
@@ -341,7 +355,8 @@ fn check_results(
 ) -> Result<ReceiptCheck, Failure> {
     let result = match verified {
         Ok((receipt, report, pinned_by)) => {
-            let files = Files::check(&receipt.body, path, outputs)?;
+            let of_segments = segments::files_in(&receipt.body, &report, true);
+            let files = Files::check_with(&receipt.body, of_segments, path, outputs)?;
             Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None })
         }
         Err(error) => Err(error),

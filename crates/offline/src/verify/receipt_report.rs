@@ -11,7 +11,9 @@ use super::{
 };
 use crate::{exit::Exit, text};
 use identity::PublicKey;
-use protocol::{Input, JobTables, Placement, Report, Side, TaskIndex, TaskTable, Warning};
+use protocol::{
+    Input, JobTables, NotAgreed, Placement, Report, Side, TaskIndex, TaskTable, Warning,
+};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,9 +51,15 @@ impl ValidReceipt {
         let job = &body.order.payload;
         let submitter = self.owners().owner(&self.report.submitter);
         lines.push(format!("job       {}", self.report.job));
-        let tasks = text::plural(body.tables().len() as usize, "task");
+        let tasks = text::plural(self.report.task_count(body) as usize, "task");
         let (verification, issued) = (job.verification, job.issued);
         lines.push(row("", &format!("{tasks} of {submitter}, {verification}, signed {issued}")));
+        if job.has_checkpoints() {
+            let segments = text::plural(body.tables().len() as usize, "segment");
+            let chain =
+                "each with the state that the one before left; below, each counts as a task";
+            lines.push(row("", &format!("in {segments}, {chain}")));
+        }
         lines.extend(self.what_ran());
         let nodes = match (skips::unchecked(self), self.report.placement) {
             (0, Placement::Fast) => {
@@ -83,9 +91,14 @@ impl ValidReceipt {
     pub(super) fn unsuccessful_tasks(&self) -> UnsuccessfulTasks {
         let body = &self.receipt.body;
         let tables = body.tables();
-        let mut tasks = UnsuccessfulTasks::of(tables.len() as usize);
+        let mut tasks = UnsuccessfulTasks::of(self.report.task_count(body) as usize);
+        let segments = &self.report.segments;
         for outcome in body.all_outcomes() {
-            tasks.add_result(|| name_of(&tables, outcome.task), outcome.end);
+            if !body.is_checkpoint(outcome) {
+                tasks.add_result(|| name_of(&tables, outcome.task), outcome.end);
+            } else if segments.last(segments.task_of(outcome.task)) == outcome.task {
+                tasks.add_without_result(name_of(&tables, outcome.task), &NotAgreed::Unfinished);
+            }
         }
         for (task, why) in &self.report.unsettled {
             tasks.add_without_result(name_of(&tables, *task), why);
@@ -111,7 +124,8 @@ impl ValidReceipt {
             let times = text::plural(tables.tables().len(), "request");
             lines.push(format!("          its home added the tasks in {times}"));
         }
-        let inputs = tables.tables().flat_map(|table| table.inputs());
+        let given = if job.has_checkpoints() { 1 } else { usize::MAX };
+        let inputs = tables.tables().take(given).flat_map(|table| table.inputs());
         let inputs: BTreeSet<_> = inputs.map(|input| (&input.name, input.cid)).collect();
         let mut inputs = Vec::from_iter(inputs);
         inputs.sort_by_key(|(name, _)| {
@@ -349,6 +363,7 @@ impl ValidReceipt {
                     "name": name_of(&tables, *task),
                     "args": args_of(&tables, *task),
                     "inputs": inputs_of(&tables, *task),
+                    "segment": self.report.segments.number(*task),
                     "end": outcome.end,
                     "height": agreed.height,
                     "decided": agreed.decided,

@@ -12,11 +12,11 @@ use super::{
 use crate::{
     exit::Exit,
     failure::Failure,
-    layout::{self, RECEIPT},
+    layout::{self, RECEIPT, ResultFile},
     manifest::{self, KnownTasks, Manifest},
-    text,
+    segments, text,
 };
-use protocol::{Outcome, Receipt, ReceiptError, TaskIndex};
+use protocol::{Receipt, ReceiptError, TaskIndex};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -137,17 +137,23 @@ impl ReceiptPart {
         };
         let (mut covered, mut placed) = (Vec::new(), Vec::new());
         for (task, run_name) in named(&receipt, known) {
+            // A later segment alone would say nothing about its state.
+            if report.segments.task_of(task) != task {
+                continue;
+            }
             let Some(spec) = receipt.body.tables().task(task) else { continue };
             // While a directory waits for its job it still contains the previous receipt.
             if !covered_names.insert(run_name.clone()) {
                 continue;
             }
-            let outcome = outcome(&receipt, task);
+            let outcome = report.result_of(&receipt.body, task);
+            let of_segments = segments::files_of(&receipt.body, &report, task, &run_name, true);
+            placed.extend(segments::present(dir, of_segments));
             covered.push(CoveredTask {
                 task,
                 run_name: run_name.clone(),
                 job_name: spec.name.clone(),
-                settled: outcome.is_some(),
+                settled: report.settled.contains_key(&task),
             });
             if let Some(outcome) = outcome {
                 placed.extend(layout::files_of(&run_name, manifest.has_one_task(), outcome));
@@ -198,12 +204,6 @@ fn named(receipt: &Receipt, known: Option<&KnownTasks>) -> Vec<(TaskIndex, Strin
     }
 }
 
-fn outcome(receipt: &Receipt, task: TaskIndex) -> Option<&Outcome> {
-    let outcomes = &receipt.body.outcomes;
-    let found = outcomes.binary_search_by_key(&task, |outcome| outcome.task).ok()?;
-    Some(&outcomes[found])
-}
-
 impl ReceiptSet {
     /// Runs tasks again on this machine: those that the user named, or all.
     pub(super) fn rerun(
@@ -219,6 +219,7 @@ impl ReceiptSet {
             let first = covered().next().map_or("", |covered| &covered.run_name);
             return Err(failure.next(rerun::task_names_hint(first)));
         }
+        let mut selected = Vec::new();
         for ReceiptPart { check, covered } in &mut self.parts {
             let Ok(result) = &mut check.result else { continue };
             let wanted = |covered: &&CoveredTask| match inputs.tasks.is_empty() {
@@ -228,11 +229,28 @@ impl ReceiptSet {
             let tasks: Vec<_> =
                 covered.iter().filter(wanted).map(|one| one.job_name.clone()).collect();
             if !tasks.is_empty() {
-                let inputs = RerunInputs { tasks, ..inputs.clone() };
-                result.rerun = Some(rerun::receipt(result, &inputs, run_task, on_progress)?);
+                let tasks = rerun::selected(result, &tasks)?;
+                selected.push((result, tasks));
             }
         }
-        Ok(())
+        rerun::receipts(selected, inputs, run_task, on_progress)
+    }
+
+    pub(super) fn segment_files(&self, all_states: bool) -> Vec<ResultFile> {
+        let mut files = Vec::new();
+        for part in &self.parts {
+            let Ok(ValidReceipt { receipt, report, .. }) = &part.check.result else { continue };
+            for CoveredTask { task, run_name, .. } in &part.covered {
+                files.extend(segments::files_of(
+                    &receipt.body,
+                    report,
+                    *task,
+                    run_name,
+                    all_states,
+                ));
+            }
+        }
+        files
     }
 
     pub(super) fn valid_receipts(&self) -> impl Iterator<Item = &ValidReceipt> {
@@ -245,9 +263,9 @@ impl ReceiptSet {
         for part in &self.parts {
             let Ok(valid) = &part.check.result else { continue };
             for CoveredTask { task, run_name, .. } in &part.covered {
-                if let Some(outcome) = outcome(&valid.receipt, *task) {
+                if let Some(outcome) = valid.report.result_of(&valid.receipt.body, *task) {
                     tasks.add_result(|| run_name.clone(), outcome.end);
-                } else if let Some(why) = valid.report.unsettled.get(task) {
+                } else if let Some(why) = valid.report.why_no_result(&valid.receipt.body, *task) {
                     tasks.add_without_result(run_name.clone(), why);
                 }
             }

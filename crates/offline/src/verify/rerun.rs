@@ -1,7 +1,7 @@
 //! Runs tasks of a receipt or evidence file again on this machine, to compare the outcomes.
 
 use super::{
-    ValidEvidence, ValidReceipt,
+    Sample, ValidEvidence, ValidReceipt,
     file_index::{FileIndex, NeededFile},
     row,
 };
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
-    Input, Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, SizeCaps, StatementIds,
-    TaskIndex, TaskSpec,
+    Checkpoints, Input, Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, SizeCaps,
+    StatementIds, TaskIndex, TaskSpec,
     port::{SpillDir, StoredInputs},
 };
 use serde_json::{Value, json};
-use std::{borrow::Cow, path::PathBuf};
+use std::{borrow::Cow, collections::BTreeMap, fs, path::PathBuf};
 
 /// The maximum number of items of a printed list.
 const LISTED: usize = 20;
@@ -36,11 +36,16 @@ pub struct RerunInputs {
     /// Where large outputs go. If it is given, only small inputs are in [`RerunOrder::inputs`];
     /// otherwise all are, up to [`SizeCaps::IN_MEMORY`].
     pub spill_dir: Option<PathBuf>,
+    /// Runs only some of the tasks and segments.
+    pub sample: Option<Sample>,
+    /// An empty directory in which each segment leaves its state for the next one. Without it, and
+    /// for a sample, the states must be among the inputs.
+    pub state_dir: Option<PathBuf>,
 }
 
 impl RerunInputs {
     /// The input files, by the CIDs of their content.
-    pub fn paths(&self) -> Result<std::collections::BTreeMap<Cid, PathBuf>, Failure> {
+    pub fn paths(&self) -> Result<BTreeMap<Cid, PathBuf>, Failure> {
         Ok(FileIndex::of(None, &self.inputs)?.files)
     }
 
@@ -93,6 +98,8 @@ pub struct RerunOrder {
     pub env: Vec<(String, String)>,
     pub seed: Digest,
     pub task: TaskIndex,
+    /// A directory to create, for the files that the program writes, under any names.
+    pub outputs_dir: Option<PathBuf>,
 }
 
 /// Runs a task on this machine without node or network, and returns its outcome under this
@@ -270,6 +277,12 @@ impl<'a> RerunContext<'a> {
                 job.program
             )));
         }
+        if missing.iter().all(|(name, _)| Checkpoints::state_path(name).is_some()) {
+            return Err(Failure::usage("the states from which segments begin are missing").next(
+                "ask the author to save them with 'polity job get --keep-states', or name them \
+                 with --inputs PATH",
+            ));
+        }
         let mut message = "to run the tasks again, these files are missing:".to_string();
         for (name, cid) in missing.iter().take(LISTED) {
             message.push_str(&format!("\n  {name}  {cid}"));
@@ -296,7 +309,7 @@ impl<'a> RerunContext<'a> {
         (theirs != ours).then_some(Comparison::OtherEngine { theirs, ours })
     }
 
-    fn run(&self, task: TaskIndex) -> Result<Outcome, Failure> {
+    fn run(&self, task: TaskIndex, outputs_dir: Option<PathBuf>) -> Result<Outcome, Failure> {
         let spec = self.spec(task)?;
         let (table, _) = self.tables.find(task).ok_or_else(|| no_task(task))?;
         let reader = &self.files.reader;
@@ -344,6 +357,7 @@ impl<'a> RerunContext<'a> {
             env: table.request_env_of(&spec),
             seed: table.seed_of(&self.job.seed, &spec),
             task,
+            outputs_dir,
         };
         (self.run_task)(order).map_err(|error| {
             if let Some(cause) = reader.failure.get() {
@@ -359,36 +373,83 @@ fn no_task(task: TaskIndex) -> Failure {
     Failure::new(Exit::Unverified, format!("the job has no task {task}"))
 }
 
-/// Runs tasks of a receipt again. If this machine has another engine, only the first task.
-pub(super) fn receipt(
-    valid: &ValidReceipt,
-    inputs: &RerunInputs,
-    run_task: RunTask<'_>,
-    on_progress: OnProgress<'_>,
-) -> Result<Rerun, Failure> {
+/// The segments with an outcome of the tasks with these names, or of all tasks, task by task.
+pub(super) fn selected(valid: &ValidReceipt, names: &[String]) -> Result<Vec<TaskIndex>, Failure> {
     let body = &valid.receipt.body;
-    let tasks = named(&body.tables(), &inputs.tasks)?;
-    let settled = |task: &TaskIndex| body.all_outcomes().find(|outcome| outcome.task == *task);
-    if let Some(name) = inputs.tasks.iter().zip(&tasks).find(|(_, task)| settled(task).is_none()) {
+    let tasks = named(&body.tables(), names)?;
+    let has_outcome = |task: &TaskIndex| !valid.report.unsettled.contains_key(task);
+    if let Some(name) = names.iter().zip(&tasks).find(|(_, task)| !has_outcome(task)) {
         let message = format!(
             "nodes did not agree on a result of {}, so there is nothing to compare",
             name.0
         );
         return Err(Failure::usage(message).next("name only other tasks with --task"));
     }
-    let outcomes: Vec<_> = tasks.iter().filter_map(settled).collect();
-    let tasks: Vec<_> = outcomes.iter().map(|outcome| outcome.task).collect();
+    let segments = &valid.report.segments;
+    let whole = tasks.into_iter().filter(|task| segments.task_of(*task) == *task);
+    Ok(whole.flat_map(|task| segments.of(task)).filter(has_outcome).collect())
+}
+
+/// Runs the [`selected`] tasks of some receipts again, or one sample of them all.
+pub(super) fn receipts(
+    parts: Vec<(&mut ValidReceipt, Vec<TaskIndex>)>,
+    inputs: &RerunInputs,
+    run_task: RunTask<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<(), Failure> {
+    let all = parts.iter().enumerate();
+    let all = all.flat_map(|(at, (_, tasks))| tasks.iter().map(move |task| (at, *task)));
+    let drawn = inputs.sample.map(|sample| sample.draw(all.collect()));
+    for (at, (valid, tasks)) in parts.into_iter().enumerate() {
+        let is_drawn = |task| drawn.as_ref().is_none_or(|drawn| drawn.contains(&(at, task)));
+        let rerun = receipt(valid, tasks, is_drawn, inputs, run_task, on_progress)?;
+        valid.rerun = Some(rerun);
+    }
+    Ok(())
+}
+
+/// Runs tasks of a receipt again. If this machine has another engine, only the first task.
+fn receipt(
+    valid: &ValidReceipt,
+    mut tasks: Vec<TaskIndex>,
+    is_drawn: impl Fn(TaskIndex) -> bool,
+    inputs: &RerunInputs,
+    run_task: RunTask<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Rerun, Failure> {
+    let body = &valid.receipt.body;
+    let segments = &valid.report.segments;
+    let by_task: BTreeMap<_, _> = body.all_outcomes().map(|ran| (ran.task, ran)).collect();
+    let drawn = tasks.iter().filter(|task| is_drawn(**task));
+    let outcomes: Vec<_> = drawn.filter_map(|task| by_task.get(task).copied()).collect();
+    // A sample needs the files of all tasks, or an author could withhold those of a false one.
+    let state_dir = inputs.state_dir.as_ref().filter(|_| inputs.sample.is_none());
+    tasks.retain(|task| state_dir.is_none() || segments.task_of(*task) == *task);
     let order = &body.order.payload;
     let (program, seed) = (order.program_for(&body.table), order.seed_for(&body.table));
     let job = &Job { program, seed, ..order.clone() };
     let (tables, ids) = (body.tables(), body.statement_ids());
-    let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &tasks)?;
+    let mut context = RerunContext::prepare(run_task, inputs, job, tables, ids, &tasks)?;
+    let given = context.files.clone();
     let mut all = Vec::new();
     for (done, outcome) in outcomes.iter().enumerate() {
         on_progress(done, outcomes.len());
         let task = outcome.task;
         let others = valid.report.refuted.get(&task).into_iter().flatten();
-        let mut here = context.run(task)?;
+        // One directory has the state that this segment reads, and the other gets the next one.
+        let next_state = state_dir.filter(|_| body.is_checkpoint(outcome));
+        let next_state = next_state.map(|dir| dir.join((done % 2).to_string()));
+        if let Some(dir) = next_state.as_ref().filter(|dir| dir.exists()) {
+            fs::remove_dir_all(dir).map_err(|error| Failure::file(dir, &error))?;
+        }
+        let mut here = context.run(task, next_state.clone())?;
+        match &next_state {
+            Some(dir) if outcomes.get(done + 1).is_some_and(|next| job.is_added(next.task)) => {
+                context.files = given.with_dir(dir)?
+            }
+            _ if order.has_checkpoints() => context.files = given.clone(),
+            _ => {}
+        }
         let other_engine = context.compare(&here);
         if other_engine.is_none() {
             here.fingerprint = order.fingerprint_for(&body.table);
@@ -399,15 +460,20 @@ pub(super) fn receipt(
         });
         // With another engine the remaining tasks could not be compared either.
         let is_other = matches!(found, Comparison::OtherEngine { .. });
+        let lacks_state = next_state.is_some() && found != Comparison::Same;
+        let mut name = context.spec(task)?.name.clone();
+        if order.has_checkpoints() {
+            name = format!("{name}, segment {}", segments.number(task));
+        }
         all.push(RerunTask {
             task,
-            name: context.spec(task)?.name.clone(),
+            name,
             expected: outcome.digest(),
             here: here.digest(),
             found,
             others: others.map(|(node, _)| *node).collect(),
         });
-        if is_other {
+        if is_other || lacks_state {
             break;
         }
     }
@@ -456,7 +522,7 @@ pub(super) fn evidence(
     let ids = StatementIds::new(job, &job.id(), addition);
     let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
     on_progress(0, 1);
-    let outcome = context.run(task)?;
+    let outcome = context.run(task, None)?;
     let here = outcome.digest();
     let accused = &valid.report.accused;
     let claimant = accused.iter().find(|accused| accused.claimed == Some(here));

@@ -41,9 +41,14 @@ impl UnsuccessfulTasks {
         let number = |tasks: &[_]| text::format_number(tasks.len() as u64);
         let (failed, without_result) = (number(&self.failed), number(&self.without_result));
         let have = have(self.without_result.len());
+        let unfinished = reason_text(&NotAgreed::Unfinished);
         match (self.failed.len(), self.without_result.len()) {
             (0, 0) => None,
             (_, 0) => Some(format!("{failed} of {all} failed")),
+            (0, count) if self.without_result.iter().all(|(_, why)| why == unfinished) => {
+                let are = if count == 1 { "is" } else { "are" };
+                Some(format!("{without_result} of {all} {are} unfinished"))
+            }
             (0, _) => Some(format!("{without_result} of {all} {have} no result")),
             _ => Some(format!("{failed} of {all} failed and {without_result} {have} no result")),
         }

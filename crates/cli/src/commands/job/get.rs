@@ -42,6 +42,9 @@ pub(in crate::commands) struct Args {
     /// What to wait for
     #[arg(long, value_parser = wait::parser(), default_value = "final")]
     wait: Wait,
+    /// Also save the state after each segment, for 'polity verify --sample'
+    #[arg(long)]
+    keep_states: bool,
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
@@ -79,6 +82,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         results: &mut results,
         collect: &[],
         header: false,
+        keep_states: args.keep_states,
         quiet: false,
         witness: None,
     };

@@ -31,7 +31,7 @@ use client::{
 };
 use futures::StreamExt;
 use objects::{Cid, Codec};
-use protocol::{JobEvent, JobId, Outcome, TaskIndex, TaskTable};
+use protocol::{JobEvent, JobId, NotAgreed, Outcome, TaskIndex, TaskTable};
 use std::{
     borrow::Cow,
     cell::RefCell,
@@ -133,7 +133,15 @@ async fn follow(
     while !wanted.is_empty() {
         let Some(event) = events.next().await else { break };
         let event = event?;
-        for task in job_progress.apply(&event, Wait::Agreed) {
+        if let JobEvent::Checkpoint { segment, outcome } = &event
+            && wanted.contains(&outcome.task)
+        {
+            printer.print(node, outcome, &HashMap::new()).await?;
+            let mut next = printer.live_task(outcome.task);
+            next.checkpoints = *segment;
+            printer.live.borrow_mut().insert(outcome.task, Some(Box::new(next)));
+        }
+        for task in job_progress.apply(&event, printer.wait()) {
             if let Some(outcome) = job_progress.outcome(task).filter(|_| wanted.remove(&task)) {
                 printer.print(node, outcome, &HashMap::new()).await?;
             }
@@ -203,7 +211,9 @@ async fn print_agreed(
     let there = detail.tasks.iter().filter(|task| is_there(task)).map(|task| task.task);
     let there: BTreeSet<_> = there.filter(|task| wanted.contains(task)).collect();
     let missing = wanted.difference(&there).copied().collect();
-    let outcomes = outcomes_of(events, &there, printer.table.len()).await?;
+    let listed = detail.tasks.iter().filter(|task| wanted.contains(&task.task));
+    let checkpoints = listed.flat_map(checkpoints_of).collect();
+    let outcomes = outcomes_of(events, &there, checkpoints, printer.table.len()).await?;
     let mut all = Vec::new();
     for group in outcomes.chunks(GROUP_TASKS) {
         let streams = group.iter().flat_map(|outcome| printer.streams_of(outcome));
@@ -223,21 +233,38 @@ async fn print_agreed(
     Ok(missing)
 }
 
-/// The outcomes of tasks that are already agreed on, in order. Stops reading events as soon as it
-/// has all of them.
+/// The checkpoints that a task has passed, by the numbers of their segments.
+fn checkpoints_of(task: &TaskDetail) -> Vec<(TaskIndex, u32)> {
+    let is_unfinished = matches!(task.state, TaskState::Unsettled { why: NotAgreed::Unfinished });
+    (1..task.segment.unwrap_or(1) + u32::from(is_unfinished)).map(|at| (task.task, at)).collect()
+}
+
+/// The outcomes of tasks and segments that are already agreed on, in order. Stops reading events as
+/// soon as it has all of them.
 async fn outcomes_of(
     mut events: JobEvents,
     tasks: &BTreeSet<TaskIndex>,
+    mut checkpoints: BTreeSet<(TaskIndex, u32)>,
     count: usize,
 ) -> Result<Vec<Outcome>, Failure> {
+    let mut outcomes = Vec::new();
     let mut job_progress = JobProgress::new(count);
     let mut missing = tasks.clone();
-    while !missing.is_empty() {
+    while !missing.is_empty() || !checkpoints.is_empty() {
         let Some(event) = events.next().await else { break };
-        job_progress.apply(&event?, Wait::Agreed);
+        match event? {
+            JobEvent::Checkpoint { segment, outcome }
+                if checkpoints.remove(&(outcome.task, segment)) =>
+            {
+                outcomes.push(outcome)
+            }
+            event => drop(job_progress.apply(&event, Wait::Agreed)),
+        }
         missing.retain(|task| job_progress.outcome(*task).is_none());
     }
-    Ok(tasks.iter().filter_map(|task| job_progress.outcome(*task).cloned()).collect())
+    outcomes.extend(tasks.iter().filter_map(|task| job_progress.outcome(*task).cloned()));
+    outcomes.sort_by_key(|outcome| outcome.task);
+    Ok(outcomes)
 }
 
 /// Prints the output of tasks.
@@ -260,6 +287,11 @@ fn without_report(stderr: Bytes) -> Bytes {
 }
 
 impl TaskLogPrinter<'_> {
+    /// Only the final events of a task's segments are in order.
+    fn wait(&self) -> Wait {
+        if self.table.has_checkpoints() { Wait::Final } else { Wait::Agreed }
+    }
+
     fn live_request(&self, job: JobId, task: TaskIndex) -> Option<GetLiveOutput> {
         let mut all = self.live.borrow_mut();
         let live = all.entry(task).or_insert_with(|| Some(Box::new(self.live_task(task))));
@@ -373,16 +405,17 @@ fn print_missing(
         _ => None,
     };
     let (lost, open): (Vec<_>, Vec<_>) = missing.iter().partition(|task| ended(task).is_some());
+    let more = if detail.order.payload.has_checkpoints() { "more " } else { "" };
     if let Some(why) = lost.first().copied().and_then(ended) {
         let tasks = text::plural(lost.len(), "task");
         out.print_message(format!(
-            "There is no output of {tasks}: {}.",
+            "There is no {more}output of {tasks}: {}.",
             job_progress::reason_text(why)
         ));
     }
     if let Some(follow) = follow.filter(|_| !open.is_empty()) {
         let tasks = text::plural(open.len(), "task");
-        out.print_message(format!("There is no output of {tasks} yet. Wait for it with:"));
+        out.print_message(format!("There is no {more}output of {tasks} yet. Wait for it with:"));
         out.print_message(format!("  {follow}"));
     }
 }

@@ -49,7 +49,7 @@ pub(super) enum Command {
     Close(close::Args),
     /// Cancel a job
     Cancel(cancel::Args),
-    /// Delete the files of a finished private job from your nodes
+    /// Delete a finished private job, or the states of one in segments, from your nodes
     #[command(alias = "forget")]
     Remove(remove::Args),
     /// Undo a command on the devices that have completed it

@@ -1,14 +1,21 @@
-//! `polity job remove`: deletes a finished private job from the user's cluster.
+//! `polity job remove`: deletes a finished private job, or releases the states of a job.
 
 use crate::{context::Context, local_node::connect, ordering::job::select};
-use api::request::{call, list::ForgetJob};
+use api::{
+    NodeApi,
+    request::{call, list::ForgetJob},
+};
 use client::{exit::Exit, failure::Failure, text};
+use protocol::TaskIndex;
 use serde_json::json;
 
 const AFTER: &str = "\
 The other owners' nodes delete a private job when it ends. Yours keep its
 inputs, results and receipt for 'polity job get'. This command deletes those for
 good. Directories of results stay as they are.
+
+A job with --segments keeps its states until you remove it. The next garbage
+collection then frees their space.
 
 Examples:
   polity job remove last
@@ -26,8 +33,13 @@ pub(in crate::commands) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let (node, out) = (connect::node(&context.data()?)?, context.out);
     let job = select::job(&node, &context.data()?, &args.job).await?;
+    let is_private = node.job(job, TaskIndex(u32::MAX)).await?.summary.private;
     let pending = call(&node, ForgetJob { job }).await?;
     out.data(&json!({ "job": job, "pending": pending }), String::new)?;
+    if !is_private {
+        out.print_message("Removed the job. Free the space of its states with: polity storage gc");
+        return Ok(Exit::Success);
+    }
     out.print_message(format!(
         "Deleted the inputs, results and receipt of job {}.",
         text::short_id(job)

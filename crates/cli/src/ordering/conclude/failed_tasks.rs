@@ -19,7 +19,7 @@ use client::{
     },
     text, whole_file,
 };
-use protocol::{End, JobId, NoResult, NotAgreed, Trap};
+use protocol::{Checkpoints, End, JobId, NoResult, NotAgreed, Trap};
 use std::{borrow::Cow, collections::BTreeSet};
 
 /// The maximum number of failed tasks that are listed with their ends.
@@ -136,6 +136,7 @@ async fn explain_first(
         Stage::Unsettled(
             NotAgreed::Poison
             | NotAgreed::OverBudget
+            | NotAgreed::Unfinished
             | NotAgreed::NoCandidates
             | NotAgreed::Expired
             | NotAgreed::Undecided
@@ -168,6 +169,9 @@ fn suggestions(
     if !options.is_empty() {
         advice.push(retry_advice(run, job, &options.join(" ")));
     }
+    if ends.contains(&Checkpoints::END) {
+        advice.push("If exit code 85 marks a checkpoint, add: --segments 100".into());
+    }
     let reads_a_file = run.table.rows().iter().all(|task| task.inputs.len() == 1);
     if ends.contains(&End::Trap(Trap::Unreachable)) && run.table.args.is_empty() && reads_a_file {
         advice.push(
@@ -185,6 +189,11 @@ fn retry_advice(run: &RunContext<'_>, job: JobId, options: &str) -> String {
     let is_whole = run.known.is_empty() || Reruns::of(run.data).original(&job).is_some();
     if !is_whole || run.table.private().is_some() {
         return format!("To retry with a higher limit, repeat your command with: {options}");
+    }
+    if run.table.has_checkpoints() {
+        let words = format!("rerun {} --resume {options}", text::short_id(job));
+        let command = command_line(run.data, &words, &[]);
+        return format!("To go on from the last checkpoint with a higher limit, run:\n  {command}");
     }
     let words = format!("rerun {} --failed {options} -o", text::short_id(job));
     let command = command_line(run.data, &words, &[path_arg(run.results.requested_dir())]);

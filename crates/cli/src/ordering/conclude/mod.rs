@@ -33,6 +33,7 @@ use client::{
         names::OwnerNames,
         receipt,
         results::remove_foreign_witnesses,
+        segments,
     },
     text,
     verify::single_owner,
@@ -84,6 +85,9 @@ pub(crate) async fn conclude<N: NodeApi>(
     wait_options: WaitOptions,
     out: Out,
 ) -> Result<(Exit, bool), Failure> {
+    // The files of earlier segments are saved with the receipt.
+    let wait = if run.table.has_checkpoints() { Wait::Final } else { wait_options.wait };
+    let wait_options = WaitOptions { wait, ..wait_options };
     let RunContext { results, known, .. } = &run;
     let has_single_output = run.table.len() == 1 && wait_options.wait != Wait::Outcome;
     let prints_output = has_single_output && !out.json && !run.quiet;
@@ -118,6 +122,9 @@ pub(crate) async fn conclude<N: NodeApi>(
         conclusion.receipt = receipt.then(|| run.results.dir().join(layout::RECEIPT));
         let files =
             client::job::fetch::JobFiles::of(node, conclusion.followed_result.job, run.table);
+        if run.table.has_checkpoints() {
+            segments::save(&files, run.results, run.keep_states).await?;
+        }
         if let Err(failure) = rerun_files::save(&files, run.table, run.results.dir()).await {
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
         }
@@ -450,17 +457,21 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
 fn print_single_output(run: &RunContext<'_>, live: &LiveTask, out: Out) -> Result<(), Failure> {
     let name = run.table.name(0).unwrap_or_default();
     let dir = run.results.dir();
-    let read = |path: PathBuf| match std::fs::read(&path) {
-        Ok(bytes) => Ok(bytes),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(Failure::file(&path, &error)),
+    let read = |stream: &str| -> std::io::Result<Vec<u8>> {
+        let mut printed = Vec::new();
+        for path in segments::printed_files(dir, stream, &name)? {
+            std::io::Read::read_to_end(&mut std::fs::File::open(path)?, &mut printed)?;
+            if stream == "stderr" {
+                printed.truncate(client::job::task_report::TaskReport::split(&printed).0.len());
+            }
+        }
+        Ok(printed)
     };
-    let stderr = read(dir.join(layout::printed_path("stderr", &name)))?;
-    let (stderr, _) = client::job::task_report::TaskReport::split(&stderr);
-    let stderr = live.stderr.rest(stderr, out);
+    let stderr = read("stderr").map_err(|error| Failure::file(dir, &error))?;
+    let stderr = live.stderr.rest(&stderr, out);
     if !stderr.is_empty() {
         out.print_lines(String::from_utf8_lossy(stderr).trim_end());
     }
-    let stdout = read(dir.join(layout::printed_path("stdout", &name)))?;
+    let stdout = read("stdout").map_err(|error| Failure::file(dir, &error))?;
     out.program_output(live.stdout.rest(&stdout, out))
 }

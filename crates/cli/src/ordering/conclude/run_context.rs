@@ -29,6 +29,7 @@ pub(crate) struct RunContext<'a> {
     pub(crate) collect: &'a [Collect],
     /// Whether all joined outputs begin with the same header.
     pub(crate) header: bool,
+    pub(crate) keep_states: bool,
     /// Whether to suppress the output of a single task.
     pub(crate) quiet: bool,
     /// Its budget includes the cost of the job.

@@ -6,6 +6,7 @@ use client::{
     job::{
         layout,
         results::{ResultsDir, TaskResult},
+        segments,
     },
     text,
 };
@@ -214,11 +215,16 @@ impl Collect {
                 continue;
             };
             collected.joined += 1;
-            let source = match File::open(&path) {
-                // The task printed nothing, so there is no file.
-                Err(_) if output.is_none() && done.outcome.stdout == empty_cid() => continue,
-                opened => opened.map_err(|error| Failure::file(&path, &error))?,
+            let mut paths = match output {
+                Some(_) => Vec::new(),
+                None => segments::printed_files(results.dir(), "stdout", &done.name)
+                    .map_err(|error| Failure::file(results.dir(), &error))?,
             };
+            // A task that printed nothing has no file.
+            if !paths.contains(&path) && (output.is_some() || done.outcome.stdout != empty_cid()) {
+                paths.push(path.clone());
+            }
+            let source = FileSequence { open: None, next: paths.into_iter() };
             let same = joined.add(source, out);
             if !same.map_err(|error| Failure::file(&path, &error))? {
                 collected.other_header.push(spec.name.clone());
@@ -380,6 +386,26 @@ impl<W: Write> Write for PipeWriter<W> {
         match self.0.flush() {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
             flushed => flushed,
+        }
+    }
+}
+
+/// Reads several files as one.
+struct FileSequence {
+    open: Option<File>,
+    next: std::vec::IntoIter<PathBuf>,
+}
+
+impl Read for FileSequence {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            if let Some(file) = &mut self.open
+                && let count @ 1.. = file.read(buffer)?
+            {
+                return Ok(count);
+            }
+            let Some(path) = self.next.next() else { return Ok(0) };
+            self.open = Some(File::open(path)?);
         }
     }
 }

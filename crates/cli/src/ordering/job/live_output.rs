@@ -33,6 +33,8 @@ pub(crate) struct LiveTask {
     pub(crate) stderr: LiveStream,
     /// The prefix of each line.
     name: Option<String>,
+    /// Only lines of the segment after this many checkpoints are printed.
+    pub(crate) checkpoints: u32,
 }
 
 pub(crate) struct LiveStream {
@@ -45,7 +47,12 @@ pub(crate) struct LiveStream {
 
 impl LiveTask {
     pub(crate) fn new(stdout: Target, stderr: Target, name: Option<String>) -> Self {
-        Self { stdout: LiveStream::new(stdout), stderr: LiveStream::new(stderr), name }
+        Self {
+            stdout: LiveStream::new(stdout),
+            stderr: LiveStream::new(stderr),
+            name,
+            checkpoints: 0,
+        }
     }
 
     /// For the only task of a run. A stdout that is apart from the messages is data, and gets only
@@ -74,6 +81,14 @@ impl LiveTask {
             }
             let error = loop {
                 match runs::output(node, self.request(job, TaskIndex(0))).await {
+                    // The last lines of the previous segment are missing here.
+                    Ok(Some(output)) if output.checkpoints != self.checkpoints => {
+                        self.checkpoints = output.checkpoints;
+                        for stream in [&mut self.stdout, &mut self.stderr] {
+                            stream.target = Target::Preview;
+                            stream.next = 0;
+                        }
+                    }
                     Ok(Some(output)) => bar.suspend(|| self.print(output, out))?,
                     Ok(None) => {}
                     Err(error) => break error,
@@ -93,6 +108,9 @@ impl LiveTask {
     }
 
     pub(crate) fn print(&mut self, mut output: api::LiveOutput, out: Out) -> Result<(), Failure> {
+        if output.checkpoints != self.checkpoints {
+            return Ok(());
+        }
         let stderr = &mut output.stderr.bytes.0;
         let without_report = TaskReport::split(stderr).0.len();
         stderr.truncate(without_report);

@@ -38,6 +38,8 @@ pub(crate) struct ProgressDisplay<'a> {
     runs: Option<String>,
     /// How many tenths of the tasks have been reported, without a bar.
     tenths: usize,
+    /// The segments of the only task that were reported.
+    segments: u32,
     remarks: usize,
     /// Whether the order goes on the ledger before nodes are drawn.
     sealed: bool,
@@ -74,6 +76,7 @@ impl<'a> ProgressDisplay<'a> {
             downloads: Vec::new(),
             runs: None,
             tenths: 0,
+            segments: 0,
             remarks: 0,
             sealed,
             reported: BTreeSet::new(),
@@ -213,6 +216,12 @@ impl Observer for ProgressDisplay<'_> {
             JobEvent::UnsettledRange { from, count, why } => {
                 let line = format!("{count} tasks from {}: {}", name(from), reason_text(why));
                 self.remark(self.out.paint(Tone::Bad, &line));
+            }
+            JobEvent::Checkpoint { segment, .. }
+                if table.len() == 1 && *segment > self.segments =>
+            {
+                self.segments = *segment;
+                self.message(&format!("segment {segment} is final"));
             }
             JobEvent::Paused => {
                 self.remark("paused: running tasks continue, and no new ones start".into())

@@ -402,7 +402,7 @@ impl ResultsDir {
         self.record([(below, named.root.cid)].into_iter())
     }
 
-    async fn write_file(
+    pub(crate) async fn write_file(
         &self,
         node: &impl fetch::BlockSource,
         file: &ResultFile,
@@ -466,6 +466,10 @@ impl ResultsDir {
         self.remove_drafts()?;
         written_files::remove_record(&self.dir)?;
         Ok(path)
+    }
+
+    pub(crate) fn make_drafts(&self) -> Result<(), Failure> {
+        make_dir(&self.dir.join(OWN_DIR).join(DRAFTS))
     }
 
     pub fn remove_drafts(&self) -> Result<(), Failure> {

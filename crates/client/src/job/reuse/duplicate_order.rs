@@ -70,6 +70,9 @@ pub(crate) fn order_digest(job: &Job, after: &[JobId]) -> Digest {
     if let Some(price) = job.terms.price {
         parts[2].extend(canonical::encode(&(price, job.terms.budget)));
     }
+    if let Some(checkpoints) = job.terms.checkpoints {
+        parts[1].extend(canonical::encode(&checkpoints));
+    }
     let domain = if job.kind.is_private() {
         "polity private order asked for"
     } else {

@@ -206,10 +206,8 @@ pub fn successful_outcome<'a>(
     report: &Report,
     task: TaskIndex,
 ) -> Option<&'a Outcome> {
-    let outcomes = &receipt.body.outcomes;
-    let found = outcomes.binary_search_by_key(&task, |outcome| outcome.task).ok()?;
     let is_settled = report.settled.contains_key(&task);
-    Some(&outcomes[found]).filter(|outcome| is_settled && outcome.end.is_success())
+    report.result_of(&receipt.body, task).filter(|outcome| is_settled && outcome.end.is_success())
 }
 
 impl KnownResults {

@@ -131,6 +131,23 @@ impl RunHistory {
         self.original().table()
     }
 
+    /// The tasks of the latest job that did not succeed, each with its last state.
+    pub fn resumed_table(&self) -> TaskTable {
+        let PastJob { receipt, report, .. } = &self.0[0];
+        let table = &receipt.body.table;
+        let tasks = (0..receipt.body.order.payload.tasks).map(TaskIndex);
+        let mut rows = Vec::new();
+        for task in tasks.filter(|task| known::successful_outcome(receipt, report, *task).is_none())
+        {
+            let alone = match report.checkpoints_of(&receipt.body, task).last() {
+                Some(state) => table.segment(task, &state.outputs),
+                None => table.only(&[task.0 as usize]),
+            };
+            rows.extend_from_slice(alone.rows());
+        }
+        TaskTable::of(table.args.clone(), rows).with_common(table.common().clone())
+    }
+
     /// How each task of the run ended.
     pub fn ends(&self) -> Vec<LastEnd> {
         let mut latest: HashMap<String, LastEnd> = HashMap::new();
@@ -139,7 +156,7 @@ impl RunHistory {
                 let end = || {
                     if known::successful_outcome(&past.receipt, &past.report, task).is_some() {
                         LastEnd::Successful(place, task)
-                    } else if past.report.settled.contains_key(&task) {
+                    } else if past.report.result_of(&past.receipt.body, task).is_some() {
                         LastEnd::Failed
                     } else {
                         LastEnd::NotAgreed

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{failure::Failure, text};
 use notebook::Notebook;
+use offline::segments::{PYTHON_MODULE, PYTHON_SOURCE};
 use requirements::Wheel;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -179,6 +180,19 @@ impl Script {
         Ok(unread.into_iter().chain(moved).collect())
     }
 
+    /// Whether the script needs Polity's module for checkpoints, and has no copy of its own.
+    fn imports_checkpoints(&self) -> Result<bool, Failure> {
+        let imports = |source: &str| {
+            modules::python_imports(source).contains(&PYTHON_MODULE.trim_end_matches(".py"))
+        };
+        let mut is_imported = self.notebook.as_ref().is_some_and(|cells| imports(&cells.code()));
+        for (_, file) in self.files.iter().filter(|(name, _)| name.ends_with(".py")) {
+            let source = fs::read(file).map_err(|error| Failure::file(file, &error))?;
+            is_imported |= imports(String::from_utf8_lossy(&source).trim_start_matches('\u{feff}'));
+        }
+        Ok(is_imported && !self.files.contains_key(PYTHON_MODULE))
+    }
+
     /// Gives the script and its modules to every task.
     ///
     /// # Errors
@@ -197,6 +211,11 @@ impl Script {
                     "rename one of them, because both are in one directory when the script runs",
                 ));
             }
+        }
+        if self.imports_checkpoints()?
+            && inputs.common.iter().all(|(name, _)| name != PYTHON_MODULE)
+        {
+            inputs.add_common(PYTHON_MODULE.to_string(), Content::Bytes(PYTHON_SOURCE.into()));
         }
         let has_parameters = inputs.parameters().any(|name| name != EACH);
         let of_notebook = self.notebook.map(|notebook| match has_parameters {

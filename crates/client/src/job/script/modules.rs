@@ -45,7 +45,7 @@ pub(super) fn of_notebook(script: &Path, code: &str) -> Result<Vec<(String, Path
 }
 
 /// The first parts of the names of all modules that a source in Python imports.
-fn python_imports(source: &str) -> Vec<&str> {
+pub(super) fn python_imports(source: &str) -> Vec<&str> {
     let mut modules = Vec::new();
     for statement in source.lines().flat_map(|line| line.split(';')).map(str::trim) {
         if let Some(rest) = statement.strip_prefix("from ") {

@@ -248,12 +248,16 @@ impl Plan {
     /// The job for the network and home of the given node.
     pub fn job(&self, home: &Home, options: &JobOptions) -> Result<Job, Failure> {
         let issued = machine::now();
-        let longest = home.status.job_lifetime_ms;
+        if let Some(checkpoints) = options.scheduling.checkpoints {
+            self.check_segments(checkpoints, options.placement)?;
+        }
+        let longest = options.scheduling.longest_ms(home.status.job_lifetime_ms);
         let lifetime_ms = defaults::lifetime_ms(options.timeout.map(text::as_ms), longest);
         let lifetime_ms = lifetime_ms.ok_or_else(|| too_long(longest))?;
         let for_tasks_ms = defaults::lifetime_for(&self.limits, self.table.len()).min(longest);
         let expires = issued.after_ms(match options.timeout {
             Some(_) => lifetime_ms,
+            None if options.scheduling.checkpoints.is_some() => longest,
             None => lifetime_ms.max(for_tasks_ms),
         });
         let deadline = options.deadline.map(|deadline| deadline.at(issued));

@@ -1,9 +1,10 @@
 //! What ran, according to the signed tables. Programs get their names only from built-in CIDs.
 
 use super::{PIECE_TASKS, RunPart};
+use crate::segments;
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{InputPlace, TaskSpec, TaskTable, case_name};
+use protocol::{Checkpoints, InputPlace, TaskIndex, TaskSpec, TaskTable, case_name};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
@@ -138,6 +139,10 @@ pub(super) struct Computation {
     /// Whether an interpreter was started in another way than with a script.
     pub(super) lacks_script: bool,
     pub(super) tasks: usize,
+    /// Without the first one of each task. Their inputs follow from the signed ones.
+    pub(super) later_segments: usize,
+    /// Whether tasks began from a state that their author supplied.
+    pub(super) has_given_state: bool,
 }
 
 impl Computation {
@@ -150,7 +155,11 @@ impl Computation {
             computation.known = known_program(&program.to_string());
             computation.seeds.insert(body.order.payload.seed_for(&body.table));
             let tables = body.tables();
-            let tasks: Vec<_> = part.tasks.iter().filter_map(|task| tables.find(*task)).collect();
+            let is_first = |task: &&TaskIndex| part.valid.report.segments.task_of(**task) == **task;
+            computation.later_segments +=
+                part.tasks.len() - part.tasks.iter().filter(is_first).count();
+            let tasks: Vec<_> =
+                part.tasks.iter().filter(is_first).filter_map(|task| tables.find(*task)).collect();
             for of_table in tasks.chunk_by(|one, next| std::ptr::eq(one.0, next.0)) {
                 let mut indexes: Vec<_> =
                     of_table.iter().map(|(_, index)| index.0 as usize).collect();
@@ -207,7 +216,10 @@ impl Computation {
         self.environments.insert(table.common().env.clone());
         let places = &table.common().places;
         let layout: Vec<_> = places.iter().map(|it| (it.name.clone(), it.path.clone())).collect();
-        self.places.extend(layout.iter().cloned());
+        self.places
+            .extend(layout.iter().filter(|(name, _)| name != Checkpoints::STATE_DIR).cloned());
+        let is_state = |name: &str| Checkpoints::state_path(name).is_some();
+        self.has_given_state |= table.inputs().any(|input| is_state(&input.name));
         self.layouts.insert(layout);
         let places: BTreeMap<_, _> = places.iter().map(|it| (it.name.as_str(), it)).collect();
 
@@ -278,7 +290,9 @@ fn contested_paths(table: &TaskTable) -> BTreeSet<String> {
 
 /// The name of a task and the one that would fit, unless Polity itself names such a task so.
 fn misnamed(row: &TaskSpec) -> Option<(String, String)> {
-    let files: Vec<_> = row.inputs.iter().map(|input| input.name.as_str()).collect();
+    let files = row.inputs.iter().map(|input| input.name.as_str());
+    let files: Vec<_> =
+        files.filter(|name| protocol::Checkpoints::state_path(name).is_none()).collect();
     let files = files.join(",");
     let mut case = row.params.clone();
     case.retain(|(name, value)| name != "each" || *value != files);
@@ -304,6 +318,7 @@ fn known_program(cid: &str) -> Option<(Runtime, &'static str)> {
 
 fn is_runner(name: &str, cid: Cid) -> bool {
     RUNNER.iter().any(|part| part.0 == name && part.1 == cid.to_string())
+        || (name == segments::PYTHON_MODULE && segments::is_python_module(&cid))
 }
 
 /// The argument that names the script. An option before it, or a placeholder in it, could make the

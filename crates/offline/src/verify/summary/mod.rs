@@ -9,7 +9,9 @@ mod wording;
 pub use overview::Overview;
 pub(super) use overview::quoted;
 
-use super::{Checked, ReceiptCheck, ValidReceipt, missing_finality, rerun::Comparison};
+use super::{
+    Checked, ReceiptCheck, SampleReport, ValidReceipt, missing_finality, rerun::Comparison,
+};
 use crate::{exit::Exit, text};
 use computation::Computation;
 use identity::PublicKey;
@@ -57,6 +59,8 @@ pub struct Summary {
     /// Unlike [`Checked::exit`], it also covers the witnesses, the inputs and the pinned owners.
     pub exit: Exit,
     pub failures: Vec<String>,
+    /// See [`Self::of_sample`].
+    pub sample: Option<SampleReport>,
     likely_causes: BTreeSet<&'static str>,
     signers: Signers,
     computation: Computation,
@@ -148,6 +152,7 @@ impl Summary {
             verdict,
             exit,
             failures,
+            sample: None,
             likely_causes: causes.chain(inputs.likely_cause).collect(),
             signers,
             computation,
@@ -156,6 +161,14 @@ impl Summary {
             unsigned,
             caveats,
         })
+    }
+
+    /// Adds the chance of a miss, after a rerun with a [`super::Sample`].
+    #[must_use]
+    pub fn of_sample(self) -> Self {
+        let tasks = &self.signers.tasks;
+        let repeated = tasks.get(&Verdict::Repeated).copied().unwrap_or(0);
+        Self { sample: Some(SampleReport::new(repeated, tasks.values().sum())), ..self }
     }
 
     /// The local files that are signed inputs.
@@ -194,8 +207,10 @@ fn parts_of(checked: &Checked) -> Vec<RunPart<'_>> {
     let mut parts = Vec::new();
     if let Checked::ReceiptSet(set) = checked {
         for part in &set.parts {
-            let tasks = part.covered.iter().map(|covered| covered.task).collect();
-            parts.extend(part.check.result.as_ref().ok().map(|valid| RunPart { valid, tasks }));
+            let Ok(valid) = &part.check.result else { continue };
+            let tasks =
+                part.covered.iter().flat_map(|covered| valid.report.segments.of(covered.task));
+            parts.push(RunPart { valid, tasks: tasks.collect() });
         }
     } else if let Some(valid) = checked.valid_receipts().pop() {
         parts.push(RunPart { valid, tasks: valid.receipt.body.tables().tasks().collect() });

@@ -63,6 +63,7 @@ impl Wording<'_> {
         let limits = [
             (!inputs.differing.is_empty()).then_some("files differ from what ran"),
             computation.known.is_none().then_some(program),
+            computation.has_given_state.then_some("only from a saved state on"),
             self.summary.may_be_invented().then_some("anybody may have founded this network"),
         ];
         let limits = self.list(limits.into_iter().flatten().map(String::from));
@@ -199,6 +200,9 @@ impl Wording<'_> {
             ),
         ];
         let sentences = program.into_iter().chain(computation.is_mixed().then_some(mixed));
+        let resumed = "Tasks began from a state that the author supplied, and that can replace any \
+                       file. Compare it with the results of the job that computed it.";
+        let sentences = sentences.chain(computation.has_given_state.then_some(resumed));
         sentences.map(String::from).chain(lists.into_iter().filter_map(introduced)).collect()
     }
 
@@ -232,6 +236,7 @@ impl Wording<'_> {
         let rests_on_author = matches!(computation.known, None | Some((Runtime::Model, _)))
             || !self.summary.inputs.disguised.is_empty()
             || computation.lacks_script
+            || computation.has_given_state
             || (has_doubtful_owners && *verdict != Verdict::Repeated);
         match rests_on_author {
             true => {
@@ -249,7 +254,11 @@ impl Wording<'_> {
                 .iter()
                 .map(|author| format!("{} (key …{})", self.name_of(author), author.short())),
         );
-        let tasks = plural(computation.tasks, "task");
+        let mut tasks = plural(computation.tasks, "task");
+        if computation.later_segments > 0 {
+            let segments = plural(computation.tasks + computation.later_segments, "segment");
+            tasks = format!("{tasks} in {segments}");
+        }
         let program = match computation.known {
             Some((_, name)) => name.into(),
             None => self.list(computation.program.map(|cid| match inputs.found.get(&cid) {
@@ -393,6 +402,10 @@ impl Wording<'_> {
                 self.share(Verdict::Repeated)
             ));
         }
+        if let Some(percent @ 1..) = self.summary.sample.map(|sample| sample.miss_percent()) {
+            let unit = self.unit();
+            checks.push(format!("Such a sample misses one false {unit} {percent}% of the time."));
+        }
         checks.extend(lists.into_iter().filter_map(introduced));
         if *verdict == Verdict::Witnessed {
             checks.push(format!("The majority is that of the network on {}.", date(signers.as_of)));
@@ -407,7 +420,11 @@ impl Wording<'_> {
     fn share(&self, verdict: Verdict) -> String {
         let tasks = &self.summary.signers.tasks;
         let some = text::format_number(tasks.get(&verdict).map_or(0, |count| *count as u64));
-        format!("{some} of {}", plural(tasks.values().sum(), "task"))
+        format!("{some} of {}", plural(tasks.values().sum(), self.unit()))
+    }
+
+    fn unit(&self) -> &'static str {
+        if self.summary.computation.later_segments > 0 { "segment" } else { "task" }
     }
 
     fn owners(&self, owners: &BTreeSet<PublicKey>) -> String {

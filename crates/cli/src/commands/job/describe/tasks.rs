@@ -92,10 +92,10 @@ pub(super) fn show(tasks: &[TaskDetail], job: &str, now: Time, all: bool) -> Str
 }
 
 fn table(tasks: &[&TaskDetail], now: Time) -> String {
-    let mut head = vec!["TASK", "STATE", "TOOK", "FUEL", ""];
+    let mut head = vec!["TASK", "STATE", "TOOK", "FUEL", "SEGMENT", ""];
     let mut rows: Vec<_> = tasks.iter().map(|task| row(task, now)).collect();
     // Columns without any value are left out.
-    for column in [3, 2] {
+    for column in [4, 3, 2] {
         if rows.iter().all(|row| row[column].is_empty()) {
             head.remove(column);
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
@@ -113,7 +113,8 @@ fn row(task: &TaskDetail, now: Time) -> Vec<String> {
         state_text(&task.state).into(),
         took.unwrap_or_default(),
         task.fuel.map(short_count).unwrap_or_default(),
-        text::truncate(&remark(task), REMARK),
+        task.segment.map(|number| number.to_string()).unwrap_or_default(),
+        text::truncate(&remark(task), REMARK - task.segment.map_or(0, |_| "SEGMENT  ".len())),
     ]
 }
 

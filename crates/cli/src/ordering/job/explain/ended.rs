@@ -34,8 +34,10 @@ impl JobFacts<'_> {
             return Explanation::new(text).next(self.get_command());
         }
         if summary.unsettled > 0 {
+            let has_checkpoints = self.detail.order.payload.has_checkpoints();
+            let rest = if has_checkpoints { "unfinished" } else { "not agreed" };
             let text = format!(
-                "Finished: {} of {tasks} final, {} not agreed.",
+                "Finished: {} of {tasks} final, {} {rest}.",
                 summary.settled, summary.unsettled
             );
             return Explanation::new(text).next(self.get_command());
@@ -53,6 +55,26 @@ impl JobFacts<'_> {
 
     fn get_command(&self) -> String {
         format!("fetch results and receipt with: polity job get {}", self.id())
+    }
+
+    /// Why no segment followed a checkpoint.
+    fn unfinished(&self, task: &TaskDetail, has_expired: bool) -> Explanation {
+        let job = &self.detail.order.payload;
+        let allowed = job.terms.checkpoints.map_or(1, |checkpoints| checkpoints.segments);
+        let why = if task.segment.unwrap_or(1) >= allowed {
+            format!("The job allows {}.", text::plural(allowed as usize, "segment"))
+        } else if has_expired {
+            "The job has expired.".to_string()
+        } else {
+            "Its state did not change, the states exceed --state-limit, or the job was cancelled."
+                .to_string()
+        };
+        let next = if job.kind.is_private() {
+            "its last state is in .polity/segments of the results".to_string()
+        } else {
+            format!("to go on from there, run: polity rerun {} --resume", self.id())
+        };
+        Explanation::new(why).next(next)
     }
 
     /// Why a task ended without agreement, as far as that is known.
@@ -106,8 +128,7 @@ impl JobFacts<'_> {
                 explanation.or_next("submit it again with more time: polity run … --timeout 1d")
             }
             NotAgreed::Cancelled => explanation,
-            NotAgreed::Unfinished => explanation
-                .or_next(format!("to go on from there, run: polity rerun {} --resume", self.id())),
+            NotAgreed::Unfinished => explanation.and(Some(self.unfinished(task, ended >= expires))),
             // Only the grant of a guest stops a job that has no budget of its own.
             NotAgreed::OverBudget if self.detail.order.payload.terms.budget.is_none() => {
                 explanation.or_next(format!(

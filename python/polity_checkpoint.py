@@ -1,0 +1,133 @@
+"""Checkpoints for a long loop, in `polity run --segments N` and natively.
+
+    with Checkpoint(step=0, total=0.0) as state:
+        while state.step < 10**9:
+            state.total += random.random()
+            state.step += 1
+            state.save_if_due()
+
+After a checkpoint the script starts again from its first line, and `with` restores the values.
+Polity sends this module with every script that imports it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import pickle
+import random
+import sys
+import time
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+_IN_TASK = sys.platform == "wasi"
+_SEGMENT_FUEL = int(os.environ.get("POLITY_SEGMENT_FUEL", "0"))
+# About ten minutes. A task's clock counts a nanosecond for each unit of fuel.
+_INTERVAL_NS = min(_SEGMENT_FUEL // 2, 10**13) if _IN_TASK else 600 * 10**9
+_STARTED_NS = time.monotonic_ns()
+
+
+class Checkpoint(SimpleNamespace):
+    """Values that outlast a restart, as attributes. `pickle` must be able to save them.
+
+    The generators of `random` and `numpy.random` are saved too, and so are those in variables that
+    the `with` statement can see. A script has one such statement.
+    """
+
+    __slots__ = ("_due_ns", "_generators", "_path")
+    _was_entered = False
+
+    def __enter__(self) -> Checkpoint:
+        if _IN_TASK and Checkpoint._was_entered:
+            raise RuntimeError("a script has one Checkpoint; put all its loops into that block")
+        Checkpoint._was_entered = True
+        caller = sys._getframe(1)
+        variables = {**caller.f_globals, **caller.f_locals}
+        self._generators = {name: value for name, value in variables.items() if _is_random(value)}
+        self._path = _file().absolute()
+        self._due_ns = _STARTED_NS + _INTERVAL_NS
+        if self._path.exists():
+            self._load()
+        return self
+
+    def __exit__(self, error: type[BaseException] | None, *_: object) -> None:
+        if error is None:
+            self._path.unlink(missing_ok=True)
+
+    def save_if_due(self) -> None:
+        """Calls `save` after about ten minutes, or after half of a segment's fuel."""
+        if time.monotonic_ns() >= self._due_ns:
+            self.save()
+
+    def save(self) -> None:
+        """Ends the segment. Natively it saves and returns; in a task without segments, returns."""
+        if _IN_TASK and not _SEGMENT_FUEL:
+            return
+        states = {name: _state_of(value) for name, value in self._generators.items()}
+        numpy_random = sys.modules.get("numpy.random")
+        of_numpy = numpy_random.get_state() if numpy_random else None
+        names = {id(value): name for name, value in self._generators.items()}
+
+        class Pickler(pickle.Pickler):
+            # A generator that is both a variable and a value stays one object.
+            def persistent_id(self, value: object) -> str | None:
+                return names.get(id(value))
+
+        draft = self._path.with_suffix(".draft")
+        with draft.open("wb") as file:
+            pickler = Pickler(file) if names else pickle.Pickler(file)
+            pickler.dump((vars(self), states, random.getstate(), of_numpy))
+            file.flush()
+            os.fsync(file.fileno())
+        draft.replace(self._path)
+        if _IN_TASK:
+            sys.exit(85)
+        self._due_ns = time.monotonic_ns() + _INTERVAL_NS
+
+    def _load(self) -> None:
+        generators = self._generators
+
+        class Unpickler(pickle.Unpickler):
+            def persistent_load(self, name: str) -> object:
+                return generators[name]
+
+        with self._path.open("rb") as file:
+            values, states, of_random, of_numpy = Unpickler(file).load()
+        vars(self).clear()
+        vars(self).update(values)
+        for name, state in states.items():
+            _restore(generators[name], state)
+        random.setstate(of_random)
+        if of_numpy is not None:
+            import numpy.random
+
+            numpy.random.set_state(of_numpy)
+        if _IN_TASK:
+            self._path.unlink()
+        else:
+            print(f"Resuming from {self._path.name}; delete it to start over.", file=sys.stderr)
+
+
+def _file() -> Path:
+    """Natively the name depends on the script and its arguments, so other runs start afresh."""
+    if _IN_TASK:
+        return Path("/.checkpoint")
+    script = Path(sys.argv[0])
+    run = repr(sys.argv[1:]).encode() + (script.read_bytes() if script.is_file() else b"")
+    return Path(f".checkpoint-{hashlib.sha256(run).hexdigest()[:12]}")
+
+
+def _is_random(value: object) -> bool:
+    numpy_random = sys.modules.get("numpy.random")
+    kinds = (numpy_random.Generator, numpy_random.RandomState) if numpy_random else ()
+    return isinstance(value, (random.Random, *kinds)) and not isinstance(value, random.SystemRandom)
+
+
+def _state_of(generator: Any) -> object:
+    return getattr(generator, "bit_generator", generator).__getstate__()
+
+
+def _restore(generator: Any, state: object) -> None:
+    getattr(generator, "bit_generator", generator).__setstate__(state)
