@@ -19,6 +19,7 @@ from ._buckets import StoredFile
 from ._call_task import CallTask
 from ._compilation import reporting_compilation
 from ._errors import NodeError, PolityError, UsageError
+from ._limits import DEFAULT_FUEL, DEFAULT_WALL_MS
 from ._node import Node
 from ._order import warn_if_nobody_can_run
 from ._program import program
@@ -27,8 +28,8 @@ from ._standing import OnResult, StandingOrder
 
 # Longer calls travel as files. All parameters of a task have at most 64 KiB.
 SHORT_BYTES = 16 << 10
-# The part of a task's limits of fuel and wall time that a group aims at, and their defaults.
-_LIMIT_SHARE, _DEFAULT_FUEL, _DEFAULT_WALL_MS = 0.1, 10**12, 600_000
+# The part of a task's limits of fuel and wall time that a group aims at.
+_LIMIT_SHARE = 0.1
 # The codes of errors for an order that is full, or that has ended.
 _TAKES_NO_TASKS = ("refused", "duplicate", "not_found")
 # How many functions, and how many versions of own files, are remembered as stored.
@@ -68,7 +69,7 @@ class Dispatcher:
         self._salt = hashlib.sha256(ascii(shared).encode()).digest()
         limits = settings.get("limits", {})
         self.max_group_seconds: float = _LIMIT_SHARE * min(
-            limits.get("fuel", _DEFAULT_FUEL) / 1e9, limits.get("wall_ms", _DEFAULT_WALL_MS) / 1e3
+            limits.get("fuel", DEFAULT_FUEL) / 1e9, limits.get("wall_ms", DEFAULT_WALL_MS) / 1e3
         )
 
     def count_cores(self) -> int:

@@ -16,7 +16,7 @@ from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
-from . import _call, _files, _functions, _packages
+from . import _call, _files, _functions, _limits, _packages
 from ._answers import AnswerReader
 from ._call_task import Call
 from ._dispatch import Dispatcher
@@ -61,6 +61,7 @@ class Executor(futures.Executor):
         requirements: Requirements | None = None,
         memory: Size | None = None,
         output_limit: Size | None = None,
+        time: Seconds | None = None,
         fuel: Count | None = None,
         wall: Seconds | None = None,
         timeout: Seconds | None = None,
@@ -86,7 +87,7 @@ class Executor(futures.Executor):
         inputs: files that every call finds in its working directory.
         env: the variables of every call's environment, which others can read. Calls get none of
             yours otherwise. None leaves a variable unset without a warning.
-        timeout: the minimum seconds a call gets to finish. The default is half a day.
+        timeout: the minimum seconds a call gets to finish. Default: half a day or more.
         output: a directory for the files that calls write.
         """
         _check_pool_options(initializer, max_tasks_per_child)
@@ -106,6 +107,7 @@ class Executor(futures.Executor):
             verify=verify,
             memory=memory,
             output_limit=output_limit,
+            time=time,
             fuel=fuel,
             wall=wall,
             timeout=timeout,
@@ -130,6 +132,7 @@ class Executor(futures.Executor):
             files = start.files | files
         self._node = Node(retry_seconds=_RETRY_SECONDS, network=network)
         given = {name: value for name, value in variables.items() if value is not None}
+        _limits.check(self._node, settings, files.values(), {})
         self._dispatcher = Dispatcher(
             self._node, settings, files, given, None if start is None else start.content
         )

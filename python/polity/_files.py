@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any, cast
 
 from . import _buckets, _script
 from ._errors import UsageError
@@ -20,10 +21,49 @@ _UPLOADS = 8
 _RESERVED = ("receipt.polity", ".polity")
 
 
-def matching(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
-    """The files that match, in the order of the patterns; those of one pattern sorted by name."""
-    if isinstance(patterns, str | os.PathLike):
-        patterns = [patterns]
+def listed(option: str, given: FilePath | Iterable[FilePath]) -> list[FilePath]:
+    """The paths of an option that takes one or several."""
+    # Iterating over a job would wait for its results.
+    is_several = isinstance(given, Iterable) and not hasattr(given, "results")
+    paths: list[Any] = (
+        [*cast("Any", given)] if is_several and not isinstance(given, str) else [given]
+    )
+    for path in paths:
+        if not isinstance(path, str | os.PathLike):
+            raise UsageError(
+                f"{option}= takes paths, not a {type(path).__name__}",
+                f"for the results of a job, call job.save('step1'), and pass {option}='step1'",
+            )
+    return paths
+
+
+def of_each(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
+    """The files, or the directories, that get a task each."""
+    found = matching(listed("each", patterns), or_directories=True)
+    examples = {path.is_dir(): path for path in found}
+    if len(examples) > 1:
+        raise UsageError(
+            f"each: {examples[True]} is a directory, but {examples[False]} is a file",
+            "use 'data/*' for the files, or 'data/*/' for the directories",
+        )
+    return [path.resolve() if path.name in ("", "..") else path for path in found]
+
+
+def at(name: str, path: Path) -> dict[str, Path]:
+    """The files of a task that finds a file or a directory under this name."""
+    if not path.is_dir():
+        return {name: path}
+    files = _script.tree(path)
+    if not files:
+        raise UsageError(f"the directory {path} has no files")
+    return {f"{name}/{below.partition('/')[2]}": file for below, file in files.items()}
+
+
+def matching(patterns: Iterable[FilePath], *, or_directories: bool = False) -> list[Path]:
+    """The files that match, in the order of the patterns; those of one pattern sorted by name.
+
+    With `or_directories`, a pattern gives directories if it ends with a slash or matches no file.
+    """
     files: dict[Path, Path] = {}
     for pattern in patterns:
         text = os.fspath(pattern)
@@ -31,12 +71,14 @@ def matching(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
             files |= {file: file for _, file in _buckets.find(text)}
             continue
         path = Path(text).expanduser()
-        if path.is_dir():
+        if path.is_dir() and not or_directories:
             raise UsageError(f"{text} is a directory", f"for each file in it, write '{text}/*'")
         found = [path]
-        if not path.is_file():
+        if not (path.is_file() or path.is_dir()):
             names = glob.glob(str(path), recursive=True)  # noqa: PTH207 (paths can be absolute)
             found = [Path(name) for name in sorted(names) if Path(name).is_file()]
+            if or_directories and (text.endswith("/") or not found):
+                found = [Path(name) for name in sorted(names) if Path(name).is_dir()] or found
         if not found:
             raise UsageError(f"no file matches '{text}'", f"the working directory is {Path.cwd()}")
         for file in found:
@@ -66,9 +108,7 @@ def named(files: Iterable[Path]) -> dict[str, Path]:
 
 def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
     """Files that every task has, by path. A directory keeps its tree."""
-    if isinstance(patterns, str | os.PathLike):
-        patterns = [patterns]
-    patterns = list(patterns)
+    patterns = listed("inputs", patterns)
     addresses = [str(pattern) for pattern in patterns if _buckets.is_address(pattern)]
     patterns = [pattern for pattern in patterns if not _buckets.is_address(pattern)]
     directories = [path for path in map(Path, patterns) if path.is_dir()]

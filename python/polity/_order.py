@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from typing import Any
 
+from . import _limits
 from ._errors import UsageError
 from ._node import Node
 from ._quantities import Count, Seconds, Size, count, milliseconds, size_bytes
@@ -24,6 +25,7 @@ def execution_fields(
     verify: str | None,
     memory: Size | None,
     output_limit: Size | None,
+    time: Seconds | None,
     fuel: Count | None,
     wall: Seconds | None,
     timeout: Seconds | None,
@@ -49,10 +51,11 @@ def execution_fields(
         "output_bytes": None if output_limit is None else size_bytes(output_limit),
         "wall_ms": None if wall is None else milliseconds("wall", wall),
     }
+    of_time = {} if time is None else _limits.of_time(milliseconds("time", time))
     fields = {
         "program": program,
         "verify": verify,
-        "limits": present(limits),
+        "limits": of_time | present(limits),
         "timeout_ms": None if timeout is None else milliseconds("timeout", timeout),
         "seed": None if seed is None else str(seed),
         "placement": placement,

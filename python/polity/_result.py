@@ -17,7 +17,7 @@ from ._reports import Report, split
 _EMPTY = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"
 # The option that raises each limit.
 _LIMITS = {
-    "out_of_fuel": ("it reached its limit of work", "raise the limit, for example: fuel='5T'"),
+    "out_of_fuel": ("it reached its limit of work", "raise time= or fuel=, for example: time='3h'"),
     "out_of_memory": ("it needs more memory", "raise the limit with memory="),
     "output_limit": ("it wrote too much", "raise the limit with output_limit="),
 }
@@ -161,7 +161,11 @@ class Result:
     def error(self) -> TaskError | None:
         """Why the task failed, with what it printed on stderr; None if it is ok."""
         if self._outcome is None:
-            advice = "give it more time with timeout=" if self.why == _REASONS["expired"] else None
+            advice = None
+            if self.why == _REASONS["expired"]:
+                advice = "give it more time with timeout="
+            elif may_need_more_time(self):
+                advice = "if it ran out of time, raise time=; see why with: polity job explain"
             return TaskError(f"{self.name} has no result: {self.why}", advice)
         if self.ok:
             return None

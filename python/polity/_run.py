@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import itertools
-import os
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import _files, _notebook, _packages, _places, _script
+from . import _files, _limits, _notebook, _packages, _places, _script
 from ._advice import Origin
 from ._buckets import StoredFile
 from ._errors import NodeError, UsageError
@@ -47,6 +46,7 @@ def run(
     verify: str | None = None,
     memory: Size | None = None,
     output_limit: Size | None = None,
+    time: Seconds | None = None,
     fuel: Count | None = None,
     wall: Seconds | None = None,
     timeout: Seconds | None = None,
@@ -74,7 +74,8 @@ def run(
 
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
         it imports travel with it. A notebook's code cells run.
-    each: files, or patterns such as 'data/*.csv' or 's3://BUCKET/raw/*.csv'.
+    each: files or directories, or patterns such as 'data/*.csv', 'samples/*/' or
+        's3://BUCKET/raw/*.csv'.
     inputs: files and directories that every task has. A script finds them under these paths, if
         they are relative.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
@@ -86,6 +87,8 @@ def run(
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
         Python. A list from `pip freeze` works, too.
     verify: how many replicas must agree, such as '2of3', or 'single'.
+    time: how long each task may run, such as '3h'. It sets fuel, wall and timeout to match. A job
+        that only your own machines can run has no limits, unless you set them.
     memory, output_limit: bytes, or a string such as '2G'.
     fuel: units of work of one task, such as '5T'.
     wall, timeout: how long one task, and the whole job, may take: seconds, or a string like '10m'.
@@ -119,11 +122,11 @@ def run(
     upload = str(uuid.uuid4()) if private else None
     if upload:
         node.upload_path = f"/v1/uploads/{upload}"
-    given = (
-        [inputs] if isinstance(inputs, str | os.PathLike) else [] if inputs is None else [*inputs]
-    )
+    given = _files.listed("inputs", [] if inputs is None else inputs)
     shared = _files.shared(given)
-    files = _files.named(_files.matching(each)) if each is not None else {}
+    files = _files.named(_files.of_each(each)) if each is not None else {}
+    own_files = {name: _files.at(name, path) for name, path in files.items()}
+    all_own = {name: file for own in own_files.values() for name, file in own.items()}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")
     if private and any(isinstance(it, StoredFile) for it in [*shared.values(), *files.values()]):
@@ -150,7 +153,7 @@ def run(
         raise UsageError("requirements need a Python script", f"{path} is not one")
     else:
         _check_program(path)
-    _refuse_same(shared, files)
+    _refuse_same(shared, [*files, *all_own])
 
     arguments = [str(argument) for argument in args or ()]
     if args is None and files and is_script:
@@ -176,33 +179,17 @@ def run(
         module_path = [variables.get("PYTHONPATH", ""), *(f"/in/{name}" for name in wheels)]
         variables |= present({"PYTHONPATH": ":".join(filter(None, module_path)) or None})
 
-    places = _places.of({name: listed.get(name, name) for name in [*shared, *files]})
+    places = _places.of({name: listed.get(name, name) for name in [*shared, *all_own]})
     # Older nodes refuse an order with places.
     if places and "script_engine" not in node.request("GET", "/v1/status"):
         places = {}
 
-    paths = [*shared.values(), *files.values(), *([] if is_script else [path])]
-    uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
-    if of_notebook is not None:
-        uploads[path] = node.store(of_notebook)
-    tasks, parts = [], []
-    for file, case in itertools.product(files or [None], cases):
-        own = {file: uploads[files[file]]} if file else {}
-        each_name = {"each": file} if file else {}
-        tasks.append(
-            {
-                "inputs": own,
-                "parameters": {**each_name, **case},
-            }
-        )
-        parts.append([*own, *(f"{name}={value}" for name, value in case.items())])
-    names = task_names(parts)
-    earlier = [after] if isinstance(after, Job | str) else [*(after or ())]
     order = execution_fields(
-        program=PYTHON if is_script else uploads[path],
+        program=PYTHON,
         verify=verify,
         memory=memory,
         output_limit=output_limit,
+        time=time,
         fuel=fuel,
         wall=wall,
         timeout=timeout,
@@ -214,8 +201,28 @@ def run(
         measured_boot=measured_boot,
         price=price,
         budget=budget,
-    ) | present(
+    )
+    _limits.check(node, order, shared.values(), own_files)
+    paths = [*shared.values(), *all_own.values(), *([] if is_script else [path])]
+    uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
+    if of_notebook is not None:
+        uploads[path] = node.store(of_notebook)
+    tasks, parts = [], []
+    for file, case in itertools.product(files or [None], cases):
+        own = {name: uploads[path] for name, path in own_files[file].items()} if file else {}
+        each_name = {"each": file} if file else {}
+        tasks.append(
+            {
+                "inputs": own,
+                "parameters": {**each_name, **case},
+            }
+        )
+        parts.append([*each_name.values(), *(f"{name}={value}" for name, value in case.items())])
+    names = task_names(parts)
+    earlier = [after] if isinstance(after, Job | str) else [*(after or ())]
+    order |= present(
         {
+            "program": None if is_script else uploads[path],
             "kind": "private" if private else None,
             "upload": upload,
             "arguments": arguments,

@@ -31,7 +31,7 @@ def test_a_sweep_reads_the_objects_that_match(bucket, tmp_path):
 
 def test_a_directory_as_an_input_keeps_its_metadata(bucket, tmp_path):
     assert "raw/.hidden.csv" in _files.shared(f"{bucket}/raw")
-    assert ".hidden.csv" not in {file.name for file in _files.matching(f"{bucket}/raw")}
+    assert ".hidden.csv" not in {file.name for file in _files.matching([f"{bucket}/raw"])}
     for name in (".zarray", ".env"):
         (tmp_path / name).touch()
     assert [*_files.shared(tmp_path)] == [f"{tmp_path.name}/.zarray"]

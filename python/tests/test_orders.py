@@ -91,7 +91,9 @@ def test_a_syntax_error_names_the_line(tmp_path):
     ("options", "message"),
     [
         ({"each": "*.csv"}, "no file matches"),
-        ({"each": "data"}, "data is a directory"),
+        ({"each": ["data", "a.txt"]}, "data is a directory"),
+        ({"inputs": [1]}, "inputs= takes paths"),
+        ({"time": "long"}, "not a duration"),
         ({"inputs": "data/fit.py"}, "the name fit.py"),
         ({"inputs": "a.txt", "each": "a.txt"}, "the name a.txt"),
         ({"params": {"a-b": 1}}, "not a valid parameter name"),
