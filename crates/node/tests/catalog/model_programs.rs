@@ -1,5 +1,7 @@
-//! `polity install models` for a program that has nothing installed beside it.
+//! `polity install models` for a program that has nothing installed beside it, and a model whose
+//! owner is offline.
 
+use super::known;
 use crate::{
     storage::TestNetwork,
     test_network::{CommandOutput, POLITY},
@@ -45,4 +47,16 @@ fn the_pinned_programs_come_from_a_member_or_from_a_directory() {
         polity(&["install", "models", "--json", "--from", built.to_str().unwrap()]).ok().json();
     assert!(paths["onnx"].as_str().unwrap().ends_with("share/polity/onnx.wasm"), "{paths}");
     assert!(polity(&["doctor", "--json"]).out.contains("models are current and compiled"));
+}
+
+#[test]
+fn a_model_whose_only_holder_is_offline_is_named_with_its_owner() {
+    let mut network = TestNetwork::up(2, |_| String::new());
+    fs::create_dir(network.path("smol")).unwrap();
+    fs::write(network.path("smol/model.json"), "{}").unwrap();
+    network.polity(0, &["name", "set", "smol@1.0.0", "smol", "--type", "model"]).ok();
+    known(network.node(1), "owner 1/smol@1.0.0");
+    network.kill(0);
+    let failed = network.polity(1, &["model", "run", "owner 1/smol", "--prompt", "Hi"]);
+    assert!(failed.err.contains("the model owner 1/smol@1.0.0 cannot be fetched"), "{failed:?}");
 }
