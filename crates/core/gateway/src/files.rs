@@ -84,7 +84,7 @@ pub(crate) async fn results_archive(
     Ok(with_headers(Body::from_stream(chunks).into_response(), head))
 }
 
-fn acquire_permit(state: &ApiState) -> Result<OwnedSemaphorePermit, ApiError> {
+pub(crate) fn acquire_permit(state: &ApiState) -> Result<OwnedSemaphorePermit, ApiError> {
     state.files.clone().try_acquire_owned().map_err(|_| {
         ApiError::new(Code::Busy, "too many files are being sent")
             .next("ask again when one is done")

@@ -26,6 +26,7 @@ mod http2;
 pub mod ipfs;
 mod listed_request;
 mod openapi;
+mod private_file;
 mod server;
 mod storage;
 mod submit;

@@ -16,7 +16,7 @@ use api::{
     NodeApi, path,
     request::{
         Request, RequestVisitor,
-        list::{AppendLines, OrderJob},
+        list::{AppendLines, GetPrivateFile, OrderJob},
         visit_requests,
     },
 };
@@ -262,6 +262,7 @@ impl RequestVisitor for Routes {
         }
         let method = match R::NAME {
             AppendLines::NAME => post(flow_source::append),
+            GetPrivateFile::NAME => get(crate::private_file::send),
             _ => ListedRequest::of::<R>().route(),
         };
         self.0 = std::mem::take(&mut self.0).route(&R::PATH.concat(), method);
