@@ -72,6 +72,8 @@ async fn both_kinds_of_call_multiply_by_a_file_for_the_stated_price() {
         let mut block = block();
         let done = output(GuestInterface::V5, calling(call, &block)).await;
         assert_eq!((done.end, done.stdout.to_vec()), (End::Exit(0), bytes(&[13.0, 16.0])));
+        let stored = crate::stored_files::stored(calling(call, &block), |_| {});
+        assert_eq!(output(GuestInterface::V5, stored).await, done, "the weights in a store");
         block[0] = 0;
         let empty = output(GuestInterface::V5, calling(call, &block)).await;
         assert_eq!(done.fuel_used - empty.fuel_used, 256 + 18 + 36 + 2 * 18);

@@ -16,4 +16,5 @@ mod outcomes;
 mod places;
 mod rust_std;
 mod script;
+mod stored_files;
 mod support;

@@ -1,11 +1,14 @@
 //! Runs a Rust program that uses the standard library, compiled here as a module and as a
 //! component.
 
-use crate::support::{LIMITS, engine, request};
+use crate::{
+    stored_files::{TestReader, loaded, stored},
+    support::{LIMITS, engine, request},
+};
 use bytes::Bytes;
 use execution::{Engine, RunOutput, RunRequest, RunResult, inspect};
-use protocol::{End, Limits};
-use std::{fs, process::Command};
+use protocol::{End, Limits, NoResult};
+use std::{fs, process::Command, sync::Arc};
 
 /// The source of the guest. Its first argument selects what it does.
 const SOURCE: &str = r#"
@@ -18,6 +21,8 @@ fn main() {
     match args[1].as_str() {
         "sum" => sum(),
         "files" => files(),
+        "large" => large(),
+        "far" => far(),
         "time" => time(),
         "map" => map(),
         "network" => network(),
@@ -83,6 +88,48 @@ fn files() {
     print!("{}", fs::read_to_string("/out/moved/c").unwrap());
 }
 
+fn open(path: &str) -> fs::File {
+    fs::File::options().read(true).write(true).create(true).open(path).unwrap()
+}
+
+/// Reads, rewrites and removes more than a run keeps in memory.
+fn large() {
+    let mut input = fs::File::open("/in/big").unwrap();
+    let mut part = vec![0; 70_001];
+    let mut files = ["/tmp/scratch", "result", "big"].map(open);
+    for step in 0..150_u64 {
+        input.seek(SeekFrom::Start(step * 1_000_003 % 3_000_000)).unwrap();
+        input.read_exact(&mut part).unwrap();
+        let file = &mut files[step as usize % 3];
+        file.seek(SeekFrom::Start(step * 7_654_321 % 18_000_000)).unwrap();
+        file.write_all(&part).unwrap();
+        if step % 50 == 20 {
+            let end = file.stream_position().unwrap();
+            file.set_len(end - 5).unwrap();
+        }
+        file.seek(SeekFrom::Start(step * 123_457)).unwrap();
+        let count = file.read(&mut part).unwrap();
+        io::stderr().write_all(&part[..count]).unwrap();
+    }
+    drop(files);
+    fs::remove_file("/tmp/scratch").unwrap();
+    fs::hard_link("result", "linked").unwrap();
+    fs::rename("a.csv", "renamed").unwrap();
+    open("b.csv").set_len(2).unwrap();
+    io::copy(&mut io::stdin(), &mut open("copy")).unwrap();
+}
+
+/// Uses offsets that do not fit 32 bits.
+fn far() {
+    let mut input = fs::File::open("b.csv").unwrap();
+    let mut word = [0; 8];
+    let offset = input.seek(SeekFrom::End(-8)).unwrap();
+    input.read_exact(&mut word).unwrap();
+    let mut file = open("far");
+    file.seek(SeekFrom::Start(offset)).unwrap();
+    file.write_all(&word).unwrap();
+}
+
 fn time() {
     let (wall, start) = (SystemTime::now(), Instant::now());
     std::thread::sleep(Duration::from_secs(3600));
@@ -144,6 +191,7 @@ fn request_with(program: &Bytes, args: &[&str]) -> RunRequest {
 async fn the_rust_standard_library_works_in_a_module() {
     let guest = Guest::new("wasm32-wasip1");
     guest.check_standard_library().await;
+    guest.check_large_files().await;
     assert_eq!(guest.run(&["exit", "42"]).await.end, End::Exit(42));
 }
 
@@ -151,6 +199,7 @@ async fn the_rust_standard_library_works_in_a_module() {
 async fn the_rust_standard_library_works_alike_in_a_component() {
     let (component, module) = (Guest::new("wasm32-wasip2"), Guest::new("wasm32-wasip1"));
     component.check_standard_library().await;
+    component.check_large_files().await;
     // WASI 0.2.0 distinguishes only success and failure.
     assert_eq!(component.run(&["exit", "42"]).await.end, End::Exit(1));
     for args in [&["sum"][..], &["files"], &["map"], &["network"], &["panic"], &["exit", "0"]] {
@@ -183,11 +232,54 @@ impl Guest {
         }
     }
 
-    /// Runs the guest twice and checks that both outputs are equal.
+    /// Runs the guest with its inputs in memory and in a store, and checks that both outputs are equal.
     async fn run(&self, args: &[&str]) -> RunOutput {
         let output = self.run_request(request_with(&self.program, args)).await;
-        assert_eq!(output, self.run_request(request_with(&self.program, args)).await, "{args:?}");
+        let again = stored(request_with(&self.program, args), |_| {});
+        assert_eq!(output, self.run_request(again).await, "{args:?}");
         output
+    }
+
+    async fn check_large_files(&self) {
+        let big = Bytes::from(Vec::from_iter(0..251_u8).repeat(13_000));
+        let mut request = request_with(&self.program, &["large"]);
+        request.inputs.push(("big".into(), big.clone()));
+        request.stdin = Some(big);
+        for (fuel, output_bytes, end) in [
+            (70_000_000, 1 << 30, End::OutOfFuel),
+            (1 << 40, 40 << 20, End::OutputLimit),
+            (1 << 40, 1 << 30, End::Exit(0)),
+        ] {
+            request.limits = Limits { fuel, output_bytes, ..request.limits };
+            let in_memory = self.run_request(request.clone()).await;
+            let on_disk = self.run_request(stored(request.clone(), |_| {})).await;
+            assert_eq!((on_disk.end, on_disk.fuel_used), (end, in_memory.fuel_used));
+            assert!(on_disk.spilled.is_some() && loaded(on_disk) == in_memory, "{end:?}");
+        }
+
+        let with_reader =
+            |reader: TestReader| stored(request.clone(), |inputs| inputs.reader = Arc::new(reader));
+        let mut stalled = with_reader(TestReader::Stalled);
+        stalled.limits.wall_ms = 50;
+        let full_disk = stored(request.clone(), |inputs| inputs.spill_dir.reserve_bytes = u64::MAX);
+        for (request, reason) in [
+            (with_reader(TestReader::Files(Default::default())), NoResult::MissingObject),
+            (stalled, NoResult::WallTime),
+            (full_disk, NoResult::HostFailure),
+        ] {
+            assert!(self.engine.run(request).await == RunResult::NoResult(reason), "{reason:?}");
+        }
+
+        request.args = vec!["far".into()];
+        request.limits.output_bytes = 16 << 30;
+        let far = stored(request, |inputs| {
+            inputs.reader = Arc::new(TestReader::Offsets);
+            inputs.own[0].size_bytes = 16 << 30;
+        });
+        let (_, file) = self.run_request(far).await.spilled.unwrap().outputs.remove(0);
+        let mut word = [0; 8];
+        (file.read_at)((16 << 30) - 8, &mut word).unwrap();
+        assert_eq!((file.size_bytes, u64::from_le_bytes(word)), (16 << 30, (16 << 30) - (1 << 20)));
     }
 
     async fn check_standard_library(&self) {

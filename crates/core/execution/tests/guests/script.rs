@@ -1,6 +1,9 @@
 //! Builds programs that make preview 1 calls, and compares the error numbers.
 
-use crate::support::{engine_of, errnos_of, request};
+use crate::{
+    stored_files::{loaded, stored},
+    support::{engine_of, errnos_of, request},
+};
 use bytes::Bytes;
 use execution::{GuestInterface, RunRequest, RunResult};
 use protocol::End;
@@ -154,9 +157,13 @@ impl Script {
 
     /// Runs all calls, compares their error numbers, and returns the output files.
     pub(crate) async fn check(self) -> Vec<(String, Bytes)> {
-        let RunResult::Done(output) = engine_of(self.interface).run(self.request()).await else {
-            panic!("no result")
+        let engine = engine_of(self.interface);
+        let run = async |request| match engine.run(request).await {
+            RunResult::Done(output) => loaded(output),
+            RunResult::NoResult(reason) => panic!("no result: {reason:?}"),
         };
+        let output = run(self.request()).await;
+        assert_eq!(output, run(stored(self.request(), |_| {})).await, "with stored inputs");
         assert_eq!(output.end, End::Exit(0));
         for (at, call) in self.calls.iter().enumerate() {
             assert_eq!(output.stdout[at], self.expected[at], "call {at}: {call}\n{}", self.data);

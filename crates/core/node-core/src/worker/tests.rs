@@ -1,5 +1,7 @@
 //! Tests of a worker with invalid or unfriendly requests.
 
+mod large_files;
+
 use super::*;
 use crate::{
     clock::SystemClock,
@@ -175,7 +177,7 @@ async fn a_task_whose_inputs_differ_from_their_claimed_sizes_is_refused() {
         assert_eq!(run(&[(root.cid, claim)]).await, Err(NoResult::Refused), "{claim}");
     }
     let twice = [(cid, 1 << 30), (cid, 1 << 30), (cid, right)];
-    assert_eq!(run(&twice).await, Err(NoResult::Refused), "more than the memory for inputs");
+    assert_eq!(run(&twice).await, Err(NoResult::Refused), "inputs that stay in the store");
     assert_eq!(run(&[(cid, right)]).await, Ok(()));
 }
 
