@@ -1,5 +1,6 @@
 //! The bench `large`: jobs that are large in one way each, on a node like the background node.
 
+mod files;
 mod tasks;
 mod usage;
 
@@ -12,6 +13,9 @@ use xtask_lib::steps::Steps;
 type Part = fn(&BenchEnv, &Steps, Option<u64>) -> anyhow::Result<Vec<Figure>>;
 
 const PARTS: &[(&str, Part)] = &[
+    // The size is that of the table, in MB.
+    ("lines", files::lines),
+    ("table", files::table),
     // The size is the number of tasks in the smaller of two sweeps.
     ("tasks", tasks::run),
 ];
