@@ -33,7 +33,7 @@ pub(super) struct TaskFiles {
 
 impl TaskFiles {
     pub(super) fn new(inputs: Vec<PathBuf>) -> Result<Self, Failure> {
-        let copies = private_dir::create("polity-witness-").map_err(Failure::internal)?;
+        let copies = private_dir::create_large("polity-witness-").map_err(Failure::internal)?;
         let local = RerunInputs { inputs, ..RerunInputs::default() }.paths()?;
         Ok(Self { local, stored: BTreeSet::new(), copies })
     }

@@ -36,6 +36,8 @@ use std::{
     borrow::Cow,
     cell::RefCell,
     collections::{BTreeSet, HashMap},
+    fs::File,
+    io,
 };
 
 /// Tasks whose output is fetched as one group.
@@ -282,6 +284,10 @@ struct TaskLogPrinter<'a> {
     live: RefCell<HashMap<TaskIndex, Option<Box<LiveTask>>>>,
 }
 
+trait AgreedText: io::Read + io::Seek {}
+
+impl<T: io::Read + io::Seek> AgreedText for T {}
+
 fn without_report(stderr: Bytes) -> Bytes {
     stderr.slice(..TaskReport::split(&stderr).0.len())
 }
@@ -321,21 +327,41 @@ impl TaskLogPrinter<'_> {
         let live = self.live.borrow_mut().insert(outcome.task, None).flatten();
         let live = live.map_or_else(|| self.live_task(outcome.task), |live| *live);
         if stdout {
-            let text = self.text(node, outcome.stdout, blocks).await?;
-            let text = text.slice_ref(live.stdout.rest(&text, self.out));
-            self.out.program_output(&self.with_prefix(outcome, text))?;
+            let text = self.open(node, outcome.stdout, blocks).await?;
+            let print =
+                |piece: &[u8], _| self.out.program_output(&self.with_prefix(outcome, piece));
+            live.stdout.print_rest(text, self.out, print)?;
         }
         if stderr {
-            let text = without_report(self.text(node, outcome.stderr, blocks).await?);
-            let text = text.slice_ref(live.stderr.rest(&text, self.out));
-            let marked = self.with_prefix(outcome, text);
-            if self.single_stream {
-                self.out.program_output(&marked)?;
-            } else if !marked.is_empty() {
-                self.out.print_message(String::from_utf8_lossy(&marked).trim_end());
-            }
+            let text = self.open(node, outcome.stderr, blocks).await?;
+            live.stderr.print_rest(text, self.out, |piece, is_last| {
+                let piece = if is_last { TaskReport::split(piece).0 } else { piece };
+                let marked = self.with_prefix(outcome, piece);
+                if self.single_stream {
+                    self.out.program_output(&marked)?;
+                } else if !marked.is_empty() {
+                    self.out.print_message(String::from_utf8_lossy(&marked).trim_end());
+                }
+                Ok(())
+            })?;
         }
         Ok(())
+    }
+
+    /// Text of more than one block goes through a temporary file.
+    async fn open(
+        &self,
+        node: &impl fetch::BlockSource,
+        cid: Cid,
+        blocks: &HashMap<Cid, Bytes>,
+    ) -> Result<Box<dyn AgreedText>, Failure> {
+        if cid.codec() == Codec::Raw {
+            return Ok(Box::new(io::Cursor::new(self.text(node, cid, blocks).await?)));
+        }
+        let dir = client::private_dir::create_large("polity-logs-").map_err(Failure::internal)?;
+        let path = dir.path().join("text");
+        fetch::to_file(node, cid, self.limit_bytes, &path).await?;
+        Ok(Box::new(File::open(&path).map_err(|error| Failure::file(&path, &error))?))
     }
 
     async fn json(
@@ -383,8 +409,8 @@ impl TaskLogPrinter<'_> {
     }
 
     /// Adds the task's name before every line, if necessary.
-    fn with_prefix(&self, outcome: &Outcome, bytes: Bytes) -> Vec<u8> {
-        with_prefix(self.prefix.then(|| self.name(outcome.task)).as_deref(), &bytes)
+    fn with_prefix(&self, outcome: &Outcome, bytes: &[u8]) -> Vec<u8> {
+        with_prefix(self.prefix.then(|| self.name(outcome.task)).as_deref(), bytes)
     }
 
     fn name(&self, task: TaskIndex) -> Cow<'_, str> {
@@ -459,11 +485,11 @@ mod tests {
             live: RefCell::default(),
         };
         let outcome = outcome(1, End::Exit(0));
-        let marked = printer.with_prefix(&outcome, Bytes::from_static(b"one\ntwo"));
+        let marked = printer.with_prefix(&outcome, b"one\ntwo");
         assert_eq!(marked, b"b.csv: one\nb.csv: two\n");
-        assert_eq!(printer.with_prefix(&outcome, Bytes::new()), b"");
+        assert_eq!(printer.with_prefix(&outcome, b""), b"");
         printer.prefix = false;
-        assert_eq!(printer.with_prefix(&outcome, Bytes::from_static(b"\xff")), b"\xff");
+        assert_eq!(printer.with_prefix(&outcome, b"\xff"), b"\xff");
     }
 
     #[test]

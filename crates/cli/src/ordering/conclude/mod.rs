@@ -457,21 +457,26 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
 fn print_single_output(run: &RunContext<'_>, live: &LiveTask, out: Out) -> Result<(), Failure> {
     let name = run.table.name(0).unwrap_or_default();
     let dir = run.results.dir();
-    let read = |stream: &str| -> std::io::Result<Vec<u8>> {
-        let mut printed = Vec::new();
-        for path in segments::printed_files(dir, stream, &name)? {
-            std::io::Read::read_to_end(&mut std::fs::File::open(path)?, &mut printed)?;
-            if stream == "stderr" {
-                printed.truncate(client::job::task_report::TaskReport::split(&printed).0.len());
-            }
+    let unseen = LiveTask::of_run();
+    for (stream, mut seen) in [("stderr", &live.stderr), ("stdout", &live.stdout)] {
+        let paths = segments::printed_files(dir, stream, &name);
+        for path in paths.map_err(|error| Failure::file(dir, &error))? {
+            let file = std::fs::File::open(&path).map_err(|error| Failure::file(&path, &error))?;
+            seen.print_rest(file, out, |mut piece, is_last| {
+                if stream == "stdout" {
+                    return out.program_output(piece);
+                }
+                if is_last {
+                    piece = client::job::task_report::TaskReport::split(piece).0;
+                }
+                if !piece.is_empty() {
+                    out.print_lines(String::from_utf8_lossy(piece).trim_end());
+                }
+                Ok(())
+            })?;
+            // Only the first segment was printed live.
+            seen = &unseen.stdout;
         }
-        Ok(printed)
-    };
-    let stderr = read("stderr").map_err(|error| Failure::file(dir, &error))?;
-    let stderr = live.stderr.rest(&stderr, out);
-    if !stderr.is_empty() {
-        out.print_lines(String::from_utf8_lossy(stderr).trim_end());
     }
-    let stdout = read("stdout").map_err(|error| Failure::file(dir, &error))?;
-    out.program_output(live.stdout.rest(&stdout, out))
+    Ok(())
 }

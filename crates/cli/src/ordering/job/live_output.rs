@@ -9,7 +9,11 @@ use client::{
 use indicatif::ProgressBar;
 use protocol::{JobId, TaskIndex};
 use sha2::{Digest, Sha256};
-use std::{convert::Infallible, io, time::Duration};
+use std::{
+    convert::Infallible,
+    io::{self, BufRead, BufReader, Read, Seek},
+    time::Duration,
+};
 use tokio::time::sleep;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -17,6 +21,8 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LONG_RUN_MS: u64 = 3_000;
 /// A preview shows this many of the lines that one request brings.
 const PREVIEW_LINES: usize = 10;
+/// Agreed output is printed in pieces of this size, plus the rest of a line of up to this size.
+const PIECE_BYTES: u64 = 16 << 20;
 
 /// Where the lines of a stream go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,16 +164,39 @@ impl LiveStream {
         lines.flat_map(marked).collect()
     }
 
-    /// The part of the agreed output that has not been printed.
-    pub(crate) fn rest<'a>(&self, agreed: &'a [u8], out: Out) -> &'a [u8] {
-        match agreed.split_at_checked(self.printed_bytes) {
-            Some((start, rest)) if Sha256::digest(start) == self.printed.clone().finalize() => rest,
-            _ if agreed.is_empty() => agreed,
-            _ => {
-                out.print_message("The agreed output differs from the lines above. It is:");
-                agreed
-            }
+    /// Passes the part of the agreed output that has not been printed to `print`, a piece at a time.
+    /// `print` also learns whether a piece is the last one.
+    pub(crate) fn print_rest(
+        &self,
+        agreed: impl Read + Seek,
+        out: Out,
+        mut print: impl FnMut(&[u8], bool) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let failed =
+            |error: io::Error| Failure::internal(format!("cannot read the task's output: {error}"));
+        let mut agreed = BufReader::new(agreed);
+        self.skip_printed(&mut agreed, out).map_err(failed)?;
+        let mut piece = Vec::new();
+        while agreed.by_ref().take(PIECE_BYTES).read_to_end(&mut piece).map_err(failed)? > 0 {
+            agreed.by_ref().take(PIECE_BYTES).read_until(b'\n', &mut piece).map_err(failed)?;
+            print(&piece, agreed.fill_buf().map_err(failed)?.is_empty())?;
+            piece.clear();
         }
+        Ok(())
+    }
+
+    fn skip_printed(&self, agreed: &mut (impl Read + Seek), out: Out) -> io::Result<()> {
+        let mut start = agreed.by_ref().take(self.printed_bytes as u64);
+        let mut digest = Sha256::new();
+        let mut buffer = [0; 8192];
+        while let count @ 1.. = start.read(&mut buffer)? {
+            digest.update(&buffer[..count]);
+        }
+        if digest.finalize() != self.printed.clone().finalize() && agreed.stream_position()? > 0 {
+            out.print_message("The agreed output differs from the lines above. It is:");
+            agreed.rewind()?;
+        }
+        Ok(())
     }
 }
 
@@ -180,13 +209,30 @@ mod tests {
         String::from_utf8(stream.advance(&piece)).unwrap()
     }
 
+    fn rest(stream: &LiveStream, agreed: &[u8]) -> Vec<u8> {
+        let mut printed = Vec::new();
+        let print = |piece: &[u8], is_last: bool| {
+            assert!(is_last || piece.ends_with(b"\n"));
+            printed.extend_from_slice(piece);
+            Ok(())
+        };
+        stream.print_rest(io::Cursor::new(agreed), Out::new(false), print).unwrap();
+        printed
+    }
+
+    #[test]
+    fn a_long_output_is_printed_whole() {
+        let agreed = b"a line\n".repeat(3_000_000);
+        assert!(rest(&LiveStream::new(Target::Stdout), &agreed) == agreed);
+    }
+
     #[test]
     fn each_line_is_printed_once_unless_the_nodes_agree_on_others() {
         let mut stream = LiveStream::new(Target::Stdout);
         assert_eq!(advance(&mut stream, 0, "one\ntw"), "one\n");
         assert_eq!(advance(&mut stream, 4, "two\n"), "two\n");
-        assert_eq!(stream.rest(b"one\ntwo\nend", Out::new(false)), b"end");
-        assert_eq!(stream.rest(b"one\nsix\nend", Out::new(false)), b"one\nsix\nend");
+        assert_eq!(rest(&stream, b"one\ntwo\nend"), b"end");
+        assert_eq!(rest(&stream, b"one\nsix\nend"), b"one\nsix\nend");
     }
 
     #[test]
@@ -195,6 +241,6 @@ mod tests {
         advance(&mut stream, 0, "one\n");
         assert_eq!(advance(&mut stream, 6, "o\nend\n"), "| …\n| end\n");
         assert_eq!(stream.target, Target::Preview);
-        assert_eq!(stream.rest(b"one\ntwo\nend\n", Out::new(false)), b"two\nend\n");
+        assert_eq!(rest(&stream, b"one\ntwo\nend\n"), b"two\nend\n");
     }
 }
