@@ -293,6 +293,7 @@ async fn run_request(
     let timeout = execution.timeout;
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
+    let refusal = refusal.or(client::job::upload::lack_of_room(&plan, &missing, node).await);
     Ok(RunRequest { plan, options, after, missing, refusal })
 }
 

@@ -2,19 +2,28 @@
 
 use super::order::{NamedContent, Plan};
 use crate::{
+    content::maintenance,
     failure::Failure,
     job::content::{BlockReader, Content},
     text,
 };
-use api::{ApiError, Code, NodeApi, path};
+use api::{
+    ApiError, Code, MaintenanceReport, MaintenanceTask, NodeApi, path,
+    request::{
+        call,
+        list::{GetStoreStats, GetTiers},
+    },
+};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use objects::{Block, Cid};
+use objects::{Block, CHUNK_BYTES, Cid};
 use protocol::port::Events;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Bytes of the blocks in one group, give or take one block.
 const STEP_BYTES: usize = 1 << 20;
+/// A larger upload first asks the node whether it has room.
+const UNCHECKED_BYTES: u64 = 16 << 20;
 
 /// The blocks of a plan that the node lacks.
 pub async fn missing(plan: &Plan, node: &impl NodeApi) -> Result<BTreeSet<Cid>, Failure> {
@@ -22,6 +31,47 @@ pub async fn missing(plan: &Plan, node: &impl NodeApi) -> Result<BTreeSet<Cid>, 
         return Ok(blocks);
     }
     missing_of(blocks_of(&plan.contents).chain([plan.table_block.cid]).collect(), node).await
+}
+
+/// Why the node cannot store the `missing` blocks of a plan, if that is certain before they are sent.
+pub async fn lack_of_room(
+    plan: &Plan,
+    missing: &BTreeSet<Cid>,
+    node: &impl NodeApi,
+) -> Option<Failure> {
+    let mut uncounted = missing.clone();
+    let new_bytes_of = |item: &NamedContent| {
+        let count = item.cids.blocks.iter().filter(|cid| uncounted.remove(*cid)).count() as u64;
+        item.cids.root.size_bytes.min(count * CHUNK_BYTES as u64)
+    };
+    let sizes: Vec<u64> = plan.contents.iter().map(new_bytes_of).collect();
+    let new_bytes: u64 = sizes.iter().sum();
+    if new_bytes <= UNCHECKED_BYTES {
+        return None;
+    }
+    // Guests may not ask. Like any other error, their full store shows during the upload.
+    let mut stats = call(node, GetStoreStats {}).await.ok()?;
+    if plan.table.private().is_some() {
+        // Private files have a quota of their own.
+        stats.bytes = 0;
+    }
+    let error = stats.check_room(new_bytes).err()?;
+    // Tiers make room as the blocks arrive.
+    if !call(node, GetTiers {}).await.ok()?.tiers.is_empty() {
+        return None;
+    }
+    // So does a collection of garbage.
+    let collect = MaintenanceTask::Collect { dry_run: true, grace_ms: None };
+    if let MaintenanceReport::Collected { collected_bytes, .. } =
+        maintenance::run(node, collect, |_, _| {}).await.ok()?
+        && stats.check_room(new_bytes.saturating_sub(collected_bytes)).is_ok()
+    {
+        return None;
+    }
+    let (_, largest) = sizes.iter().zip(&plan.contents).max_by_key(|(size, _)| **size)?;
+    let size = text::format_size(new_bytes);
+    let reason = format!("your node has no room for the job's {size} of new files: {error}");
+    Some(ApiError::new(Code::DiskFull, upload_failure(largest, &reason).message).into())
 }
 
 /// Stores content on a node without pinning it. Sends only the blocks that the node lacks.

@@ -132,7 +132,12 @@ pub(super) fn no_result_of(root: Cid, error: &FetchError) -> NoResult {
             tracing::info!(%root, %error, "refused an object with invalid content");
             NoResult::Refused
         }
-        FetchError::Store(BlobError::Full { .. } | BlobError::Quota { .. } | BlobError::Io(_)) => {
+        FetchError::Store(
+            BlobError::Full { .. }
+            | BlobError::Quota { .. }
+            | BlobError::StillFull { .. }
+            | BlobError::Io(_),
+        ) => {
             tracing::warn!(%root, %error, "this node cannot store or read an input");
             NoResult::HostFailure
         }

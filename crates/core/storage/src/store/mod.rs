@@ -235,14 +235,7 @@ impl Blobs for Store {
 
     fn check_room(&self, new_bytes: u64) -> Answer<'static, Result<(), BlobError>> {
         let store = self.clone();
-        Box::pin(async move {
-            // Tiers make room as the blobs arrive.
-            if store.tiering().is_some() {
-                return Ok(());
-            }
-            let status = store.status().await.map_err(|error| BlobError::Io(error.to_string()))?;
-            status.check_room(new_bytes)
-        })
+        Box::pin(async move { store.await_room(new_bytes).await })
     }
 
     fn sizes(&self, cids: Vec<Cid>) -> Answer<'static, Result<Vec<Option<u64>>, BlobError>> {

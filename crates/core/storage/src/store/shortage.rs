@@ -61,6 +61,19 @@ impl Store {
         })
     }
 
+    /// As a put of this size, which writes nothing.
+    pub(super) async fn await_room(&self, new_bytes: u64) -> Result<(), BlobError> {
+        let failed = |error: crate::Error| BlobError::Io(error.to_string());
+        // Tiers make room as the blobs arrive.
+        if self.tiering().is_some()
+            || self.status().await.map_err(failed)?.check_room(new_bytes).is_ok()
+        {
+            return Ok(());
+        }
+        self.await_cleanup().await;
+        self.status().await.map_err(failed)?.check_room(new_bytes)
+    }
+
     async fn await_cleanup(&self) -> Option<Cleanup> {
         let (shortage, cleanup) = oneshot::channel();
         lock(&self.0.shared.shortages).as_ref()?.try_send(shortage).ok()?;
