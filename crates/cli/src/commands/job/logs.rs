@@ -451,7 +451,7 @@ fn selected_tasks(
     names: &[String],
     job: &str,
 ) -> Result<BTreeSet<TaskIndex>, Failure> {
-    let all = || (0..).map(TaskIndex).zip(table.tasks());
+    let all = || (0..).map(TaskIndex).zip((0..table.len()).filter_map(|at| table.row_of(at)));
     if names.is_empty() {
         return Ok(all().map(|(index, _)| index).collect());
     }

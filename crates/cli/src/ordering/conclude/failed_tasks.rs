@@ -64,7 +64,8 @@ pub(super) async fn print(
         }
     } else if !failed.is_empty() && run.table.len() > 1 {
         if let Some((name, printed)) = &printed {
-            let task = run.table.tasks().find(|task| task.name == **name);
+            let has_name = |at: &usize| run.table.row_of(*at).is_some_and(|row| row.name == **name);
+            let task = (0..run.table.len()).find(has_name).and_then(|at| run.table.task(at));
             let inputs = task.map(|task| task.into_owned().inputs).unwrap_or_default();
             let is_input = |name: &str| inputs.iter().any(|input| input.name == name);
             let lines = traceback::important_lines(printed, is_input).into_iter();

@@ -67,7 +67,8 @@ pub(super) fn join(
     }
     let done = successful_results(followed_result, run);
     let written = CollectedFiles::of(run.data);
-    let specs: Vec<Cow<'_, TaskSpec>> = run.table.tasks().collect();
+    let specs: Vec<Cow<'_, TaskSpec>> =
+        (0..run.table.len()).filter_map(|at| run.table.row_of(at)).collect();
     let tasks: Vec<_> = specs.iter().map(|spec| (&**spec, done.get(&spec.name))).collect();
     let task_list = |tasks: &[&str]| {
         let mut named = tasks.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");

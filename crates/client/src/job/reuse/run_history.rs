@@ -69,13 +69,16 @@ impl PastJob {
         let one = self.order();
         let other = whole.order();
         let by_name: HashMap<_, _> =
-            whole.table().tasks().map(|spec| (spec.name.clone(), spec)).collect();
+            (0..whole.table().len()).filter_map(|at| Some((whole.table().name(at)?, at))).collect();
         let is_same_command = (one.program, one.seed) == (other.program, other.seed)
             && self.table().args == whole.table().args;
         // A standing order has no table of its own.
         !self.table().is_empty()
             && is_same_command
-            && self.table().tasks().all(|spec| by_name.get(&spec.name) == Some(&spec))
+            && self.table().tasks().all(|spec| {
+                let at = by_name.get(spec.name.as_str()).copied();
+                at.and_then(|at| whole.table().task(at)) == Some(spec)
+            })
     }
 }
 

@@ -45,12 +45,17 @@ impl ApiService {
 
 impl ListedTables {
     pub(crate) fn task(&self, task: TaskIndex) -> Option<Cow<'_, TaskSpec>> {
+        let (table, at) = self.find(task)?;
+        table.task(at)
+    }
+
+    fn find(&self, task: TaskIndex) -> Option<(&TaskTable, usize)> {
         let after = self.0.partition_point(|(first, _)| *first <= task);
         let (first, table) = self.0.get(after.checked_sub(1)?)?;
-        table.task((task.0 - first.0) as usize)
+        Some((table, (task.0 - first.0) as usize))
     }
 
     pub(crate) fn name(&self, task: TaskIndex) -> String {
-        self.task(task).map(|spec| spec.name.clone()).unwrap_or_default()
+        self.find(task).and_then(|(table, at)| table.name(at)).unwrap_or_default().into_owned()
     }
 }
