@@ -50,7 +50,7 @@ pub mod training;
 pub mod witness;
 
 pub use data_dir::{DataDir, data, machine, private_dir, stall, text_file, tls, whole_file};
-pub use offline::{Exit, Failure, exit, failure, text, thread_pool, verify};
+pub use offline::{Exit, Failure, exit, failure, lazy_json, text, thread_pool, verify};
 pub use session::Session;
 
 use offline::spelling;

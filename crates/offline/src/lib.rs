@@ -14,6 +14,7 @@ pub mod devices;
 pub mod exit;
 pub mod failure;
 pub mod layout;
+pub mod lazy_json;
 pub mod manifest;
 pub mod notebook;
 mod quantity;

@@ -228,17 +228,17 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let out = context.out;
     let summary = Summary::of(&checked, &args.review()?);
     let summary = if args.sample.is_some() { summary.map(Summary::of_sample) } else { summary };
-    let mut value = if out.json { checked.json() } else { json!({}) };
+    let mut report = if out.json { checked.lazy_json() } else { json!({}).into() };
     let exit = summary.as_ref().map_or(checked.exit(), |summary| summary.exit);
     let mut caveats: Vec<_> =
         checked.unsuccessful_tasks().into_iter().chain(checked.caveats()).collect();
     if let Some(summary) = &summary {
         let overview = summary.overview(out.json || args.details);
-        value["exit"] = json!(exit.code());
-        value["sample"] = json!(summary.sample);
-        value["verdict"] = json!(summary.verdict);
-        value["summary"] = json!(overview);
-        out.data(&value, || match args.details {
+        report.value["exit"] = json!(exit.code());
+        report.value["sample"] = json!(summary.sample);
+        report.value["verdict"] = json!(summary.verdict);
+        report.value["summary"] = json!(overview);
+        out.lazy_data(report, || match args.details {
             true => format!("{}\n{}", overview.text(), checked.text()),
             false => overview.text(),
         })?;
@@ -250,7 +250,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             caveats.push("the author could choose who confirmed this".into());
         }
     } else {
-        out.data(&value, || checked.text())?;
+        out.lazy_data(report, || checked.text())?;
     }
     if args.with_page {
         match write_page(directory, out) {

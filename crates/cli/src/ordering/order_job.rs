@@ -31,6 +31,7 @@ use client::{
         order::{self, Plan},
         results::{self, ResultsDir},
     },
+    lazy_json::LazyJson,
     run::{Reuse, Run, RunDraft, RunRequest},
     session::Session,
     text,
@@ -361,13 +362,14 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         "terms": options.scheduling,
         "deadline": options.deadline.map(|deadline| deadline.to_string()),
         "seed": plan.seed,
-        "tasks": plan.table.tasks().map(task).collect::<Vec<_>>(),
         "known": known.count(),
         "blocks_to_send": missing,
         "cost": estimate,
         "refusal": refusal.map(|refusal| &refusal.message),
     });
-    out.data(&whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
+    let tasks = plan.table.tasks().map(task).map(LazyJson::from);
+    let whole = LazyJson::with_list(whole, "tasks", tasks);
+    out.lazy_data(whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
     let most = text::format_size((missing * CHUNK_BYTES) as u64);
     out.print_message(format!("{} to send, {most} at most", text::plural(missing, "block")));
     if let Some(estimate) = estimate {

@@ -165,8 +165,31 @@ impl Out {
 
     /// Prints bytes unchanged. A reader that closed the pipe is not a failure.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
+        Self::write_stdout(|stdout| stdout.write_all(bytes))
+    }
+
+    /// As [`Self::data`], for JSON that lists every task.
+    pub(crate) fn lazy_data(
+        &self,
+        lazy: client::lazy_json::LazyJson<'_>,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
+        if !self.json {
+            return self.data(&(), text);
+        }
+        Self::write_stdout(|stdout| {
+            let mut buffered = std::io::BufWriter::new(stdout);
+            lazy.write(&mut buffered)?;
+            buffered.write_all(b"\n")?;
+            buffered.flush()
+        })
+    }
+
+    fn write_stdout(
+        write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
+    ) -> Result<(), Failure> {
         let mut stdout = std::io::stdout().lock();
-        match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+        match write(&mut stdout).and_then(|()| stdout.flush()) {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
                 Err(Failure::internal(format!("stdout: {error}")))
             }

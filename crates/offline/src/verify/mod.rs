@@ -39,6 +39,7 @@ use crate::{
     exit::Exit,
     failure::Failure,
     layout::{self, RECEIPT, ResultFile},
+    lazy_json::LazyJson,
     segments, text,
     thread_pool::ThreadPool,
 };
@@ -313,14 +314,19 @@ impl Checked {
 
     /// The result as JSON.
     pub fn json(&self) -> Value {
-        let mut value = match self {
-            Self::Command(check) => check.json(),
-            Self::Evidence(check) => check.json(),
-            Self::Receipt(check) => check.json(),
+        self.lazy_json().into_value()
+    }
+
+    /// As [`Self::json`], for writing.
+    pub fn lazy_json(&self) -> LazyJson<'_> {
+        let mut lazy: LazyJson<'_> = match self {
+            Self::Command(check) => check.json().into(),
+            Self::Evidence(check) => check.json().into(),
+            Self::Receipt(check) => check.lazy_json(),
             Self::ReceiptSet(receipt_set) => receipt_set.json(),
         };
-        value["caveats"] = json!(self.caveats());
-        value
+        lazy.value["caveats"] = json!(self.caveats());
+        lazy
     }
 
     /// Every check, without colours. [`Summary`] has the short report.
@@ -409,11 +415,16 @@ impl ReceiptCheck {
 
     /// The result as JSON.
     pub fn json(&self) -> Value {
+        self.lazy_json().into_value()
+    }
+
+    fn lazy_json(&self) -> LazyJson<'_> {
         let exit = self.exit().code();
         match &self.result {
             Err(error) => json!({
                 "receipt": self.path, "holds": false, "reason": error.to_string(), "exit": exit,
-            }),
+            })
+            .into(),
             Ok(valid) => {
                 let mut value = valid.json();
                 if let Some(reason) = missing_finality(&valid.report) {
@@ -422,7 +433,7 @@ impl ReceiptCheck {
                 }
                 value["receipt"] = json!(self.path);
                 value["exit"] = json!(exit);
-                value
+                LazyJson::with_list(value, "tasks", valid.tasks_json().map(LazyJson::from))
             }
         }
     }

@@ -346,18 +346,12 @@ impl ValidReceipt {
         lines
     }
 
-    pub(super) fn json(&self) -> Value {
-        let Report { network, job, submitter, settled, unsettled, placement, warnings, .. } =
-            &self.report;
-        let outcomes = &self.receipt.body.outcomes;
-        let unsuccessful = self.unsuccessful_tasks();
+    pub(super) fn tasks_json(&self) -> impl Iterator<Item = Value> {
         let owners = self.owners();
-        let who = |(node, owner): &(PublicKey, PublicKey)| json!({ "node": node, "owner": owner, "owner_name": owners.name(owner) });
         let tables = self.receipt.body.tables();
-        let tasks: Vec<_> = settled
-            .iter()
-            .zip(outcomes)
-            .map(|((task, agreed), outcome)| {
+        self.report.settled.iter().zip(&self.receipt.body.outcomes).map(
+            move |((task, agreed), outcome)| {
+                let who = |executor: &(PublicKey, PublicKey)| node_json(executor, &owners);
                 json!({
                     "task": task,
                     "name": name_of(&tables, *task),
@@ -370,8 +364,17 @@ impl ValidReceipt {
                     "chosen_by_home": agreed.first,
                     "executors": agreed.executors.iter().map(who).collect::<Vec<_>>(),
                 })
-            })
-            .collect();
+            },
+        )
+    }
+
+    /// Everything but [`Self::tasks_json`].
+    pub(super) fn json(&self) -> Value {
+        let Report { network, job, submitter, unsettled, placement, warnings, .. } = &self.report;
+        let unsuccessful = self.unsuccessful_tasks();
+        let owners = self.owners();
+        let who = |executor: &(PublicKey, PublicKey)| node_json(executor, &owners);
+        let tables = self.receipt.body.tables();
         let agreed = self.receipt.body.unrecorded.iter().flat_map(|part| &part.outcomes);
         let agreed: Vec<_> = agreed
             .map(|outcome| {
@@ -421,7 +424,6 @@ impl ValidReceipt {
             "refuted": refuted,
             "skipped": skips::json(self),
             "rerun": self.rerun.as_ref().map(Rerun::json),
-            "tasks": tasks,
             "agreed": agreed,
             "unsettled": unsettled,
             "failed": unsuccessful.failed(),
@@ -513,6 +515,10 @@ fn inputs_of(tables: &JobTables<'_>, task: TaskIndex) -> Vec<Value> {
     let inputs = tables.task(task).map(|spec| spec.into_owned().inputs).unwrap_or_default();
     let input = |input: Input| json!({ "name": input.name, "cid": input.cid });
     inputs.into_iter().map(input).collect()
+}
+
+fn node_json((node, owner): &(PublicKey, PublicKey), owners: &OwnerNames) -> Value {
+    json!({ "node": node, "owner": owner, "owner_name": owners.name(owner) })
 }
 
 fn files_json(files: &Files) -> Value {

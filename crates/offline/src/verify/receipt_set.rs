@@ -13,6 +13,7 @@ use crate::{
     exit::Exit,
     failure::Failure,
     layout::{self, RECEIPT, ResultFile},
+    lazy_json::LazyJson,
     manifest::{self, KnownTasks, Manifest},
     segments, text,
 };
@@ -375,23 +376,23 @@ impl ReceiptSet {
         clauses
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(super) fn json(&self) -> LazyJson<'_> {
         let renamed = |(covered, path): &(&CoveredTask, &Path)| json!({ "here": covered.run_name, "there": covered.job_name, "receipt": path });
         let unsuccessful = self.unsuccessful_tasks();
         let groups = receipt_groups::of(&self.parts);
-        json!({
+        let value = json!({
             "dir": self.dir,
             "tasks": self.tasks,
             "failed": unsuccessful.failed(),
             "without_result": unsuccessful.without_result(),
             "uncovered": self.uncovered(),
             "renamed": self.renamed().iter().map(renamed).collect::<Vec<_>>(),
-            "receipts": self.parts.iter().map(|part| part.check.json()).collect::<Vec<_>>(),
             "programs": self.programs(),
             "groups": groups.iter().map(ReceiptGroup::json).collect::<Vec<_>>(),
             "rerun": self.reruns(),
             "exit": self.exit().code(),
-        })
+        });
+        LazyJson::with_list(value, "receipts", self.parts.iter().map(|part| part.check.lazy_json()))
     }
 
     fn reruns(&self) -> Option<Vec<Value>> {

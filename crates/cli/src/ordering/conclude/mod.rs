@@ -32,9 +32,10 @@ use client::{
         layout,
         names::OwnerNames,
         receipt,
-        results::remove_foreign_witnesses,
+        results::{TaskResult, remove_foreign_witnesses},
         segments,
     },
+    lazy_json::LazyJson,
     text,
     verify::single_owner,
     witness::WitnessSummary,
@@ -172,11 +173,11 @@ pub(crate) async fn conclude<N: NodeApi>(
     let witnesses = ask_witnesses(&mut conclusion, &run, out).await;
     if out.json {
         let mut summary = summary(&conclusion, &run);
-        summary["collected"] = collected;
+        summary.value["collected"] = collected;
         if let Some(witnesses) = witnesses {
-            summary["witnesses"] = json!(witnesses);
+            summary.value["witnesses"] = json!(witnesses);
         }
-        out.data(&summary, String::new)?;
+        out.lazy_data(summary, String::new)?;
     } else if prints_output {
         print_single_output(&run, &live, out)?;
     }
@@ -388,13 +389,18 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
     }
 }
 
-fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
+/// A task in the summary.
+enum ListedTask<'a> {
+    Followed(TaskIndex, &'a Stage),
+    Known(&'a TaskResult),
+}
+
+fn summary<'a>(conclusion: &'a Conclusion, run: &'a RunContext<'_>) -> LazyJson<'a> {
     let followed_result = &conclusion.followed_result;
     let results = &*run.results;
     let job_progress = &followed_result.job_progress;
-    let mut tasks: Vec<_> = job_progress
-        .stages()
-        .map(|(task, stage)| {
+    let task_json = move |listed: ListedTask<'a>| match listed {
+        ListedTask::Followed(task, stage) => {
             let (state, height, why) = match stage {
                 Stage::Waiting => ("waiting", None, None),
                 Stage::Running => ("running", None, None),
@@ -409,7 +415,7 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
                 Dispute::Undecided => "undecided",
             });
             let name = followed_result.table.name(task.0 as usize).unwrap_or_default();
-            let value = json!({
+            json!({
                 "task": task,
                 "name": name,
                 "state": state,
@@ -419,12 +425,9 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
                 "end": job_progress.end(task),
                 "fuel": job_progress.outcome(task).map(|outcome| outcome.fuel),
                 "outputs": job_progress.outcome(task).map(|outcome| &outcome.outputs),
-            });
-            (name, value)
-        })
-        .collect();
-    tasks.extend(run.known.iter().map(|done| {
-        let value = json!({
+            })
+        }
+        ListedTask::Known(done) => json!({
             "task": done.outcome.task,
             "name": done.name,
             "state": "known",
@@ -432,25 +435,34 @@ fn summary(conclusion: &Conclusion, run: &RunContext<'_>) -> Value {
             "end": done.outcome.end,
             "fuel": done.outcome.fuel,
             "outputs": done.outcome.outputs,
-        });
-        (Cow::Borrowed(done.name.as_str()), value)
-    }));
+        }),
+    };
+    let followed = job_progress.stages().map(|(task, stage)| ListedTask::Followed(task, stage));
+    let mut tasks: Vec<_> = followed.chain(run.known.iter().map(ListedTask::Known)).collect();
     let order: HashMap<_, _> =
-        run.table.tasks().enumerate().map(|(at, spec)| (spec.into_owned().name, at)).collect();
-    tasks.sort_by_key(|(name, _)| order.get(name.as_ref()).copied().unwrap_or(usize::MAX));
-    json!({
+        (0..run.table.len()).filter_map(|at| Some((run.table.name(at)?, at))).collect();
+    tasks.sort_by_cached_key(|listed| {
+        let name = match listed {
+            ListedTask::Followed(task, _) => {
+                followed_result.table.name(task.0 as usize).unwrap_or_default()
+            }
+            ListedTask::Known(done) => Cow::Borrowed(done.name.as_str()),
+        };
+        order.get(&*name).copied().unwrap_or(usize::MAX)
+    });
+    let value = json!({
         "job": followed_result.job,
         "dir": results.dir(),
         "receipt": conclusion.receipt,
         "exit": conclusion.exit.code(),
-        "tasks": tasks.into_iter().map(|(_, value)| value).collect::<Vec<_>>(),
         "known": run.known.len(),
         "counts": job_progress.counts(),
         "refuted": refuted_json(&conclusion.refuted, &followed_result.names),
         "shows": conclusion.shows,
         "contests": conclusion.contests,
         "usage": conclusion.usage,
-    })
+    });
+    LazyJson::with_list(value, "tasks", tasks.into_iter().map(task_json).map(LazyJson::from))
 }
 
 /// Prints the output of a run's only task, as the program itself would.
