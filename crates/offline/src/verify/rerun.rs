@@ -547,9 +547,15 @@ fn named(tables: &JobTables<'_>, names: &[String]) -> Result<Vec<TaskIndex>, Fai
     if names.is_empty() {
         return Ok(tables.tasks().collect());
     }
+    let mut found: BTreeMap<&str, Option<TaskIndex>> =
+        names.iter().map(|name| (name.as_str(), None)).collect();
+    for task in tables.tasks() {
+        if let Some(first) = found.get_mut(&*tables.name(task).unwrap_or_default()) {
+            first.get_or_insert(task);
+        }
+    }
     let find = |name: &String| {
-        let found = tables.tasks().find(|task| tables.name(*task).as_deref() == Some(name));
-        found.ok_or_else(|| {
+        found[name.as_str()].ok_or_else(|| {
             let first = tables.tasks().next().and_then(|task| tables.name(task));
             let first = first.unwrap_or_default();
             Failure::usage(format!("the job has no task named {name}"))
