@@ -8,7 +8,7 @@ use super::{
     task_tables::MAX_RECENT_JOBS,
 };
 use concurrency::lock;
-use protocol::{Input, Job, NoResult, TaskTable, port::CommonInputs};
+use protocol::{Checkpoints, Input, Job, NoResult, TaskTable, port::CommonInputs};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex},
@@ -51,6 +51,10 @@ impl RecentCommonFiles {
         }
         let has_many_large = inputs.len() - small_files.values().sum::<usize>() >= MANY_FILES;
         let (stored, others) = inputs.iter().cloned().partition(|input| {
+            // The engine looks for a checkpoint's state only among a task's own files.
+            if first_name(input) == Checkpoints::STATE_DIR {
+                return false;
+            }
             has_many_large
                 || input.size_bytes < LARGE_BYTES
                 || small_files.get(first_name(input)).is_some_and(|&count| count >= MANY_FILES)
