@@ -76,6 +76,7 @@ class Job:
         self._origin = origin or Origin()
         self._began = time.monotonic()
         self._results: dict[int, Result] = {}
+        self._checkpoints: dict[int, dict[int, dict[str, Any]]] = {}
         self._finished = False
         self.id = id
 
@@ -144,13 +145,15 @@ class Job:
         """Deletes the inputs, results and receipt of a finished private job from your nodes.
 
         Returns the nodes that did not answer. They delete their copies when they return.
+        A job in segments can be deleted too, with its states.
         """
         return list(self._node.request("DELETE", f"/v1/jobs/{self.id}/files"))
 
-    def save(self, directory: str | os.PathLike[str]) -> Path:
+    def save(self, directory: str | os.PathLike[str], *, keep_states: bool = False) -> Path:
         """Writes all results and the receipt into a directory, as `polity run -o` does."""
         self._finish()
-        done = self._node.command("job", "get", self.id, "--output", os.fspath(directory))
+        options = ["--keep-states"] if keep_states else []
+        done = self._node.command("job", "get", self.id, "--output", os.fspath(directory), *options)
         # The exit code also says how the tasks ended, and the directory can have older results.
         about, receipt = (Path(directory) / name for name in (".polity/job", "receipt.polity"))
         if not receipt.is_file() or not about.is_file() or about.read_text().strip() != self.id:
@@ -270,6 +273,9 @@ class Job:
                     running.add(event["task"])
                 elif kind == "agreed":
                     outcomes[event["outcome"]["task"]] = event["outcome"]
+                elif kind == "checkpoint":
+                    state = event["outcome"]
+                    self._checkpoints.setdefault(state["task"], {})[event["segment"]] = state
                 elif kind == "final":
                     new = [self._result(task, outcomes.pop(task)) for task in event["tasks"]]
                 elif kind == "unsettled":
@@ -326,7 +332,10 @@ class Job:
     def _result(self, task: int, outcome: dict[str, Any] | None, why: str = "") -> Result:
         name = self._name(task)
         below = name if len(self._names or ()) > 1 else ""
-        return Result(self._node, task, name, outcome, why, below=below, origin=self._origin)
+        earlier = [state for _, state in sorted(self._checkpoints.get(task, {}).items())]
+        return Result(
+            self._node, task, name, outcome, why, below=below, origin=self._origin, earlier=earlier
+        )
 
     def _name(self, task: int) -> str:
         if self._names is None or task >= len(self._names):

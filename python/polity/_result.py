@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -99,9 +100,11 @@ class Result:
         *,
         below: str = "",
         origin: Origin | None = None,
+        earlier: Sequence[dict[str, Any]] = (),
     ) -> None:
         self._node = node
         self._outcome = outcome
+        self._segments = [*earlier, *([outcome] if outcome else [])]
         self._below = below
         self._origin = origin
         self.task = task
@@ -130,12 +133,12 @@ class Result:
     @cached_property
     def stdout(self) -> str:
         """What the program printed."""
-        return self._printed("stdout")
+        return "".join(self._printed("stdout"))
 
     @cached_property
     def stderr(self) -> str:
         """What the program printed on stderr, such as the traceback of an error."""
-        return split(self._printed("stderr"))[0]
+        return "".join(split(printed)[0] for printed in self._printed("stderr"))
 
     @property
     def notes(self) -> list[str]:
@@ -145,13 +148,13 @@ class Result:
     @cached_property
     def _remarks(self) -> tuple[list[str], Report]:
         """The notes and the report, without the rest of stderr, which can be large."""
-        printed, report = split(self._printed("stderr"))
+        printed, report = split("".join(self._printed("stderr", first=-1)))
         return notes_in(printed), report
 
-    def _printed(self, stream: str) -> str:
-        if self._outcome is None or self._outcome[stream] == _EMPTY:
-            return ""
-        return _content(self._node, self._outcome[stream]).decode(errors="replace")
+    def _printed(self, stream: str, first: int = 0) -> list[str]:
+        """What each segment printed."""
+        cids = [segment[stream] for segment in self._segments[first:] if segment[stream] != _EMPTY]
+        return [_content(self._node, cid).decode(errors="replace") for cid in cids]
 
     def save(self, directory: str | os.PathLike[str] = ".") -> list[Path]:
         """Writes all files into a directory, below the task's name if the job has several tasks."""

@@ -26,7 +26,7 @@ from ._order import (
     with_owners,
 )
 from ._packages import Requirements
-from ._quantities import Count, Seconds, Size
+from ._quantities import Count, Seconds, Size, count, size_bytes
 
 # Where a script finds the packages that travel with it, as with `polity run --requirements`.
 _PACKAGES_DIR = "packages"
@@ -50,6 +50,8 @@ def run(
     fuel: Count | None = None,
     wall: Seconds | None = None,
     timeout: Seconds | None = None,
+    segments: int | None = None,
+    state_limit: Size | None = None,
     seed: str | int | None = None,
     placement: str | None = None,
     priority: str | None = None,
@@ -92,6 +94,9 @@ def run(
     memory, output_limit: bytes, or a string such as '2G'.
     fuel: units of work of one task, such as '5T'.
     wall, timeout: how long one task, and the whole job, may take: seconds, or a string like '10m'.
+    segments: turns on checkpoints, as with `polity_checkpoint`. A task that exits with 85 runs
+        again with the files that it wrote, in at most this many segments. Limits are per segment.
+    state_limit: the size of all states together at which the job stops. Default: '64G'.
     min_trust: use only nodes that you trust this much, from 0 to 3; see `polity trust list`.
     measured_boot: use only nodes whose TPM proves boot values that you pinned.
     price: what you pay other owners for a billion units of fuel.
@@ -144,6 +149,8 @@ def run(
         else:
             modules = _script.files(path)
         modules = _script.without_secrets(modules, shared)
+        if _script.CHECKPOINT_MODULE.name not in shared:
+            modules = _script.with_checkpoint_module(modules)
         local = {name: file for name, file in shared.items() if file.exists()}
         others = [n for n in modules if n not in local or not local[n].samefile(modules[n])]
         _refuse_same(others, shared)
@@ -225,6 +232,8 @@ def run(
             "program": None if is_script else uploads[path],
             "kind": "private" if private else None,
             "upload": upload,
+            "segments": None if segments is None else count("segments", segments),
+            "state_limit_bytes": None if state_limit is None else size_bytes(state_limit),
             "arguments": arguments,
             "inputs": {name: uploads[file] for name, file in shared.items()},
             "input_places": places or None,
@@ -267,9 +276,9 @@ def job(id: str | None = None, *, progress: bool = True, network: str | None = N
         jobs = [job for job in jobs if job not in skipped]
     found = jobs[:1] if id is None else [job for job in jobs if job == id or job.endswith(id)]
     if len(found) != 1:
-        count = "no job" if not found else f"{len(found)} jobs"
+        how_many = "no job" if not found else f"{len(found)} jobs"
         text = "" if id is None else f" with the id {id}"
-        raise NodeError("not_found", f"the node has {count}{text}", "see: polity job list")
+        raise NodeError("not_found", f"the node has {how_many}{text}", "see: polity job list")
     order = node.request("GET", f"/v1/jobs/{found[0]}?from={_NO_TASKS}")["order"]
     if order["payload"].get("kind") == "private":
         node.files_path = f"/v1/jobs/{found[0]}/files"

@@ -14,6 +14,7 @@ from ._errors import UsageError
 
 # How deep in a package its first source can be: `from src.models.net import X`.
 _DEPTH = 4
+CHECKPOINT_MODULE = Path(__file__).parents[1] / "polity_checkpoint.py"
 _BUNDLED_MODULES = frozenset([*_names.STANDARD.split(), *_names.INSTALLED.split()])
 
 
@@ -30,6 +31,14 @@ def files(script: Path) -> dict[str, Path]:
             found[name] = path
             if path.suffix == ".py":
                 waiting |= beside(script, imported(parse(path)))
+    return found
+
+
+def with_checkpoint_module(found: dict[str, Path]) -> dict[str, Path]:
+    """Adds Polity's module for checkpoints if a source imports it, and no copy is among them."""
+    sources = (file.read_bytes() for file in found.values() if file.suffix in (".py", ".ipynb"))
+    if any(re.search(rb"(from|import) [\w ,.]*polity_checkpoint\b", source) for source in sources):
+        return {CHECKPOINT_MODULE.name: CHECKPOINT_MODULE, **found}
     return found
 
 

@@ -1,0 +1,87 @@
+"""Scripts with checkpoints give the results of unbroken runs, on a real node and natively."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import polity
+
+ROOT = Path(__file__).parents[2]
+# The small interpreter of the tests would write __pycache__.
+OPTIONS = {"env": {"PYTHONDONTWRITEBYTECODE": 1}, "verify": "single"}
+GENERATORS = """
+import os, random
+import numpy as np
+from polity_checkpoint import Checkpoint
+
+random.seed(1), np.random.seed(2)
+own, new, old = random.Random(3), np.random.default_rng(4), np.random.RandomState(5)
+with Checkpoint(draws=[], same=new) as state:
+    while len(state.draws) < 3:
+        state.draws.append([it.random() for it in (random, np.random, own, new, old, state.same)])
+        state.save()
+        if "CRASH" in os.environ:
+            raise KeyboardInterrupt
+print(state.draws)
+"""
+FILES = """
+import os
+from polity_checkpoint import Checkpoint
+
+with Checkpoint(step=0) as state:
+    while state.step < int(os.environ["steps"]):
+        os.makedirs("logs", exist_ok=True)
+        for path in ("logs/steps.txt", "/out/steps.txt", "given.txt"):
+            with open(path, "a") as file:
+                file.write(str(state.step))
+        print(state.step)
+        state.step += 1
+        state.save()
+"""
+
+
+def natively(directory, *args, **variables):
+    env = os.environ | {"PYTHONPATH": os.pathsep.join([str(ROOT / "python"), *sys.path])}
+    command = [sys.executable, *args]
+    return subprocess.run(
+        command, cwd=directory, env=env | variables, capture_output=True, text=True, check=False
+    )
+
+
+def test_a_native_run_resumes_with_all_its_generators(tmp_path):
+    (tmp_path / "draw.py").write_text(GENERATORS)
+    unbroken = natively(tmp_path, "draw.py")
+    assert unbroken.returncode == 0, unbroken.stderr
+    assert natively(tmp_path, "draw.py", CRASH="1").returncode != 0
+    resumed = natively(tmp_path, "draw.py")
+    assert "Resuming" in resumed.stderr
+    assert resumed.stdout == unbroken.stdout
+    assert [path.name for path in tmp_path.iterdir()] == ["draw.py"]
+
+
+def test_the_markov_chain_is_the_same_in_segments_unbroken_and_natively(node, tmp_path):
+    script = ROOT / "examples/markov_chain.py"
+    natively(tmp_path, script, "50000").check_returncode()
+    in_segments = polity.run(script, args=[50000], segments=20, fuel="2400M", **OPTIONS)
+    for job in (in_segments, polity.run(script, args=[50000], **OPTIONS)):
+        files = job.results()[0].check().files
+        assert list(files) == ["histogram.csv"]
+        assert files["histogram.csv"].text() == (tmp_path / "histogram.csv").read_text()
+    saved = in_segments.save(tmp_path / "out", keep_states=True)
+    assert list(saved.glob(".polity/segments/*/1/state/.checkpoint"))
+    polity.verify(saved)
+
+
+def test_each_task_of_a_sweep_keeps_its_files_and_what_it_printed(node, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("count.py").write_text(FILES)
+    Path("given.txt").write_text("-")
+    job = polity.run(
+        "count.py", inputs="given.txt", params={"steps": [2, 9]}, segments=3, **OPTIONS
+    )
+    short, long = job.results()
+    files = {path: file.text() for path, file in short.check().files.items()}
+    assert files == {"logs/steps.txt": "01", "steps.txt": "01", "given.txt": "-01"}
+    assert (short.stdout, long.stdout) == ("0\n1\n", "0\n1\n2\n")
+    assert (long.ok, long.files, long.why) == (False, {}, "its last segment ended at a checkpoint")
