@@ -53,6 +53,14 @@ fn hostile_runs_keep_all_invariants_and_cover_every_fault() {
 }
 
 #[test]
+fn chains_of_segments_keep_all_invariants() {
+    let statistics = run(0..20, Setting::segmented);
+    for often in ["later segments", "crashes", "disputes decided", "audits"] {
+        assert!(statistics.of(often) > 5, "{often}: {statistics}");
+    }
+}
+
+#[test]
 fn validators_and_keys_change_in_spite_of_all_faults() {
     let statistics = run(0..50, Setting::changing);
     for often in ["replaced validators", "recovered ledgers", "recovered keys", "checkpoints"] {

@@ -26,7 +26,7 @@ impl Liar for FalseAccuser {
                     filed.extend(dispute(context, agreements));
                 }
                 Tx::Dispute(dispute) => {
-                    let (job, task) = (dispute.payload.order.payload.id(), dispute.payload.task);
+                    let (job, task) = (dispute.payload.statement_id(), dispute.payload.task);
                     let outcome = Some(invented(job, task, " (I say)"));
                     let ruling = Ruling { job, task, outcome };
                     let verdicts = Verdicts::sign(vec![ruling], context.network, context.key);
@@ -57,7 +57,7 @@ fn accuse(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
 /// A dispute about a final task, with an invented claim of its own and the claim of an executor.
 fn dispute(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
     let task = agreements.tasks.first()?.task;
-    let job = agreements.order.payload.id();
+    let (job, addition) = (agreements.statement_ids()?.get(task)?, agreements.addition_of(task));
     let mut claims = vec![claim_of(
         context.network,
         context.key,
@@ -69,7 +69,7 @@ fn dispute(context: &NodeContext<'_>, agreements: &Agreements) -> Option<Tx> {
     claims.extend(claim_in(agreements, task, context));
     claims.sort_by_key(Claim::node);
     let (order, drawn) = (agreements.order.clone(), agreements.drawn);
-    let dispute = Dispute { order, addition: None, drawn, task, claims, audits: Vec::new() };
+    let dispute = Dispute { order, addition, drawn, task, claims, audits: Vec::new() };
     Some(Tx::Dispute(Box::new(Signed::new(dispute, context.network, context.key))))
 }
 

@@ -58,12 +58,14 @@ impl World {
             let ordered = before.order_height(&job).expect("a sealed job is ordered first");
             assert_eq!(ordered.next(), agreements.drawn, "drawn with the beacon after the order");
         }
+        let ids = agreements.statement_ids().expect("final agreements are valid");
         for agreed in &agreements.tasks {
-            let at = (job, agreed.task);
+            let id = ids.get(agreed.task).expect("the task has a table");
+            let at = (id, agreed.task);
             let claims = claims_in(agreements, agreed.task);
             let executors: Vec<_> = claims.iter().map(Claim::node).collect();
             for claim in &claims {
-                let claimed = claim.check(&job, agreed.task, self.polity.network());
+                let claimed = claim.check(&id, agreed.task, self.polity.network());
                 assert_eq!(claimed, Ok(agreed.outcome), "executors claim what is agreed on");
             }
             let parties: BTreeSet<_> =
@@ -84,7 +86,7 @@ impl World {
                 assert!(fair, "executors of task {} are not drawn", agreed.task);
                 assert!(executors.len() >= usize::from(order.verification.k), "too few agree");
             }
-            let record = after.dispute(&job, agreed.task).or(before.dispute(&job, agreed.task));
+            let record = after.dispute(&id, agreed.task).or(before.dispute(&id, agreed.task));
             let open = record.is_some_and(|r| r.opened < after.tip().height && r.is_open());
             assert!(!open, "task {} became final while it was disputed", agreed.task);
             self.check_outcome(at, agreed.outcome, &executors, order.verification.k);
@@ -307,9 +309,10 @@ impl World {
                 || is_known_to_contradict_itself(&tip, node);
             assert!(named, "{} ruled twice about {task} and has no finding", self.name(node));
         }
-        for (_, report) in &self.receipts {
+        for (receipt, report) in &self.receipts {
             for (task, settled) in &report.settled {
-                let on_ledger = self.settled.get(&(report.job, *task)).expect("the task is final");
+                let id = receipt.body.outcome_of(*task).map_or(report.job, |outcome| outcome.job);
+                let on_ledger = self.settled.get(&(id, *task)).expect("the task is final");
                 assert_eq!(settled.outcome, on_ledger.outcome, "a receipt says something else");
             }
         }
@@ -367,7 +370,7 @@ impl World {
         if lie == Lie::Outcome && believed {
             return "lies: everybody said the same, and nobody audited it";
         }
-        let plan = self.jobs.get(&at.0).map(|ordered| &ordered.plan);
+        let plan = self.jobs.get(&self.order_id(at.0)).map(|ordered| &ordered.plan);
         let is_cancelled = plan.is_some_and(|plan| plan.cancel_ms.is_some());
         if settled.is_none() && (is_cancelled || self.is_revoked(&at.0, self.chain.tip())) {
             return "lies: the job was taken back";

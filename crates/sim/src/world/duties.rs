@@ -176,7 +176,7 @@ impl World {
         let Some(Tx::Agree(agreements)) = self.chain.find(&audit.tx) else { return };
         let dispute = Dispute {
             order: agreements.order.clone(),
-            addition: None,
+            addition: agreements.addition_of(task),
             drawn: agreements.drawn,
             task,
             claims: claims_in(agreements, task),
@@ -194,8 +194,8 @@ impl World {
         let objections = self.nodes[node].acting_worker().objections(agreements);
         for (task, claims) in objections {
             let (order, drawn) = (agreements.order.clone(), agreements.drawn);
-            let dispute =
-                Dispute { order, addition: None, drawn, task, claims, audits: Vec::new() };
+            let addition = agreements.addition_of(task);
+            let dispute = Dispute { order, addition, drawn, task, claims, audits: Vec::new() };
             self.log(format_args!("n{node} disputes what is final: {task}"));
             self.file(node, DisputeRole::Executor, dispute);
         }
@@ -203,7 +203,7 @@ impl World {
 
     /// Files a dispute, and repeats it until the ledger has all its claims or refuses it for good.
     pub(super) fn file(&mut self, node: usize, part: DisputeRole, dispute: Dispute) {
-        let at = (dispute.order.payload.id(), dispute.task);
+        let at = (dispute.statement_id(), dispute.task);
         self.nodes[node].duties.filed.insert((at, part), dispute);
         self.review(node);
     }
@@ -338,7 +338,7 @@ impl World {
     pub(super) fn finish_rerun(&mut self, node: usize, at: TaskId) {
         // An endless world forgets old jobs, and none of its nodes invents one.
         let was_submitted = self.endless.is_some()
-            || self.jobs.contains_key(&at.0)
+            || self.jobs.contains_key(&self.order_id(at.0))
             || self.settled.contains_key(&at);
         let is_withheld = self.obstacles.get(&at.0) == Some(&NoResult::MissingObject);
         let found = (was_submitted && !is_withheld).then(|| truth::right(at.0, at.1));

@@ -34,6 +34,7 @@ impl World {
     pub(super) fn submit_order(&mut self, plan: Plan, order: Signed<Job>, table: TaskTable) {
         let (home, job) = (plan.home, order.payload.id());
         let sealed = order.payload.is_ordered_first();
+        truth::set_checkpoint(job, order.payload.has_checkpoints());
         let height = self.nodes[home].ledger.tip().height;
         let (drawn, beacon) = self.nodes[home].ledger.next_draw();
         self.jobs.insert(job, Ordered { plan, table, height, signer: order.by });
@@ -153,11 +154,16 @@ impl World {
     }
 
     fn on_job_event(&mut self, home: usize, job: JobId, event: &JobEvent) {
+        if matches!(event, JobEvent::Checkpoint { .. }) {
+            let after_ms = self.random.between(1, 50);
+            self.schedule(after_ms, Event::StateFetched { home, job });
+        }
         let Some(owner) = &mut self.nodes[home].home else { return };
         if let JobEvent::Agreed { outcome, .. } = event {
             let earlier = owner.agreed.insert((job, outcome.task), outcome.digest());
             let record = owner.work.job(&job);
-            let is_withdrawn = record.is_some_and(|record| record.withdrawals(outcome.task) > 0);
+            let is_withdrawn = record
+                .is_some_and(|record| record.withdrawals(record.segments().last(outcome.task)) > 0);
             let is_confirmed = |earlier| is_withdrawn && earlier == outcome.digest();
             assert!(earlier.is_none_or(is_confirmed), "a task is agreed on once");
         }
@@ -240,7 +246,7 @@ impl World {
     }
 
     fn dispute(&mut self, home: usize, dispute: Dispute) {
-        let (job, task) = (dispute.order.payload.id(), dispute.task);
+        let (job, task) = (dispute.statement_id(), dispute.task);
         let name = self.home_name(home);
         self.log(format_args!("{name} disputes {task} ({} claims)", dispute.claims.len()));
         let signed = Signed::new(dispute.clone(), self.polity.network(), &self.nodes[home].key);
@@ -308,7 +314,7 @@ impl World {
             ToHome::Revealed { batch, .. } => batch.statement.payload.job,
             ToHome::NoResult { job, .. } => *job,
         };
-        if let Some(home) = self.jobs.get(&job).map(|ordered| ordered.plan.home) {
+        if let Some(home) = self.jobs.get(&self.order_id(job)).map(|ordered| ordered.plan.home) {
             self.send_to_home(from, home, message);
         }
     }
@@ -370,7 +376,7 @@ impl World {
         };
         for ((job, task), lie) in lies {
             let owner = &self.nodes[home];
-            let record = owner.home.as_ref().and_then(|home| home.work.job(&job));
+            let record = owner.home.as_ref().and_then(|home| home.work.job(&self.order_id(job)));
             let status = record.and_then(|record| record.status(task));
             // A reopened task has forgotten the replicas that did not count for its agreement.
             let is_forgotten = record.is_some_and(|record| {

@@ -25,6 +25,7 @@ mod pools;
 mod receipt;
 mod recover;
 mod replace;
+mod segments;
 mod setting;
 mod statistics;
 mod theft;
@@ -103,6 +104,7 @@ enum Event {
     Theft,
     Disconnected { home: usize, node: usize },
     Connected { home: usize, node: usize },
+    StateFetched { home: usize, job: JobId },
     Stored { home: usize, job: JobId, receipt: Cid },
 }
 
@@ -150,6 +152,8 @@ pub struct World {
     chain: Chain,
     nodes: Vec<Node>,
     jobs: BTreeMap<JobId, Ordered>,
+    /// The order and the table of each later segment.
+    segments: BTreeMap<JobId, (JobId, TaskTable)>,
     /// Why honest workers get no result for a job. Missing inputs also stop audits and verdicts.
     obstacles: BTreeMap<JobId, NoResult>,
     /// Unfinished jobs of honest homes, and when they were submitted.
@@ -217,6 +221,7 @@ impl World {
             chain: Chain::new(&polity),
             nodes,
             jobs: BTreeMap::new(),
+            segments: BTreeMap::new(),
             obstacles: BTreeMap::new(),
             waiting: BTreeMap::new(),
             unsubmitted: setting.plans.len(),
@@ -392,6 +397,7 @@ impl World {
             Event::Replace(number) => self.replace(number),
             Event::Disconnected { home, node } => self.disconnected(home, node),
             Event::Connected { home, node } => self.connected(home, node),
+            Event::StateFetched { home, job } => self.add_segment(home, job),
             Event::Stored { home, job, receipt } => {
                 if self.nodes[home].up {
                     self.submit_input(home, Input::ReceiptStored { job, receipt });

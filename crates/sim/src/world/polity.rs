@@ -81,6 +81,7 @@ impl Polity {
         };
         let tasks = (0..plan.tasks).map(spec).collect();
         let table = TaskTable::of(vec!["{}".into()], tasks);
+        let table = if plan.terms.checkpoints.is_some() { table.with_checkpoints() } else { table };
         let nonce: &[&[u8]] = if number == 0 { &[] } else { &[&(number as u64).to_be_bytes()] };
         let job = Job {
             network: self.network(),

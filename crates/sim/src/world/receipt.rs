@@ -24,19 +24,22 @@ impl World {
         parts.sort_by_key(|part| (part.header.height, part.inclusion.index));
         let mut ruled = record.ruled();
         for ruled in &mut ruled {
-            ruled.epoch = self.chain.epoch_of_verdict(&job, ruled.task);
+            ruled.epoch = self.chain.epoch_of_verdict(&record.statement_id(ruled.task), ruled.task);
         }
         let body = Body {
             genesis: self.polity.genesis.clone(),
             order: record.order().clone(),
             table,
-            added: Vec::new(),
+            added: record
+                .additions()
+                .map(|(it, _)| self.segments[&it.id(&job)].1.clone())
+                .collect(),
             vouchers: Vec::new(),
             outcomes: record.outcomes().cloned().collect(),
             parts,
             unsettled: record.unsettled(),
             dissent: record.dissent(),
-            verdicts: self.verdicts_on(&job, &ruled),
+            verdicts: self.verdicts_on(record, &ruled),
             ruled,
             hand_overs: self.chain.hand_overs(&self.polity),
             unrecorded: record.unrecorded(),
@@ -71,9 +74,11 @@ impl World {
     }
 
     /// The signed rulings of validators about these tasks.
-    fn verdicts_on(&self, job: &JobId, ruled: &[Ruled]) -> Vec<Signed<Verdicts>> {
+    fn verdicts_on(&self, record: &JobRecord, ruled: &[Ruled]) -> Vec<Signed<Verdicts>> {
         let about = |verdicts: &Signed<Verdicts>| {
-            ruled.iter().any(|ruled| verdicts.payload.on(job, ruled.task).is_some())
+            ruled.iter().any(|ruled| {
+                verdicts.payload.on(&record.statement_id(ruled.task), ruled.task).is_some()
+            })
         };
         let txs = self.chain.blocks().iter().flat_map(|made| &made.block.txs);
         txs.filter_map(|tx| match tx {
@@ -96,7 +101,7 @@ impl World {
     /// Checks a finished job.
     fn check_record(&self, home: usize, job: &JobId, record: &JobRecord, report: &Report) {
         for outcome in record.outcomes() {
-            let settled = self.settled.get(&(*job, outcome.task));
+            let settled = self.settled.get(&(outcome.job, outcome.task));
             let same = settled.is_some_and(|settled| settled.outcome == outcome.digest());
             assert!(same, "a final outcome is that of the ledger");
         }
@@ -108,7 +113,7 @@ impl World {
         let plan = &self.jobs.get(job).expect("the job was submitted").plan;
         let parties = self.nodes.len();
         for (task, why) in record.unsettled() {
-            let final_too = self.settled.contains_key(&(*job, task));
+            let final_too = self.settled.contains_key(&(record.statement_id(task), task));
             assert!(
                 !final_too || !self.nodes[home].is_honest(),
                 "an unsettled task is not on the ledger"

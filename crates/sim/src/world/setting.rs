@@ -1,7 +1,7 @@
 //! The settings of a run: nodes, jobs and faults.
 
 use crate::{Random, liars::LiarKind};
-use protocol::{NodeRequirements, Params, Priority, RULES, Scheduling, Verification};
+use protocol::{Checkpoints, NodeRequirements, Params, Priority, RULES, Scheduling, Verification};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -207,6 +207,16 @@ impl Setting {
             trust: None,
             suspects: Vec::new(),
         }
+    }
+
+    /// As [`Self::hostile`], with few tasks of four segments each.
+    pub fn segmented(seed: u64) -> Self {
+        let mut setting = Self::hostile(seed);
+        for plan in &mut setting.plans {
+            (plan.tasks, plan.sealed) = (plan.tasks.div_ceil(4), false);
+            plan.terms.checkpoints = Some(Checkpoints::new(4, None));
+        }
+        setting
     }
 
     /// As [`Self::hostile`], while every node judges the others, and some are observed at first.

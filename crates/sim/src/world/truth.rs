@@ -2,7 +2,17 @@
 
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{End, JobId, Outcome, OutcomeDigest, Output, TaskIndex};
+use protocol::{Checkpoints, End, JobId, Outcome, OutcomeDigest, Output, TaskIndex};
+use std::{cell::RefCell, collections::BTreeSet};
+
+thread_local! {
+    /// The ids whose tasks end at a checkpoint, which a hash does not show. A world has one thread.
+    static CHECKPOINTS: RefCell<BTreeSet<JobId>> = const { RefCell::new(BTreeSet::new()) };
+}
+
+pub(super) fn set_checkpoint(id: JobId, is_checkpoint: bool) {
+    CHECKPOINTS.with_borrow_mut(|ids| if is_checkpoint { ids.insert(id) } else { ids.remove(&id) });
+}
 
 /// The fingerprint of the engine, which is the same on every node.
 pub(crate) fn engine() -> Digest {
@@ -14,10 +24,11 @@ pub(crate) fn outcome(job: JobId, task: TaskIndex, mark: &str) -> Outcome {
     let file = |name: &str| format!("{name} of task {task}{mark}").into_bytes();
     let cid = |name: &str| Cid::of(Codec::Raw, &file(name));
     let size_bytes = file("mean.csv").len() as u64;
+    let is_checkpoint = CHECKPOINTS.with_borrow(|ids| ids.contains(&job));
     Outcome {
         job,
         task,
-        end: End::Exit(0),
+        end: if is_checkpoint { Checkpoints::END } else { End::Exit(0) },
         fuel: 1_000 + u64::from(task.0),
         fingerprint: engine(),
         outputs: vec![Output { path: "mean.csv".into(), cid: cid("mean.csv"), size_bytes }],

@@ -58,8 +58,9 @@ impl ActingWorker<'_> {
         random: &mut Random,
     ) -> Vec<WorkerAction> {
         match message {
-            ToWorker::Assign { order, drawn, replicas, .. } => {
+            ToWorker::Assign { order, drawn, replicas, addition, .. } => {
                 let job = order.payload.id();
+                let job = addition.map_or(job, |addition| addition.id(&job));
                 let known = self.context.ledger.check_order_is_live(order).is_ok();
                 let holds = Job::check(order, self.context.network).is_ok();
                 if !known || !holds || order.payload.expires < now {
@@ -249,9 +250,10 @@ impl ActingWorker<'_> {
 
     /// The tasks of final agreements for which this worker has another outcome, with all claims.
     pub(super) fn objections(&self, agreements: &Agreements) -> Vec<(TaskIndex, Vec<Claim>)> {
-        let job = agreements.order.payload.id();
+        let ids = agreements.statement_ids().expect("final agreements are valid");
         let mut found = Vec::new();
         for agreed in &agreements.tasks {
+            let Some(job) = ids.get(agreed.task) else { continue };
             let Some((attempt, commits)) = self.worker.committed(job, agreed.task) else {
                 continue;
             };
