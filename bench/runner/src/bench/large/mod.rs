@@ -1,6 +1,7 @@
 //! The bench `large`: jobs that are large in one way each, on a node like the background node.
 
 mod files;
+mod segments;
 mod tasks;
 mod usage;
 
@@ -18,6 +19,8 @@ const PARTS: &[(&str, Part)] = &[
     ("table", files::table),
     // The size is the number of tasks in the smaller of two sweeps.
     ("tasks", tasks::run),
+    // The size is the number of segments.
+    ("segments", segments::run),
 ];
 
 /// The parts that the user named, with their sizes. Without any, all parts run.
