@@ -31,6 +31,7 @@ mod newcomer;
 mod private_jobs;
 mod released;
 mod returning_validators;
+mod segments;
 mod services;
 mod sites;
 mod slurm;

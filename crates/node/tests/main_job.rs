@@ -18,7 +18,7 @@ const WEEKS: &str = "data/JFK-2013-W0*.csv";
 /// One job in a hundred misses the liar. Five in a row miss it less than once in a billion runs.
 const MAX_MORE_JOBS: usize = 4;
 /// With these weights the home draws every replica, and does not prefer fast nodes.
-const ALL_DRAWN: &str = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }\n";
+pub(crate) const ALL_DRAWN: &str = "[work]\nweights = { speed = 0, load = 0, history = 0, latency = 0, locality = 0, price = 0 }\n";
 
 const MAP: &str = r#"
 import csv, glob, polity
@@ -57,7 +57,7 @@ fn native_rows(dir: &Path) -> String {
     shell(dir, &format!("python3 -c \"{program}\""))
 }
 
-fn sanctioned(node: &Node) -> BTreeSet<PublicKey> {
+pub(crate) fn sanctioned(node: &Node) -> BTreeSet<PublicKey> {
     let sanctions = node.run("ledger sanctions --json").ok().json();
     let sanctions: Vec<SanctionInfo> = serde_json::from_value(sanctions).unwrap();
     sanctions.iter().map(|info| info.sanction.owner).collect()

@@ -5,13 +5,13 @@
 mod fixture;
 
 use fixture::{
-    admission, key, network, order, outcome, part_with, sign_statements_as,
+    admission, key, network, order, outcome, part_with, segments, sign_statements_as,
     standing::{additions, agreements, body, covered_body, empty, found, id_of, standing, table},
 };
 use identity::{Signed, canonical};
 use protocol::{
-    Addition, Agreed, Agreements, Body, Common, Cover, InputPlace, Job, Kind, Outcome, Placement,
-    Receipt, ReceiptError, TaskIndex, TaskSource, UnrecordedPart,
+    Addition, Agreed, Agreements, Body, Common, Cover, InputPlace, Job, Kind, NotAgreed, Outcome,
+    Placement, Receipt, ReceiptError, TaskIndex, TaskSource, UnrecordedPart,
 };
 
 fn verify(body: Body) -> Result<(), ReceiptError> {
@@ -151,6 +151,29 @@ fn agreed_steps_are_checked_like_final_ones() {
     for (name, change) in cases {
         let mut body = covered_body([found(0), found(1)]);
         change(&mut body);
+        assert!(verify(body).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn the_result_of_a_task_is_its_last_segment_unless_that_is_a_checkpoint() {
+    for (later, last) in [(4, Some(5)), (3, None)] {
+        let body = segments::body(&segments::GENUINE[..later]);
+        assert_eq!(verify(body.clone()), Ok(()));
+        let report = Receipt::seal(body.clone(), network(), &key(101)).verify(None).unwrap();
+        let result = |task| report.result_of(&body, TaskIndex(task)).map(|found| found.task.0);
+        assert_eq!([0, 1, 3].map(result), [last, Some(3), None]);
+        let why = report.why_no_result(&body, TaskIndex(0));
+        assert_eq!(why, last.is_none().then_some(&NotAgreed::Unfinished));
+    }
+}
+
+#[test]
+fn each_segment_must_start_from_the_state_of_the_one_before() {
+    for (name, index, body) in segments::broken_chains() {
+        assert_eq!(verify(body), Err(ReceiptError::Segment(TaskIndex(index))), "{name}");
+    }
+    for (name, body) in segments::forgeries() {
         assert!(verify(body).is_err(), "{name}");
     }
 }

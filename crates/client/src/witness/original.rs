@@ -175,6 +175,21 @@ mod tests {
     }
 
     #[test]
+    fn the_segments_of_a_task_are_repeated_in_one_job() {
+        for arg in ["a", "{}"] {
+            let signed = addition(arg, "1".into()).with_checkpoints();
+            let segment = |state: u8| {
+                let cid = objects::Cid::of(objects::Codec::Raw, &[state]);
+                signed.segment(
+                    TaskIndex(0),
+                    &[protocol::Output { path: "a".into(), cid, size_bytes: 1 }],
+                )
+            };
+            assert_eq!(repeat(&[signed.clone(), segment(1), segment(2)]), 1);
+        }
+    }
+
+    #[test]
     fn additions_share_a_table_as_far_as_arguments_names_and_size_allow() {
         assert_eq!(repeat(&["a", "{x}", "a"].map(|arg| addition(arg, "1".into()))), 2);
         assert_eq!(repeat(&["1", "2"].map(|value| addition("{}", value.into()))), 2);

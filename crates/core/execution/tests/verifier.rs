@@ -10,7 +10,7 @@ mod fixture;
 
 use bytes::Bytes;
 use execution::{Config, Engine, RunRequest, RunResult};
-use fixture::{disputed, key, network, proven, standing, witnessed};
+use fixture::{disputed, key, network, proven, segments, standing, witnessed};
 use identity::{Digest, NetworkId, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
@@ -44,7 +44,7 @@ async fn the_committed_verifier_accepts_todays_receipts_and_refuses_todays_forge
         verifier.expect(NOT_VERIFIED, name, receipt.encode(), network()).await;
     }
     let forgeries = proven::forgeries().into_iter().map(|(name, _, body)| (name, body));
-    for (name, body) in forgeries.chain(proven::without_finality()) {
+    for (name, body) in forgeries.chain(proven::without_finality()).chain(segments::forgeries()) {
         verifier.expect(NOT_VERIFIED, name, sealed(body).encode(), network()).await;
     }
     let receipt = witnessed::computed(101, witnessed::TRUE_FUEL, |_| {}).encode();
@@ -133,6 +133,7 @@ fn genuine_files() -> Vec<(String, Vec<u8>, NetworkId)> {
         ("a standing order".into(), sealed(standing::body()).encode(), network()),
         ("a majority".into(), sealed(witnessed::majority(&[101, 102, 103])).encode(), network()),
         ("a contested task".into(), sealed(witnessed::contested()).encode(), network()),
+        ("segments".into(), sealed(segments::body(&segments::GENUINE)).encode(), network()),
         ("evidence".into(), disputed::evidence_of_verdict().encode(), network()),
         ("a command".into(), command::receipt().encode(), command::network()),
     ];

@@ -8,7 +8,8 @@ use identity::Signed;
 use ledger::{Effect, Refusal};
 use objects::{Cid, Codec};
 use protocol::{
-    Addition, Agreements, Height, Job, Kind, Ruling, TaskIndex, Tx, Verdicts, draw, limits,
+    Addition, Agreements, Checkpoints, Height, Job, Kind, RULES, Ruling, TaskIndex, Tx, Verdicts,
+    draw, limits,
 };
 
 fn standing(polity: &Polity) -> Signed<Job> {
@@ -142,4 +143,27 @@ fn a_verdict_is_about_the_tasks_of_one_addition() {
     mixed.addition = None;
     assert!(mixed.check_claims(polity.network()).is_err());
     assert!(polity.height() > Height(0));
+}
+
+#[test]
+fn an_order_in_segments_needs_rules_9_and_is_bounded_in_number_and_time() {
+    const DAY_MS: u64 = 86_400_000;
+    let segment = |polity: &Polity, days: u64, index: u32| {
+        let order = polity.order_with(|job| {
+            (job.tasks, job.terms.checkpoints) = (2, Some(Checkpoints::new(3, None)));
+            (job.issued, job.expires) = (polity.time(), polity.time().after_ms(days * DAY_MS));
+        });
+        agreed(polity, &order, addition(index, "state"), &[index])
+    };
+    let old = Polity::with(|params| params.rules = 8);
+    assert_eq!(old.refusal(agree(segment(&old, 1, 2))), Some(Refusal::UnknownKind(Kind::Sweep)));
+
+    let mut polity = Polity::with(|params| params.rules = RULES);
+    let is_valid = |index| segment(&polity, 1, index).check(polity.network()).is_ok();
+    assert_eq!([1, 2, 5, 6].map(is_valid), [false, true, true, false]);
+    let refusal = polity.refusal(agree(segment(&polity, 29, 2)));
+    assert!(matches!(refusal, Some(Refusal::Lifetime { .. })), "{refusal:?}");
+    let late = agree(segment(&polity, 28, 2));
+    polity.block_at(polity.time().after_ms(27 * DAY_MS), vec![]);
+    assert_eq!(polity.refusal(late), None);
 }

@@ -30,6 +30,7 @@ mod queue;
 mod random;
 mod sanctions;
 mod sealed;
+mod segments;
 mod services;
 mod standing;
 mod task_view;

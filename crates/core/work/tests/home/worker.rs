@@ -4,8 +4,8 @@
 use identity::{Digest, NetworkId, PublicKey, SecretKey};
 use objects::{Cid, Codec};
 use protocol::{
-    Attempt, CommitBatch, Commitment, End, Job, JobId, Member, NoResult, Outcome, Reveal,
-    RevealBatch, Salt, TaskIndex, ToHome, ToWorker, commitment_of, set_digest,
+    Attempt, Checkpoints, CommitBatch, Commitment, End, Job, JobId, Member, NoResult, Outcome,
+    Output, Reveal, RevealBatch, Salt, TaskIndex, ToHome, ToWorker, commitment_of, set_digest,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,11 @@ pub(crate) enum Behaviour {
     Liar(u8),
     /// Its programs end with exit code 1.
     Failing,
+    /// Tasks below this index end at a checkpoint of 10 bytes, which is new each time or not.
+    Saving {
+        below: u32,
+        is_new: bool,
+    },
     /// Accepts tasks and never answers.
     Silent,
     /// Commits and never reveals.
@@ -101,6 +106,13 @@ impl Worker {
     }
 
     fn outcome(&self, job: JobId, task: TaskIndex) -> Outcome {
+        if let Behaviour::Saving { below, is_new } = self.behaviour
+            && task.0 < below
+        {
+            let cid = Cid::of(Codec::Raw, &(task.0 * u32::from(is_new)).to_be_bytes());
+            let outputs = vec![Output { path: "state".into(), cid, size_bytes: 10 }];
+            return Outcome { end: Checkpoints::END, outputs, ..outcome_of(job, task, 0) };
+        }
         let lie = if let Behaviour::Liar(lie) = self.behaviour { lie } else { 0 };
         let end = End::Exit(u32::from(self.behaviour == Behaviour::Failing));
         Outcome { end, ..outcome_of(job, task, lie) }
@@ -123,6 +135,7 @@ impl Worker {
             }
             Behaviour::Honest
             | Behaviour::Failing
+            | Behaviour::Saving { .. }
             | Behaviour::Liar(_)
             | Behaviour::Withholding => {}
         }
