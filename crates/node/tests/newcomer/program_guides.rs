@@ -16,8 +16,10 @@ fn with_settings(settings: &str) -> Newcomer {
 }
 
 #[test]
-fn the_page_on_sweeps_works() {
-    Newcomer::new().follow("docs/guides/sweeps.md");
+fn the_pages_on_sweeps_and_long_tasks_work() {
+    let user = Newcomer::new();
+    user.follow("docs/guides/sweeps.md");
+    user.follow("docs/guides/long-tasks.md");
 }
 
 #[test]
