@@ -6,12 +6,14 @@ import { h } from "./dom.js";
 import { FileList } from "./file_list.js";
 import { duration, largeNumber, number, plural, short, size } from "./format.js";
 import { programOf } from "./programs.js";
+import { fuelOf } from "./progress.js";
 import { errorText, redraw } from "./state.js";
 
 /** @typedef {import("./types").Child} Child */
 /** @typedef {import("./types").TaskDefinition} TaskDefinition */
 
 const MANIFEST = "model/model.json";
+const UNLIMITED = { fuel: 9e15, memory_bytes: 2 ** 32 + 2 ** 16, wall_ms: 365 * 86_400_000 };
 const RETRY_MS = 5000;
 /** A longer list of files is folded. */
 const UNFOLDED_FILES = 4;
@@ -29,6 +31,16 @@ export const folded = (files, noun) =>
   files.length > UNFOLDED_FILES
     ? h("details.folder", null, h("summary", null, plural(files.length, noun)), files)
     : files;
+
+/** Leaves out the values of `Limits::UNLIMITED`. @param {import("./types").JobDetail["order"]["payload"]["limits"]} limits */
+function limitsText({ fuel, memory_bytes, wall_ms }) {
+  const parts = [
+    fuel < UNLIMITED.fuel && `${largeNumber(fuel)} fuel`,
+    memory_bytes < UNLIMITED.memory_bytes && size(memory_bytes),
+    wall_ms < UNLIMITED.wall_ms && duration(wall_ms),
+  ];
+  return parts.filter(Boolean).join(", ") || "none";
+}
 
 export class Definition {
   /** The last answer. Its script and shared inputs stay on the page while another task loads. @type {TaskDefinition | null} */
@@ -82,7 +94,7 @@ export class Definition {
   render({ order: { payload } }, tasks, filesPath) {
     const { script, shared_inputs = [], omitted_inputs = 0 } = this.#latest ?? {};
     const { limits, verification } = payload;
-    const fuel = tasks.reduce((sum, { outcome }) => sum + (outcome?.fuel ?? 0), 0);
+    const fuel = tasks.reduce((sum, task) => sum + fuelOf(task), 0);
     const isOfModel = Boolean(this.manifest);
     const shared = shared_inputs.filter(
       ({ path }) => path !== script?.path && !(isOfModel && path.startsWith("model/")),
@@ -99,10 +111,7 @@ export class Definition {
           fuel > 0 &&
             `${largeNumber(fuel)}${verification.k > 1 ? ", without the repeats by other nodes" : ""}`,
         ],
-        [
-          "Task limits",
-          `${largeNumber(limits.fuel)} fuel, ${size(limits.memory_bytes)}, ${duration(limits.wall_ms)}`,
-        ],
+        ["Task limits", limitsText(limits)],
         [
           "Shared inputs",
           shared.length > 0 &&

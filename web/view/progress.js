@@ -12,6 +12,7 @@ import { keepFollowing } from "./streaming.js";
  * @property {string[]} [signers] those that agree
  * @property {string[]} [refuted]
  * @property {import("./types").Outcome} [outcome]
+ * @property {number[]} [segments] the fuel of each segment that has reached a checkpoint
  * @property {number} [height]
  * @property {unknown} [why] why it has no result
  */
@@ -30,6 +31,10 @@ const REDRAW_MS = 250;
 
 /** @type {(why: unknown) => Partial<Task>} */
 const givenUp = (why) => ({ stage: why === "cancelled" ? "cancelled" : "failed", why });
+
+/** The fuel that nodes have agreed on. @param {Task} task */
+export const fuelOf = ({ outcome, segments = [] }) =>
+  segments.reduce((sum, fuel) => sum + fuel, outcome?.fuel ?? 0);
 
 export class Progress {
   /** @type {Task[]} */
@@ -88,6 +93,11 @@ export class Progress {
           signers: executors,
         }));
       }
+      case "checkpoint":
+        return this.#change(event.outcome.task, ({ segments = [] }) => {
+          segments[event.segment - 1] = event.outcome.fuel;
+          return { segments };
+        });
       case "unsettled":
         return this.#change(event.task, () => givenUp(event.why));
       case "unsettled_range":

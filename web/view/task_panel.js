@@ -6,7 +6,7 @@ import { Definition, commandLine, folded } from "./definition.js";
 import { h } from "./dom.js";
 import { FileList } from "./file_list.js";
 import { ending, largeNumber, number, variant } from "./format.js";
-import { TONES } from "./progress.js";
+import { TONES, fuelOf } from "./progress.js";
 import { errorText, redraw, state, seesOnlyOwnJobs } from "./state.js";
 import { Timeline, runText } from "./timeline.js";
 
@@ -145,7 +145,8 @@ export class TaskPanel {
   }
 
   /** @type {(task: Task, given: import("./types").TaskDefinition | null) => [string, Child][]} */
-  #details({ outcome }, given) {
+  #details(task, given) {
+    const fuel = fuelOf(task);
     const all = given?.arguments ?? [];
     const script = given?.script?.path;
     const afterScript = script ? all.findIndex((word) => word.endsWith(script)) + 1 : 0;
@@ -155,8 +156,9 @@ export class TaskPanel {
     );
     return [
       ["Running for", runs.length > 0 && runs],
-      ["Took", this.timeline.durationOf(this.chosen)],
-      ["Fuel", outcome && h("span", { title: number(outcome.fuel) }, largeNumber(outcome.fuel))],
+      ["Took", task.outcome && this.timeline.durationOf(this.chosen, task.segments?.length)],
+      ["Fuel", fuel > 0 && h("span", { title: number(fuel) }, largeNumber(fuel))],
+      ["Checkpoints", task.segments?.length],
       ["Arguments", commandLine(all.slice(afterScript))],
       ["Environment", commandLine(variables)],
     ];

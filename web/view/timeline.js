@@ -84,9 +84,10 @@ export class Timeline {
   }
 
   /** How long a task took; empty if that is not known. @param {number} task */
-  durationOf(task) {
-    const span = this.#times?.tasks.find((candidate) => candidate.task === task);
-    return span?.agreed ? preciseDuration(span.agreed - span.began) : "";
+  durationOf(task, checkpoints = 0) {
+    const spans = this.#times?.tasks.filter((span) => span.task === task) ?? [];
+    const end = spans[checkpoints]?.agreed;
+    return end ? preciseDuration(end - spans[0].began) : "";
   }
 
   /** @type {(spans: TaskSpan[], now: number, panel: TaskPanel) => Child} */

@@ -139,6 +139,7 @@ export type JobEvent =
   | { event: "disputed"; task: number }
   | { event: "ruled"; task: number; refuted: string[] }
   | { event: "agreed"; outcome: Outcome; executors: string[] }
+  | { event: "checkpoint"; segment: number; outcome: Outcome }
   | { event: "unsettled"; task: number; why: unknown }
   | { event: "unsettled_range"; from: number; count: number; why: unknown }
   | { event: "final"; tasks: number[]; height: number }

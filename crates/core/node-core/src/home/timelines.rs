@@ -102,6 +102,8 @@ fn timeline_of(record: &JobRecord) -> Timeline {
     let span = |task: TaskIndex| {
         let times = record.times_of(task);
         let nodes = record.replicas(task).into_iter().map(|(_, node, _)| node);
+        // Each segment of a task with checkpoints has a span of its own.
+        let task = record.segments().task_of(task);
         Some(TaskSpan { task, began: times.began?, agreed: times.agreed, nodes: nodes.collect() })
     };
     let tasks = (0..record.task_count()).step_by(step as usize).map(TaskIndex);
