@@ -162,6 +162,12 @@ fn avoid_reserved(path: PathBuf) -> PathBuf {
     if has_reserved_name(&path) { Path::new(OWN_DIR).join("out").join(path) } else { path }
 }
 
+/// The column of a sample sheet that names its tasks, if one has a usual name.
+pub fn sample_column<'a>(columns: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+    let position = |usual: &str| columns.clone().position(|name| name.eq_ignore_ascii_case(usual));
+    ["sample", "sample_id", "sample_name", "id"].into_iter().find_map(position)
+}
+
 #[cfg(test)]
 pub mod tests {
     use super::*;

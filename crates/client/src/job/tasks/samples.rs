@@ -10,6 +10,7 @@ use crate::{
     failure::Failure,
     job::{
         content::Content,
+        layout,
         parameters::param_file::{self, ParamTable},
     },
     text,
@@ -19,8 +20,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The first of these columns names the tasks; otherwise the sheet's first column does.
-const NAME_COLUMNS: [&str; 4] = ["sample", "sample_id", "sample_name", "id"];
 const PATHS_ADVICE: &str =
     "give local paths: absolute, or relative to the sheet or the working directory";
 
@@ -70,8 +69,7 @@ pub fn read(path: &Path, dir: &Path) -> Result<Inputs, Failure> {
             .next(format!("{PATHS_ADVICE}; for a table without files, use --param-file")));
     }
     sheet.inputs.notes.push(format!("Each task gets its files from: {}", with_files.join(", ")));
-    let column_of = |wanted: &&str| names.iter().position(|name| name.eq_ignore_ascii_case(wanted));
-    let name_column = NAME_COLUMNS.iter().find_map(column_of).unwrap_or(0);
+    let name_column = layout::sample_column(names.iter().map(String::as_str)).unwrap_or(0);
     for (line, row) in &rows {
         sheet.add_task(row, name_column).map_err(|failure| Failure {
             message: format!("{shown}: line {line}: {}", failure.message),
@@ -157,6 +155,10 @@ impl Sheet<'_> {
         if sample.is_empty() {
             return Err(Failure::usage(format!("{} is empty", self.columns[column]))
                 .next("fill it in: this column names the results"));
+        }
+        if sample.chars().any(char::is_control) {
+            return Err(Failure::usage(format!("the name {sample:?} has a control character"))
+                .next("remove tabs and line breaks from this cell"));
         }
         files::check_name(&sample, Path::new(&sample))?;
         let rows = self.rows_by_sample.entry(sample.clone()).or_default();

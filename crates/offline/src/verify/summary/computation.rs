@@ -293,9 +293,17 @@ fn misnamed(row: &TaskSpec) -> Option<(String, String)> {
     let files = row.inputs.iter().map(|input| input.name.as_str());
     let files: Vec<_> =
         files.filter(|name| protocol::Checkpoints::state_path(name).is_none()).collect();
+    if is_named_after_sample(row, &files) {
+        return None;
+    }
+    let directory = files.first().and_then(|file| Some(file.split_once('/')?.0));
+    let directory =
+        directory.filter(|directory| files.iter().all(|file| is_below(file, directory)));
     let files = files.join(",");
     let mut case = row.params.clone();
-    case.retain(|(name, value)| name != "each" || *value != files);
+    case.retain(|(name, value)| {
+        name != "each" || (*value != files && Some(value.as_str()) != directory)
+    });
     let fits = |file: Option<&str>| {
         // The Python package replaces fewer characters.
         let pairs = case.iter().map(|(name, value)| format!("{name}={value}"));
@@ -309,7 +317,36 @@ fn misnamed(row: &TaskSpec) -> Option<(String, String)> {
         false => files.is_empty().then_some(row.name.as_str()),
     };
     let is_numbered = case.is_empty() && number.is_some_and(|text| text.parse::<u32>().is_ok());
-    (!is_numbered && !fits(file) && !fits(None)).then(|| (row.name.clone(), case_name(file, &case)))
+    (!is_numbered && ![file, directory, None].into_iter().any(fits))
+        .then(|| (row.name.clone(), case_name(file, &case)))
+}
+
+/// Whether a task is a row of a sample sheet, and has the name of that row's sample.
+fn is_named_after_sample(row: &TaskSpec, files: &[&str]) -> bool {
+    // Other parameters follow the columns, and extend the name.
+    let (name, params) = match row.params.split_first() {
+        Some(((first, name), rest)) if first == "each" => (name, rest),
+        _ => (&row.name, row.params.as_slice()),
+    };
+    let is_listed =
+        |file: &&str| params.iter().any(|(_, path)| path == file || is_below(file, path));
+    if files.is_empty() || name.contains('=') || !files.iter().all(is_listed) {
+        return false;
+    }
+    let numbered = name.rsplit_once('~').filter(|(_, number)| number.parse::<u32>().is_ok());
+    let sample = numbered.map_or(name.as_str(), |(sample, _)| sample);
+    let is_sample = |(_, value): &(String, String)| {
+        value.replace('/', "_") == sample || value.rsplit('/').next() == Some(sample)
+    };
+    let column = crate::layout::sample_column(params.iter().map(|(column, _)| column.as_str()));
+    let is_extended_at =
+        |at: usize| row.name == case_name(Some(name.as_str()), &params[at..].to_vec());
+    column.map_or_else(|| params.iter().any(is_sample), |at| is_sample(&params[at]))
+        && (row.name == *name || (0..params.len()).any(is_extended_at))
+}
+
+fn is_below(file: &str, directory: &str) -> bool {
+    file.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }
 
 fn known_program(cid: &str) -> Option<(Runtime, &'static str)> {
@@ -452,6 +489,28 @@ mod tests {
             let params =
                 params.map(|(name, value)| (name.to_string(), value.to_string())).collect();
             let row = TaskSpec { name: name.into(), inputs, stdin: None, params };
+            assert_eq!(misnamed(&row).is_none(), fits, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_task_may_be_named_after_its_directory_or_its_sample() {
+        for (name, params, fits) in [
+            ("a", "", true),
+            ("b", "", false),
+            ("a,k=1", "each=a k=1", true),
+            ("S~2", "r1=a/1 r2=a/2 sample=S", true),
+            ("T", "dir=a pair=T sample=S", false),
+            ("S", "r1=a/1 sample=S", false),
+            ("S,k=1", "each=S dir=a mouse=S k=1", true),
+            ("S,k=2", "each=S dir=a mouse=S k=1", false),
+        ] {
+            let cid = Cid::of(Codec::Raw, b"x");
+            let inputs = ["a/1", "a/2"].map(|name| Input { name: name.into(), cid, size_bytes: 1 });
+            let params = params.split(' ').filter_map(|pair| pair.split_once('='));
+            let params =
+                params.map(|(name, value)| (name.to_string(), value.to_string())).collect();
+            let row = TaskSpec { name: name.into(), inputs: inputs.into(), stdin: None, params };
             assert_eq!(misnamed(&row).is_none(), fits, "{name}");
         }
     }
