@@ -299,7 +299,14 @@ async fn find_known<N: NodeApi>(
     let pins = NetworkPins::one(session.home.genesis.network(), "data directory");
     let mut known = KnownResults::default();
     // A task that succeeded under lower limits does not need the higher ones.
-    for limits in [whole.limits].into_iter().chain(session.used_limits.lower_than(whole, table)) {
+    let mut lower = session.used_limits.lower_than(whole, table);
+    let status = &session.home.status;
+    let is_script = status.script_engine.is_some_and(|engine| engine.fingerprint == whole.engine);
+    if is_script && status.distinct == protocol::Distinct::Nodes {
+        // That engine has never had the lower defaults here, and each lookup hashes all inputs.
+        lower.retain(|limits| *limits != Limits::default());
+    }
+    for limits in [whole.limits].into_iter().chain(lower) {
         let job = Job { limits, ..whole.clone() };
         let indexes = known.missing(table.len());
         let tasks = indexes.iter().filter_map(|at| table.task(*at));
