@@ -70,6 +70,7 @@ impl Home {
             work.job(&store.job).is_some_and(|record| {
                 record
                     .started_tasks()
+                    .rev()
                     .flat_map(|task| record.replicas(task))
                     .any(|(_, node, _)| node == peer)
             })

@@ -105,7 +105,7 @@ impl Tasks {
     }
 
     /// All started tasks, sorted.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = (TaskIndex, &TaskRecord)> {
+    pub(crate) fn rows(&self) -> impl DoubleEndedIterator<Item = (TaskIndex, &TaskRecord)> {
         self.rows.iter().map(|(task, row)| (*task, row))
     }
 

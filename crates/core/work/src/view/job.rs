@@ -181,8 +181,17 @@ impl JobRecord {
         self.tasks.ranges()
     }
 
+    /// No earlier task waits or runs. The search begins at the latest tasks.
+    pub fn first_open_task(&self) -> TaskIndex {
+        let running =
+            self.tasks.rows().rev().filter(|(_, row)| matches!(row.state, TaskState::Open(_)));
+        let running = running.map(|(task, _)| task).take(self.progress.running as usize);
+        let earmarked = self.earmarked.values().filter_map(|tasks| tasks.first().copied());
+        running.chain(earmarked).fold(TaskIndex(self.next), TaskIndex::min)
+    }
+
     /// All tasks that have started, sorted.
-    pub fn started_tasks(&self) -> impl Iterator<Item = TaskIndex> {
+    pub fn started_tasks(&self) -> impl DoubleEndedIterator<Item = TaskIndex> {
         self.tasks.rows().map(|(task, _)| task)
     }
 

@@ -78,3 +78,14 @@ fn agreed_tasks_wait_a_moment_to_share_a_transaction() {
     );
     world.finish(job);
 }
+
+#[test]
+fn the_first_open_task_follows_those_that_have_ended() {
+    let (mut world, job) = with_a_silent_node(0);
+    let is_open = |task: &u32| {
+        matches!(world.status(job, *task), TaskStatus::Waiting | TaskStatus::Running { .. })
+    };
+    assert_eq!((0..100).find(is_open), Some(world.work.job(&job).unwrap().first_open_task().0));
+    world.finish(job);
+    assert_eq!(world.work.job(&job).unwrap().first_open_task().0, 100);
+}

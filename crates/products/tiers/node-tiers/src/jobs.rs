@@ -60,7 +60,7 @@ fn open_tasks(job: JobId, record: &JobRecord) -> impl Iterator<Item = Task> {
     let is_open = |task: &TaskIndex| {
         matches!(record.status(*task), Some(TaskStatus::Waiting | TaskStatus::Running { .. }))
     };
-    let tasks = (0..record.task_count()).map(TaskIndex).filter(is_open);
+    let tasks = (record.first_open_task().0..record.task_count()).map(TaskIndex).filter(is_open);
     tasks.map(move |task| Task::new(job, &record.order().payload, record.addition_of(task), task))
 }
 
