@@ -25,11 +25,11 @@ use node_core::{
 use objects::{Cid, FileWalker};
 use protocol::{JobId, PrivateTerms, TaskTable, Verification, limits, port::Blobs};
 use std::{collections::BTreeSet, sync::Arc};
-use storage::BlockFile;
+use storage::{Access, BlockFile};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, GetPrivateBlocks { job, cids }, _| {
-        async move { api.home().private_blocks(&*api.store_of(job).await?, cids).await }.boxed()
+        async move { api.job_blocks(&*api.store_of(job).await?, cids).await }.boxed()
     });
     routes.on(|api, GetPrivateFile { job, cid }, _| {
         async move {
@@ -78,8 +78,28 @@ impl ApiService {
         cid: Cid,
     ) -> Result<Bytes, ApiError> {
         let Some(store) = private else { return self.fetch_block(cid).await };
-        let mut blocks = self.home().private_blocks(store, vec![cid]).await?;
+        let mut blocks = self.job_blocks(store, vec![cid]).await?;
         blocks.pop().ok_or_else(|| internal("a block of a private job is damaged"))
+    }
+
+    /// The first of these blocks of a private job. Its public inputs, such as a model, are in the
+    /// ordinary store. Reading only that store's disk tells no peer a private CID.
+    async fn job_blocks(
+        &self,
+        store: &PrivateStore,
+        cids: Vec<Cid>,
+    ) -> Result<Vec<Bytes>, ApiError> {
+        let first = cids.first().copied();
+        let own = self.home().private_blocks(store, cids).await;
+        if own.is_err()
+            && let Some(first) = first
+        {
+            let public = self.home().store.with_access(Access::HotOnly);
+            if let Some(block) = public.get(first).await.map_err(blob_error)? {
+                return Ok(vec![block]);
+            }
+        }
+        own
     }
 
     async fn store_of(&self, job: JobId) -> Result<Arc<PrivateStore>, ApiError> {

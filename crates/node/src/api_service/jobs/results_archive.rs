@@ -69,7 +69,8 @@ impl ResultsArchive {
         let stored = self.service.home().store.has(cids).await.map_err(internal)?;
         let mut files = Vec::new();
         for ((name, cid), is_stored) in inputs.into_iter().zip(stored) {
-            if is_stored || self.private.is_some() {
+            let is_private = table.private().is_some_and(|terms| !terms.public.contains(&cid));
+            if is_stored || is_private {
                 let path = saved_in(Path::new("")).join(name);
                 files.push(ResultFile { path, cid, former_path: None });
             }
