@@ -251,18 +251,21 @@ export class TaskPanel {
     ];
   }
 
-  render() {
+  /** @param {Child} aside replaces the table */
+  render(aside) {
     const order = this.#order();
     if (!this.#hasChosen) this.#show(order[0] ?? 0);
     const task = this.progress.tasks[this.chosen];
-    if (!task) return null;
+    if (!task) return aside;
     const name = this.#names.get(this.chosen) ?? "";
     const given = this.definition.of(this.chosen, this.filesPath);
-    const title = `Task ${this.chosen}${name && name !== "task" ? `: ${name}` : ""}`;
+    const title = aside
+      ? "Task"
+      : `Task ${this.chosen}${name && name !== "task" ? `: ${name}` : ""}`;
     return h(
       "div.columns.narrow-first",
       null,
-      h("div.card", null, this.#table(order)),
+      aside || h("div.card", null, this.#table(order)),
       card(
         title,
         proof(task, this.#details(task, given)),

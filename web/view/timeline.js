@@ -14,8 +14,8 @@ import { errorText, redraw, state } from "./state.js";
 /** The node asks other nodes for their running tasks. */
 const POLL_MS = 2000;
 const MAX_NODES = 12;
-const LANE_PIXELS = 16;
-const MAX_ROW_PIXELS = 96;
+const LANE_PIXELS = 10;
+const MAX_ROW_PIXELS = 64;
 const WIDTH = 1000;
 
 /** @param {import("./types").Run} run */
@@ -87,7 +87,7 @@ export class Timeline {
   durationOf(task, checkpoints = 0) {
     const spans = this.#times?.tasks.filter((span) => span.task === task) ?? [];
     const end = spans[checkpoints]?.agreed;
-    return end ? preciseDuration(end - spans[0].began) : "";
+    return end ? `${preciseDuration(end - spans[0].began)} from its assignment` : "";
   }
 
   /** @type {(spans: TaskSpan[], now: number, panel: TaskPanel) => Child} */

@@ -133,7 +133,9 @@ function safety(item) {
 /** @param {Item} item */
 function holdersOf({ found, keepers }) {
   if (!found) return null;
-  const holders = found.flatMap((placement) => placement.holders);
+  const holders = found
+    .flatMap((placement) => placement.holders)
+    .filter(({ shards }) => shards > 0);
   if (holders.length === 0 && keepers.length === 0) return "not on this node";
   if (holders.length === 0)
     return keepers.join() === state.status.node ? "only on this node" : nodeLinks(keepers);
@@ -155,7 +157,7 @@ const row = (item) => [
   ],
   item.kind,
   typeof item.bytes === "number" ? size(item.bytes) : "–",
-  safety(item),
+  h(item.error ? "span" : "span.unbroken", null, safety(item)),
   holdersOf(item),
 ];
 

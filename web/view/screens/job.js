@@ -204,8 +204,11 @@ export function jobScreen(route) {
     const took = jobDuration(summary, state.status.clock);
     const isFinished = summary.state === "finished";
     const hasFailed = progress.tasks.some((task) => task.stage === "failed");
+    const definition = panel.definition.render(detail, progress.tasks, panel.filesPath);
+    // One task needs neither squares nor a table.
+    const isSingle = summary.tasks === 1;
     // This may choose another task, which the timeline marks.
-    const tasks = panel.render();
+    const tasks = panel.render(isSingle && definition);
     const archive = `/v1/jobs/${summary.job}/archive`;
     return [
       heading(
@@ -213,7 +216,10 @@ export function jobScreen(route) {
         [
           tag(...jobState(summary)),
           ` submitted ${date(summary.issued)}`,
-          took && `, ${isFinished ? "took" : "running for"} ${took}`,
+          took && [
+            ", ",
+            h("span.unbroken", null, `${isFinished ? "took" : "running for"} ${took}`),
+          ],
         ],
         isFinished &&
           !state.simulation &&
@@ -226,8 +232,7 @@ export function jobScreen(route) {
       h(
         "div.columns.narrow-first.level",
         null,
-        card("Tasks", canvas, h("ul.legend", null, legend)),
-        panel.definition.render(detail, progress.tasks, panel.filesPath),
+        !isSingle && [card("Tasks", canvas, h("ul.legend", null, legend)), definition],
       ),
       h("div", null, panel.timeline.render(summary, panel)),
       h("div", null, tasks),
