@@ -89,11 +89,17 @@ pub fn all_installed() -> Vec<PathBuf> {
     files
 }
 
+/// Where `polity` is installed, also if it was started through a link.
+fn executable() -> Option<PathBuf> {
+    let path = env::current_exe().ok()?;
+    // Linux adds this when an update has replaced the file of a running server.
+    let replaced = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
+    replaced.map_or(path.as_path(), Path::new).canonicalize().ok()
+}
+
 /// Where interpreters are, in the order in which they are used.
 pub(crate) fn directories() -> Vec<PathBuf> {
-    // A link to `polity` leads to the directory in which it is installed.
-    let polity = env::current_exe().and_then(|path| path.canonicalize()).ok();
-    let beside = polity.and_then(|polity| Some(polity.parent()?.parent()?.join(BESIDE)));
+    let beside = executable().and_then(|polity| Some(polity.parent()?.parent()?.join(BESIDE)));
     beside.into_iter().chain(user_directory()).collect()
 }
 

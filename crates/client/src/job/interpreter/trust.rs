@@ -6,7 +6,6 @@
 
 use crate::text;
 use std::{
-    env,
     fs::Metadata,
     io,
     os::unix::fs::MetadataExt,
@@ -27,7 +26,7 @@ pub(super) enum Writers {
 
 impl Writers {
     pub(super) fn of_this_program() -> Self {
-        Self::of(env::current_exe().and_then(|path| path.canonicalize()).ok())
+        Self::of(super::executable())
     }
 
     fn of(executable: Option<PathBuf>) -> Self {
