@@ -3,7 +3,7 @@
 use super::order;
 use crate::{Effect, Ledger, Refusal, tx_stamp::TxStamp};
 use identity::{Digest, Signed, canonical};
-use protocol::{ACCUSED_JOB_RULES, Accusation, Cause, Right};
+use protocol::{ACCUSED_JOB_RULES, Accusation, Cause, Right, SEGMENT_RULES};
 
 pub(crate) fn apply(
     ledger: &mut Ledger,
@@ -61,6 +61,10 @@ fn check_job(ledger: &Ledger, accusation: &Accusation, is_proven: bool) -> Resul
     let shown = accusation.job.as_deref();
     if ledger.rules() < ACCUSED_JOB_RULES {
         return shown.map_or(Ok(()), |_| Err(Refusal::OlderRules(ACCUSED_JOB_RULES)));
+    }
+    // Earlier versions cannot decode such an order. They do accept any limits here.
+    if ledger.rules() < SEGMENT_RULES && shown.is_some_and(|job| job.order.has_checkpoints()) {
+        return Err(Refusal::OlderRules(SEGMENT_RULES));
     }
     let Some((id, _)) = accusation.contradiction.task().filter(|_| is_proven) else {
         return Ok(());

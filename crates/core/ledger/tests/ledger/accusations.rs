@@ -2,7 +2,9 @@
 
 use crate::fixture::{Polity, public};
 use ledger::{Effect, Refusal};
-use protocol::{ACCUSED_JOB_RULES, Cause, InvitationKind, Kind, Right, Time};
+use protocol::{
+    ACCUSED_JOB_RULES, Cause, Checkpoints, InvitationKind, Kind, Right, SEGMENT_RULES, Time,
+};
 
 #[test]
 fn nobody_is_sanctioned_for_a_job_whose_outcomes_are_never_compared() {
@@ -33,6 +35,18 @@ fn earlier_rules_take_no_accusation_that_shows_its_job() {
     let showing = polity.accuse_in(&order, 102, 104, found.clone());
     assert_eq!(polity.refusal(showing), Some(Refusal::OlderRules(ACCUSED_JOB_RULES)));
     assert_eq!(polity.refusal(polity.accuse(102, 104, found)), None);
+}
+
+#[test]
+fn earlier_rules_take_no_accusation_that_shows_a_job_in_segments() {
+    let refusal = |rules: u32| {
+        let polity = Polity::with(|params| params.rules = rules);
+        let mut order = polity.order(2, 3);
+        order.payload.terms.checkpoints = Some(Checkpoints::new(2, None));
+        polity.refusal(polity.accuse_in(&order, 102, 104, polity.commits(104, &order, 0)))
+    };
+    assert_eq!(refusal(SEGMENT_RULES - 1), Some(Refusal::OlderRules(SEGMENT_RULES)));
+    assert_eq!(refusal(SEGMENT_RULES), None);
 }
 
 #[test]
