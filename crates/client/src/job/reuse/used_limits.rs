@@ -25,7 +25,7 @@ impl UsedLimits {
         let mut all = self.read(job, table);
         // Earlier versions and other clients leave no record.
         all.push(Limits::default());
-        all.retain(|limits| limits.is_within(&job.limits) && !job.limits.is_within(limits));
+        all.retain(|limits| gives_same_result(limits, &job.limits, table));
         all
     }
 
@@ -55,5 +55,27 @@ impl UsedLimits {
     fn path(&self, job: &Job, table: &TaskTable) -> PathBuf {
         let program = canonical::encode(&(job.program, &table.args));
         self.0.join(&Digest::of("polity used limits", &[&program]).to_string()[..FILE_NAME_CHARS])
+    }
+}
+
+/// A program cannot see its limits, except that one in segments is told its fuel.
+fn gives_same_result(earlier: &Limits, now: &Limits, table: &TaskTable) -> bool {
+    let is_lower = earlier.is_within(now) && !now.is_within(earlier);
+    is_lower && (earlier.fuel == now.fuel || !table.has_checkpoints())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_in_segments_is_reused_only_with_the_same_fuel() {
+        let now = Limits::default();
+        let less_fuel = Limits { fuel: 1, ..now };
+        let table = TaskTable::of(Vec::new(), Vec::new());
+        assert!(gives_same_result(&less_fuel, &now, &table));
+        let table = table.with_checkpoints();
+        assert!(!gives_same_result(&less_fuel, &now, &table));
+        assert!(gives_same_result(&Limits { memory_bytes: 1, ..now }, &now, &table));
     }
 }
