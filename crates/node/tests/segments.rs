@@ -84,6 +84,8 @@ fn twenty_segments_survive_killed_workers_a_restarted_home_and_a_lie() {
     let sample = verify("out --rerun --sample 3 --inputs letters.wasm").ok();
     assert!(sample.out.contains("85%"), "{sample:?}");
     fs::remove_dir_all(dir.join("out/.polity/segments")).unwrap();
+    let stripped = verify("out").ok();
+    assert!(stripped.out.contains("lacks 19 files"), "{stripped:?}");
     assert_eq!(
         verify("out --rerun --inputs letters.wasm --json").ok().json()["verdict"],
         "repeated"

@@ -107,6 +107,12 @@ impl Summary {
         let mut failures: Vec<_> = checks.into_iter().flat_map(failures_of).collect();
         let mut caveats = Vec::from_iter(checked.unsuccessful_tasks());
         caveats.extend(checked.caveats());
+        let mut absent = checked.segment_files(false);
+        absent.retain(|file| dir.is_some_and(|dir| !dir.join(&file.path).exists()));
+        if !absent.is_empty() {
+            let count = text::plural(absent.len(), "file");
+            caveats.push(format!("the folder lacks {count} with the output of earlier segments"));
+        }
         if let Checked::ReceiptSet(set) = checked {
             failures.extend(set.failures());
             caveats.extend(set.selection());
