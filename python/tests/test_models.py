@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import tarfile
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -69,6 +70,20 @@ def reference_embeddings(tmp_path_factory):
         return mean / np.linalg.norm(mean)
 
     return np.array([embed(text) for text in TEXTS])
+
+
+def test_a_private_job_is_named_after_its_model_and_keeps_its_prompt(node, tmp_path):
+    ask = ["--prompt", "Hi", "--max-tokens", "1", "--verify", "single", "--private"]
+    run("model", "run", "smol", *ask, "-o", tmp_path / "out")
+    assert (tmp_path / "out/.polity/inputs/prompt").read_text() == "Hi"
+    job = json.loads(run("job", "list", "--json").stdout)[0]
+    assert job["program_name"] == "smol@1.0.0"
+    api = json.loads((node / "api.json").read_text())
+    url = f"http://{api['addr']}/v1/jobs/{job['job']}/archive"
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {api['token']}"})
+    with urllib.request.urlopen(request) as body, tarfile.open(fileobj=body, mode="r|") as archive:
+        names = {Path(entry.name).name for entry in archive}
+    assert {"prompt", "model.json", "options.json", "prompt.json"} <= names
 
 
 def test_an_answer_reruns_with_other_kernels_and_for_a_stranger(node, tmp_path):
