@@ -219,6 +219,8 @@ mod tests {
             (None, r#"{"AccessKeyId": "hush"}"#, "no SecretAccessKey"),
             (None, "credential_process=echo hush", "not JSON"),
             (None, "credential_process=yes hush", "too much"),
+            (None, "credential_process=cat /proc/$$/cmdline >&2; exit 1 # hush", "eval"),
+            (None, "credential_process=TOKEN=hush true )", "failed"),
         ] {
             let result = async { Provider::new(key, Some(secret))?.current().await }.await;
             let message = result.unwrap_err().to_string();

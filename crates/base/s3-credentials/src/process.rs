@@ -36,7 +36,9 @@ pub(crate) async fn output(command: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
 
 async fn run(command: &str) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut shell = Command::new("/bin/sh")
-        .args(["-c", command])
+        // The command may hold a token, and every user can read the shell's arguments.
+        .args(["-c", r#"eval "$POLITY_CREDENTIAL_PROCESS""#])
+        .env("POLITY_CREDENTIAL_PROCESS", command)
         .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -50,7 +52,8 @@ async fn run(command: &str) -> io::Result<Zeroizing<Vec<u8>>> {
     if status.success() {
         return Ok(stdout);
     }
-    let stderr = String::from_utf8_lossy(&stderr);
+    // Bash repeats the command after a syntax error.
+    let stderr = String::from_utf8_lossy(&stderr).replace(command.trim(), "COMMAND");
     let last_line = stderr.trim().lines().next_back().unwrap_or_default();
     let excerpt: String = last_line.chars().take(EXCERPT_CHARS).collect();
     Err(io::Error::other(format!("{excerpt:?} ({status})")))
