@@ -79,7 +79,12 @@ pub(super) async fn run(
     out.print_message("The executors see every prompt. Ctrl-C stops the server.");
     let server = Server::new(data.clone(), key.trim(), verify, allow_origin);
     tokio::select! {
-        error = server.serve(listener, |failure| out.fail(failure)) => Err(Failure::internal(format!("the server stopped: {error}"))),
+        error = server.serve(listener, |failure| out.fail(failure)) => {
+            if let Err(failure) = server.cancel_jobs().await {
+                out.fail(&failure);
+            }
+            Err(Failure::internal(format!("the server stopped: {error}")))
+        }
         never = connect::hold(Some(data)) => match never {},
         () = interruption.wait() => server.cancel_jobs().await.map(|()| Exit::Success),
     }
