@@ -69,13 +69,13 @@ fn describe(report: &GcReport, grace_ms: u64) -> String {
             .into();
     }
     let advice = if report.young_bytes > report.kept_bytes / 100 {
-        "To free the latter now"
+        "To free it now,"
     } else {
         "Give the store more space, or remove content. Then"
     };
     format!(
         "Pins, names, buckets and jobs take {}, and unused content takes {} until it is {} old. \
-         {advice}, run `polity storage gc --grace 0s` while no upload or task is under way",
+         {advice} run `polity storage gc --grace 0s` while no upload or task is under way",
         format_size(report.kept_bytes),
         format_size(report.young_bytes),
         duration_arg(Duration::from_millis(grace_ms)),
