@@ -2,7 +2,7 @@
 
 use crate::{
     context::{Context, block_on},
-    installing::{interpreters, models},
+    installing::{interpreters, model_sources, models},
 };
 use client::{exit::Exit, failure::Failure, text};
 use serde::Serialize;
@@ -28,15 +28,17 @@ Examples:
   polity install python
   polity install javascript
   polity install models
-  polity install python@74de154    for receipts of that earlier release";
+  polity install python@74de154    for receipts of that earlier release
+  polity install models@0.2.1      the same for models";
 
-const LANGUAGES: [&str; 5] = ["python", "javascript", "models", "python@74de154", "python@f90a517"];
+const LANGUAGES: [&str; 6] =
+    ["python", "javascript", "models", "python@74de154", "python@f90a517", "models@0.2.1"];
 
 /// `polity install`
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A script language, 'models', or an earlier interpreter for reruns
+    /// A script language, 'models', or an earlier version for reruns
     #[arg(value_name = "LANGUAGE", value_parser = LANGUAGES)]
     language: String,
     /// For models: a directory with llama.wasm and onnx.wasm
@@ -50,8 +52,13 @@ struct InstallReport {
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    if args.language == "models" {
-        return block_on(models::run(args.from.as_deref(), context));
+    let model_sources = match args.language.as_str() {
+        "models" => Some(model_sources::CURRENT),
+        "models@0.2.1" => Some(model_sources::RELEASED),
+        _ => None,
+    };
+    if let Some(sources) = model_sources {
+        return block_on(models::run(&sources, args.from.as_deref(), context));
     }
     if args.from.is_some() {
         return Err(Failure::usage("--from is only for models").next("leave it out"));

@@ -1,6 +1,10 @@
 //! Builds the model programs from the sources that this program carries. `build.rs` packs them.
 
-use client::{failure::Failure, whole_file};
+use client::{
+    failure::Failure,
+    model::program::{self, ModelProgram},
+    whole_file,
+};
 use flate2::read::DeflateDecoder;
 use std::{
     fs, io,
@@ -8,13 +12,29 @@ use std::{
     process::{Command, Stdio},
 };
 
-const ARCHIVE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/model_sources"));
+pub(crate) const CURRENT: ModelSources = ModelSources {
+    programs: program::PROGRAMS,
+    archive: include_bytes!(concat!(env!("OUT_DIR"), "/model_sources")),
+    rust_version: env!("CARGO_PKG_RUST_VERSION"),
+};
+pub(crate) const RELEASED: ModelSources = ModelSources {
+    programs: program::RELEASED,
+    archive: include_bytes!("../../../../models/released/0.2.1.deflate"),
+    rust_version: "1.95",
+};
 const WITHOUT_BUILD: &str =
     "or copy llama.wasm and onnx.wasm from another machine, and add --from DIR";
 
+/// The programs of one version of Polity, and what builds them.
+pub(crate) struct ModelSources {
+    pub(super) programs: [ModelProgram; 2],
+    archive: &'static [u8],
+    rust_version: &'static str,
+}
+
 /// Builds in `workspace`, and returns the directory with the programs.
-pub(crate) fn build(workspace: &Path) -> Result<PathBuf, Failure> {
-    unpack(workspace).map_err(|error| Failure::file(workspace, &error))?;
+pub(crate) fn build(sources: &ModelSources, workspace: &Path) -> Result<PathBuf, Failure> {
+    unpack(sources, workspace).map_err(|error| Failure::file(workspace, &error))?;
     let command = |program: &str| {
         let mut command = Command::new(program);
         // Only the compiler of `rust-toolchain.toml` gives the pinned bytes.
@@ -22,7 +42,7 @@ pub(crate) fn build(workspace: &Path) -> Result<PathBuf, Failure> {
         command.stdin(Stdio::null()).stderr(Stdio::inherit());
         command
     };
-    let version = env!("CARGO_PKG_RUST_VERSION");
+    let version = sources.rust_version;
     let expected = format!("rustc {version}.");
     let compiler = command("rustc").arg("--version").output();
     if !compiler.is_ok_and(|output| output.stdout.starts_with(expected.as_bytes())) {
@@ -38,8 +58,8 @@ pub(crate) fn build(workspace: &Path) -> Result<PathBuf, Failure> {
     Ok(workspace.join("target/wasm32-wasip1/release"))
 }
 
-fn unpack(into: &Path) -> io::Result<()> {
-    let archive = io::read_to_string(DeflateDecoder::new(ARCHIVE))?;
+fn unpack(sources: &ModelSources, into: &Path) -> io::Result<()> {
+    let archive = io::read_to_string(DeflateDecoder::new(sources.archive))?;
     let mut parts = archive.split('\0');
     while let (Some(path), Some(text)) = (parts.next(), parts.next()) {
         let path = into.join(path);
@@ -61,13 +81,22 @@ mod tests {
 
     #[test]
     fn the_carried_sources_are_a_complete_workspace() {
+        check(&CURRENT);
+        check(&RELEASED);
+    }
+
+    fn check(sources: &ModelSources) {
         let dir = tempfile::tempdir().unwrap();
-        unpack(dir.path()).unwrap();
+        unpack(sources, dir.path()).unwrap();
         let models = dir.path().join("models");
         assert_ne!(models.join("build").metadata().unwrap().permissions().mode() & 0o100, 0);
         assert!(
             models.join("Cargo.lock").exists() && models.join("../rust-toolchain.toml").exists()
         );
+        for program in sources.programs {
+            let pin = fs::read_to_string(program.file_in(&models).with_extension("cid")).unwrap();
+            assert_eq!(pin.trim(), program.cid().to_string());
+        }
         // The formatter opens every manifest and every module.
         let read =
             Command::new("cargo").args(["fmt", "--all"]).current_dir(models).output().unwrap();

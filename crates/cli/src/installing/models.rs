@@ -1,7 +1,7 @@
 //! `polity install models`: gets or builds the programs that run models, and compiles them ahead of
 //! time.
 
-use super::model_sources;
+use super::model_sources::{self, ModelSources};
 use crate::{
     context::Context,
     terminal::{confirm::confirmed, step_display::StepDisplay},
@@ -13,7 +13,7 @@ use client::{
     exit::Exit,
     failure::Failure,
     job::interpreter::LockedDirectory,
-    model::program::{MAX_PROGRAM_BYTES, ModelProgram, PROGRAMS},
+    model::program::{MAX_PROGRAM_BYTES, ModelProgram},
     text,
 };
 use std::{
@@ -28,8 +28,12 @@ use std::{
 const BUILD_DIRECTORY: &str = ".models";
 
 /// Does what is missing. `from` is a directory with the programs.
-pub(crate) async fn run(from: Option<&Path>, context: &Context<'_>) -> Result<Exit, Failure> {
-    let paths = install_all(from, context).await?;
+pub(crate) async fn run(
+    sources: &ModelSources,
+    from: Option<&Path>,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let paths = install_all(sources, from, context).await?;
     context.out.data(&paths, || paths.values().map(|path| text::path(path) + "\n").collect())?;
     Ok(Exit::Success)
 }
@@ -50,7 +54,7 @@ pub(crate) async fn program_file(
     let question = format!("The programs for models are {state}. Build them now (a few minutes)?");
     let can_ask = !context.out.json && context.out.terminal && io::stdin().is_terminal();
     if can_ask && confirmed(false, &question, context.out)? {
-        install_all(None, context).await?;
+        install_all(&model_sources::CURRENT, None, context).await?;
     }
     program.find().ok_or_else(|| {
         Failure::usage(format!("the program {}, which runs this model, is {state}", program.name))
@@ -59,11 +63,12 @@ pub(crate) async fn program_file(
 }
 
 async fn install_all(
+    sources: &ModelSources,
     from: Option<&Path>,
     context: &Context<'_>,
 ) -> Result<BTreeMap<&'static str, PathBuf>, Failure> {
     let (mut paths, mut to_build) = (BTreeMap::new(), Vec::new());
-    for program in PROGRAMS {
+    for program in sources.programs {
         if let Some(path) = program.find() {
             paths.insert(program.name, path);
             continue;
@@ -82,14 +87,14 @@ async fn install_all(
         let locked = lock_directory(context)?;
         context.out.print_message("Building the programs with cargo. That takes a few minutes.");
         let workspace = locked.path.join(BUILD_DIRECTORY);
-        let built = model_sources::build(&workspace)?;
+        let built = model_sources::build(sources, &workspace)?;
         for program in to_build {
             let bytes = read(&program.file_in(&built))?;
             paths.insert(program.name, program.install(&bytes, &locked.path)?);
         }
         fs::remove_dir_all(&workspace).map_err(|error| Failure::file(&workspace, &error))?;
     }
-    for program in PROGRAMS {
+    for program in sources.programs {
         compile_ahead(program, &paths[program.name], context)?;
     }
     Ok(paths)
@@ -116,9 +121,10 @@ fn compile_ahead(program: ModelProgram, path: &Path, context: &Context<'_>) -> R
     let locked = lock_directory(context)?;
     let (display, step) = (StepDisplay::new(context.out), format!("compiling {}", program.name));
     let on_progress = |permille| display.show(&step, Some(permille));
-    let file = program.file_in(&locked.path).with_extension("aot");
+    let file = program.installed_file_in(&locked.path).with_extension("aot");
     context.launch.compile_ahead(&read(path)?, &file, &on_progress).map_err(|error| {
-        internal(error).next("the program works; try again with: polity install models")
+        let command = program.install_command();
+        internal(error).next(format!("the program works; try again with: {command}"))
     })
 }
 

@@ -21,22 +21,16 @@ pub const LLAMA: ModelProgram =
 pub const ONNX: ModelProgram =
     ModelProgram { name: "onnx", pin: include_str!("../../../../models/onnx.cid").trim_ascii() };
 pub const PROGRAMS: [ModelProgram; 2] = [LLAMA, ONNX];
-/// The programs of earlier releases, each with the last version of Polity that builds it.
-const RELEASED: [(ModelProgram, &str); 2] = [
-    (
-        ModelProgram {
-            name: "llama",
-            pin: "bafybeibjm2tbfp4qu66sq6zqo6tcklmxjtnwcqz4hjlju5dqd6x4nr6o5e",
-        },
-        "0.2.1",
-    ),
-    (
-        ModelProgram {
-            name: "onnx",
-            pin: "bafybeif5vpexfiooau7hfcleqzhg62sgkrtdh53ri4kvs6sfmushvdgfva",
-        },
-        "0.2.1",
-    ),
+/// The programs of version 0.2.1, whose receipts need them for reruns.
+pub const RELEASED: [ModelProgram; 2] = [
+    ModelProgram {
+        name: "llama",
+        pin: "bafybeibjm2tbfp4qu66sq6zqo6tcklmxjtnwcqz4hjlju5dqd6x4nr6o5e",
+    },
+    ModelProgram {
+        name: "onnx",
+        pin: "bafybeif5vpexfiooau7hfcleqzhg62sgkrtdh53ri4kvs6sfmushvdgfva",
+    },
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,22 +47,15 @@ pub fn find(architecture: &Architecture) -> Option<PathBuf> {
 
 /// How to get the program whose CID a message lists as missing.
 pub(crate) fn install_advice(message: &str) -> Option<String> {
-    if PROGRAMS.iter().any(|program| message.contains(program.pin)) {
-        return Some("the program runs models; run: polity install models".into());
-    }
-    let (ModelProgram { name, pin }, version) =
-        RELEASED.iter().find(|(program, _)| message.contains(program.pin))?;
-    Some(format!(
-        "add --program {name}.wasm, with the file that Polity {version} installs, or that a \
-         member gets with: polity get {pin} -o {name}.wasm"
-    ))
+    let mut all = PROGRAMS.iter().chain(&RELEASED);
+    let program = all.find(|program| message.contains(program.pin))?;
+    Some(format!("the program runs models; run: {}", program.install_command()))
 }
 
 impl ModelProgram {
     /// The program of this or an earlier release that has this CID.
     pub fn with_cid(cid: Cid) -> Option<Self> {
-        let released = RELEASED.map(|(program, _)| program);
-        PROGRAMS.into_iter().chain(released).find(|program| program.cid() == cid)
+        PROGRAMS.into_iter().chain(RELEASED).find(|program| program.cid() == cid)
     }
 
     pub fn of(architecture: &Architecture) -> Self {
@@ -84,6 +71,23 @@ impl ModelProgram {
 
     pub fn file_in(self, directory: &Path) -> PathBuf {
         directory.join(format!("{}.wasm", self.name))
+    }
+
+    /// Where [`Self::install`] writes it. An earlier program leaves the current one in place.
+    pub fn installed_file_in(self, directory: &Path) -> PathBuf {
+        if RELEASED.contains(&self) {
+            self.earlier_file_in(directory, self.cid())
+        } else {
+            self.file_in(directory)
+        }
+    }
+
+    pub fn install_command(self) -> &'static str {
+        if RELEASED.contains(&self) {
+            "polity install models@0.2.1"
+        } else {
+            "polity install models"
+        }
     }
 
     /// The installed file with the pinned content. A file that cannot be read does not count.
@@ -105,22 +109,25 @@ impl ModelProgram {
         let (Self { name, pin }, found) = (self, objects::file(program).0.cid);
         if found != self.cid() {
             return Err(Failure::usage(format!(
-                "{name}.wasm has the CID {found}, but this version of Polity needs {pin}"
+                "{name}.wasm has the CID {found}, but Polity needs {pin}"
             ))
-            .next("take the file from the package of this version"));
+            .next("take the file from the package of the right version"));
         }
-        let path = self.file_in(directory);
+        let path = self.installed_file_in(directory);
         let failed = |error| Failure::file(&path, &error);
         if let Some(other) = cid_of(&path).filter(|other| *other != found) {
-            let kept = directory.join(format!("{name}@{}.wasm", text::short_id(other)));
-            fs::rename(&path, kept).map_err(failed)?;
+            fs::rename(&path, self.earlier_file_in(directory, other)).map_err(failed)?;
         }
         whole_file::replace(&path, program, 0o644).map_err(failed)?;
         Ok(path)
     }
 
+    fn earlier_file_in(self, directory: &Path, cid: Cid) -> PathBuf {
+        directory.join(format!("{}@{}.wasm", self.name, text::short_id(cid)))
+    }
+
     fn find_in(self, directories: &[PathBuf]) -> Option<PathBuf> {
-        let mut files = directories.iter().map(|directory| self.file_in(directory));
+        let mut files = directories.iter().map(|directory| self.installed_file_in(directory));
         files.find(|path| cid_of(path) == Some(self.cid()))
     }
 }
@@ -155,9 +162,11 @@ mod tests {
 
     #[test]
     fn a_released_program_keeps_its_name_and_has_its_own_advice() {
-        for (program, version) in RELEASED {
+        for program in RELEASED {
             assert_eq!(ModelProgram::with_cid(program.cid()), Some(program));
-            assert!(install_advice(program.pin).unwrap().contains(version));
+            assert!(install_advice(program.pin).unwrap().ends_with("install models@0.2.1"));
+            let directory = Path::new("share");
+            assert_ne!(program.installed_file_in(directory), program.file_in(directory));
         }
     }
 
