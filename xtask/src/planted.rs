@@ -159,8 +159,8 @@ const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a receipt needs no certificate",
         file: "protocol/src/receipts/parallel_check.rs",
-        original: "check_final(parts, network, validators)),",
-        replacement: "check_final(&parts[..0], network, validators)),",
+        original: "check_final(parts, network, validators)",
+        replacement: "check_final(&parts[..0], network, validators)",
     },
 ];
 
