@@ -49,7 +49,7 @@ pub(super) enum Command {
     Close(close::Args),
     /// Cancel a job
     Cancel(cancel::Args),
-    /// Delete a finished private job, or the states of one in segments, from your nodes
+    /// Delete a finished private job, or a job's checkpoints
     #[command(alias = "forget")]
     Remove(remove::Args),
     /// Undo a command on the devices that have completed it

@@ -149,7 +149,7 @@ fn invalid_input_is_refused_before_anything_is_sent() {
         "run @text.wasm",
         "run @program.wasm --each @nothing/*.csv",
         "run @program.wasm --each @one/x.csv @one_x.csv @two/x.csv",
-        "run @program.wasm --each @one",
+        "run @program.wasm --each @one @one_x.csv",
         "run @program.wasm --param x=1..1000001",
         "run @program.wasm --collect @none/all.csv",
         "run @job.toml",
