@@ -1,6 +1,6 @@
 //! `polity anonymize`: makes a table k-anonymous, on this machine and without a node.
 
-use crate::{context::Context, terminal::out};
+use crate::{context::Context, options::local_path, terminal::out};
 use anonymize::{ColumnLoss, Options, Release, ReleaseReport};
 use client::{
     data::{DataDir, DirOrigin},
@@ -63,7 +63,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "PERCENT", default_value = "1", value_parser = percent)]
     max_suppressed: f64,
     /// The file to write, which only you can read
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", value_parser = local_path::parser())]
     output: PathBuf,
     /// Replace that file if it exists
     #[arg(long)]

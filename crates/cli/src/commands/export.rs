@@ -7,6 +7,7 @@ use crate::{
     },
     context::Context,
     local_node::connect,
+    options::local_path,
 };
 use client::{
     content::{
@@ -49,7 +50,7 @@ pub(super) struct Args {
     #[arg(value_name = "CID[/PATH]")]
     place: ContentName,
     /// A new file to write to; - is stdout
-    #[arg(short, long, value_name = "FILE|-")]
+    #[arg(short, long, value_name = "FILE|-", value_parser = local_path::parser())]
     output: PathBuf,
 }
 

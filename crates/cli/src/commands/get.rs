@@ -7,6 +7,7 @@ use crate::{
     },
     context::Context,
     local_node::connect,
+    options::local_path,
 };
 use api::NodeApi;
 use client::{
@@ -49,7 +50,7 @@ pub(super) struct Args {
     #[arg(value_name = "CID[/PATH]")]
     place: ContentName,
     /// File or directory to write to; - is stdout
-    #[arg(short, long, value_name = "PATH|-")]
+    #[arg(short, long, value_name = "PATH|-", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// Replace existing files that differ
     #[arg(long)]

@@ -3,6 +3,7 @@
 use crate::{
     context::Context,
     local_node::connect,
+    options::local_path,
     verifying::{
         proofs::{parse_challenge, with_bar},
         trusted_networks::load_pins,
@@ -137,7 +138,7 @@ pub(super) enum Command {
         #[arg(value_name = "DATA")]
         content: PathBuf,
         /// The new file for the commitment
-        #[arg(short, long, value_name = "FILE")]
+        #[arg(short, long, value_name = "FILE", value_parser = local_path::parser())]
         output: PathBuf,
     },
     /// Print a random challenge, for a proof that must be new
@@ -156,7 +157,7 @@ pub(super) enum Command {
         #[arg(long, value_name = "TEXT")]
         challenge: String,
         /// The new file for the proof
-        #[arg(short, long, value_name = "FILE")]
+        #[arg(short, long, value_name = "FILE", value_parser = local_path::parser())]
         output: PathBuf,
     },
 }
@@ -168,7 +169,7 @@ pub(super) struct NodeProofOptions {
     #[arg(long, value_name = "TEXT")]
     challenge: Option<String>,
     /// The new file for the proof
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", value_parser = local_path::parser())]
     output: PathBuf,
 }
 

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     context::Context,
     local_node::connect,
+    options::local_path,
     ordering::{
         job::select,
         run_options::{ExecutionOptions, ResultOptions},
@@ -47,7 +48,7 @@ pub(crate) struct RollbackArgs {
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     timeout: Option<Duration>,
     /// Directory for the results: new or empty. Default: a new one in the working directory
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// Print the id of the rollback, and do not wait
     #[arg(long, conflicts_with = "output")]

@@ -2,4 +2,5 @@
 
 pub(crate) mod addresses;
 pub(crate) mod licence;
+pub(crate) mod local_path;
 pub(crate) mod simulate;

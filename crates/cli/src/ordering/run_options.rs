@@ -9,6 +9,7 @@ use super::{
     program_args::ProgramArgs,
     scheduling_options::SchedulingOptions,
 };
+use crate::options::local_path;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use client::{
     failure::Failure,
@@ -58,6 +59,7 @@ pub(crate) struct TaskOptions {
     /// Run one task for each row of a sample sheet. Each task gets the files that its row names,
     /// and all columns as parameters
     #[arg(long, value_name = "FILE.csv", conflicts_with = "each")]
+    #[arg(value_parser = local_path::parser())]
     pub(crate) samples: Option<PathBuf>,
     /// Paths in the lists of --each end with a NUL byte, as from 'find -print0'
     #[arg(short = '0', long)]
@@ -73,7 +75,7 @@ pub(crate) struct TaskOptions {
     pub(crate) param: Vec<String>,
     /// Run one task for each row of a CSV file, whose first row names the parameters. Empty rows
     /// and columns are ignored
-    #[arg(long, value_name = "FILE.csv")]
+    #[arg(long, value_name = "FILE.csv", value_parser = local_path::parser())]
     pub(crate) param_file: Option<PathBuf>,
     /// Run N tasks, numbered by the parameter 'index': 20 gives 0 to 19
     #[arg(long, value_name = "N|A..B")]
@@ -166,7 +168,7 @@ pub(crate) struct ResultOptions {
     /// Directory for the results: new, empty, or with results of an earlier run, which the new ones
     /// replace when they are complete (not for --all-nodes). Default: a new one in the working
     /// directory
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     pub(crate) output: Option<PathBuf>,
     /// What to wait for. Default: final
     #[arg(long, value_parser = wait::parser())]

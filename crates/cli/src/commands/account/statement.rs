@@ -4,6 +4,7 @@ use super::owners;
 use crate::{
     context::Context,
     local_node::connect,
+    options::local_path,
     verifying::{report::print_headline, trusted_networks::load_pins},
 };
 use api::request::{call, list::GetStatement};
@@ -61,7 +62,7 @@ pub(in crate::commands) struct WriteArgs {
     #[arg(long, value_name = "DAY|TIME", value_parser = period::parse_instant)]
     until: Option<Time>,
     /// The directory to write to. Without it, only the totals are shown
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
 }
 

@@ -1,6 +1,6 @@
 //! `polity cluster backup`: writes a copy of the cluster's replicated state.
 
-use crate::{context::Context, local_node::connect};
+use crate::{context::Context, local_node::connect, options::local_path};
 use api::{BackupBytes, ClusterApi, backup};
 use client::{exit::Exit, failure::Failure, text};
 use disk::{Disk, RealDisk};
@@ -29,6 +29,7 @@ Examples:
 pub(in crate::commands) struct Args {
     /// The new file to write
     #[arg(short, long = "output", alias = "out", value_name = "FILE")]
+    #[arg(value_parser = local_path::parser())]
     out: PathBuf,
 }
 

@@ -3,7 +3,7 @@
 use super::{
     dataset_name, question::QuestionOptions, show::names, site_options::SiteOptions, table,
 };
-use crate::{context::Context, local_node::connect, terminal::out};
+use crate::{context::Context, local_node::connect, options::local_path, terminal::out};
 use api::{
     datasets::{Participants, SiteChoice, StatisticsAnswer},
     request::{call, list::AskStatistics},
@@ -37,7 +37,7 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "NAME", value_parser = dataset_name)]
     dataset: String,
     /// Write the table and its receipt into this directory
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// Show the sites and the expected noise, and spend nothing
     #[arg(long)]

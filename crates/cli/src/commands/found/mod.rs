@@ -5,7 +5,7 @@ mod reachability;
 
 pub(super) use lines::read as founders;
 
-use crate::{context::Context, diagnosis::parties, terminal::out};
+use crate::{context::Context, diagnosis::parties, options::local_path, terminal::out};
 use client::{exit::Exit, failure::Failure, machine, text, whole_file};
 use identity::Signed;
 use protocol::{Founder, Genesis, Params, RULES, limits};
@@ -42,6 +42,7 @@ pub(super) struct Args {
     name: String,
     /// The genesis file to write
     #[arg(short, long, value_name = "FILE", default_value = "genesis.polity")]
+    #[arg(value_parser = local_path::parser())]
     output: PathBuf,
     /// Allow nodes to misbehave on purpose, as in 'polity demo'; for benchmarks
     #[arg(long, hide = true)]

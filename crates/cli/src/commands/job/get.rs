@@ -5,6 +5,7 @@ use crate::{
     context::Context,
     fleet,
     local_node::connect,
+    options::local_path,
     ordering::{
         conclude::{RunContext, announce, conclude},
         job::{origin::RunOrigin, select, wait},
@@ -37,7 +38,7 @@ pub(in crate::commands) struct Args {
     job: String,
     /// Directory for the results: new, empty, or with results of this job, or of another one that
     /// these will replace
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// What to wait for
     #[arg(long, value_parser = wait::parser(), default_value = "final")]

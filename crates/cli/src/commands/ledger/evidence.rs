@@ -5,6 +5,7 @@ use crate::{
     context::Context,
     local_node::connect,
     lookup::id_lookup::{ItemNames, find_id},
+    options::local_path,
     terminal::{advice, out},
     verifying::evidence,
 };
@@ -30,7 +31,7 @@ pub(in crate::commands) struct Args {
     #[arg(value_name = "ID")]
     id: Option<String>,
     /// The file to write. Default: evidence-ID.polity
-    #[arg(short, long, value_name = "FILE", requires = "id")]
+    #[arg(short, long, value_name = "FILE", requires = "id", value_parser = local_path::parser())]
     output: Option<PathBuf>,
 }
 

@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     installing::models::program_file,
     local_node::connect,
+    options::local_path,
     ordering::{
         job::{limit_options, origin::RunOrigin},
         job_plan::stem,
@@ -67,7 +68,7 @@ pub(in crate::commands) struct Args {
     #[arg(long)]
     verbatim: bool,
     /// Directory for the answers and the receipt. Default: a new one in the working directory
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// Write verify.html beside the receipt: a page that lets anybody verify it in a browser
     #[arg(long)]

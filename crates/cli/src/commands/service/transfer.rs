@@ -1,7 +1,7 @@
 //! `polity service import` and `polity service export`
 
 use super::{Node, get, pack};
-use crate::{lookup::service_lookup, terminal::out::Out};
+use crate::{lookup::service_lookup, options::local_path, terminal::out::Out};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -47,7 +47,7 @@ pub(in crate::commands) struct ExportArgs {
     #[arg(value_name = "SERVICE")]
     service: String,
     /// The file or the directory, which must not exist
-    #[arg(short, long, value_name = "PATH")]
+    #[arg(short, long, value_name = "PATH", value_parser = local_path::parser())]
     output: PathBuf,
     /// Write the last snapshot of an instance instead
     #[arg(long, value_name = "INSTANCE", num_args = 0..=1, default_missing_value = "")]

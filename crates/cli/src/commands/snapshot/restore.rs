@@ -5,7 +5,7 @@ use super::{
     options::{KeyOptions, NodeOption, open},
     print_problems, progress_bar,
 };
-use crate::{content::bar::rate, context::Context, local_node::connect};
+use crate::{content::bar::rate, context::Context, local_node::connect, options::local_path};
 use api::EntryInfo;
 use client::{
     content::{
@@ -46,7 +46,7 @@ pub(in crate::commands) struct Args {
     name: String,
     /// The directory to write to, or the file if only one was saved; - prints it. Default: the last
     /// part of the name, or the name of that file
-    #[arg(short, long, value_name = "PATH|-")]
+    #[arg(short, long, value_name = "PATH|-", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     /// Restore only what matches: '*.tex' at any depth, 'src/main' from the top
     #[arg(long, value_name = "GLOB")]

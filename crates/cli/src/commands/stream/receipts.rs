@@ -4,7 +4,7 @@ use super::{
     select::{FlowArg, SelectedFlow},
     watch,
 };
-use crate::{context::Context, terminal::advice::path_arg};
+use crate::{context::Context, options::local_path, terminal::advice::path_arg};
 use api::{
     FlowOrderInfo, FlowState, NodeApi,
     request::{call, list::ListFlowOrders},
@@ -42,7 +42,7 @@ pub(in crate::commands) struct Args {
     #[command(flatten)]
     flow: FlowArg,
     /// Directory for the receipts
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: PathBuf,
 }
 

@@ -1,6 +1,7 @@
 //! Joins the outputs of all tasks into one file (`--collect`).
 
 use super::replaced_files::CollectedFiles;
+use crate::options::local_path;
 use client::{
     failure::Failure,
     job::{
@@ -64,6 +65,7 @@ impl Collect {
                     .into(),
             );
         }
+        local_path::check(&file)?;
         let file = (!STDOUT.contains(&file.as_str())).then(|| file.into());
         let output = output.map(|path| {
             let below = path.trim_start_matches("/out/").trim_start_matches("./");

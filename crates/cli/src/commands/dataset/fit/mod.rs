@@ -5,7 +5,7 @@ mod rounds;
 mod script;
 
 use super::{approve::read_learner, dataset_name, site_options::SiteOptions};
-use crate::context::Context;
+use crate::{context::Context, options::local_path};
 use client::{Exit, Failure, text, whole_file};
 use protocol::datasets::training::Learner;
 use rounds::Rounds;
@@ -48,7 +48,7 @@ pub(in crate::commands) struct Args {
     #[arg(long = "try", value_name = "FILE", conflicts_with_all = ["site", "without", "aggregator"])]
     trial: Option<PathBuf>,
     /// The directory for model.json, which is replaced after every round, or for coefficients.csv
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", value_parser = local_path::parser())]
     output: Option<PathBuf>,
     #[command(flatten)]
     sites: SiteOptions,
