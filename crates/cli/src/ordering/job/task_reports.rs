@@ -2,7 +2,7 @@
 //! same, in `_reports.py`.
 
 use super::missing_input;
-use client::job::{param_warnings, pattern, task_report::TaskReport};
+use client::job::{layout, param_warnings, pattern, task_report::TaskReport};
 use protocol::TaskTable;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,9 +62,20 @@ impl TaskReports {
         });
         let notes =
             found.filter_map(|(dir, below)| missing_input::advice_for(below.to_str()?, dir));
-        let is_unread = |name: &str| self.unread.get(name) == Some(&table.len());
+        let naming = naming_column(table);
+        let is_unread = |name: &str| {
+            naming.as_deref() != Some(name) && self.unread.get(name) == Some(&table.len())
+        };
         notes.take(NOTES).chain(param_warnings::of_unread(table, is_unread)).collect()
     }
+}
+
+/// The column of a sample sheet that names the tasks, which a script need not read.
+fn naming_column(table: &TaskTable) -> Option<String> {
+    let first = table.task(0)?;
+    let column = layout::sample_column(first.params.iter().map(|(name, _)| name.as_str()))?;
+    let (name, value) = first.params.get(column)?;
+    (*value == first.name).then(|| name.clone())
 }
 
 #[cfg(test)]
@@ -108,6 +119,18 @@ mod tests {
                 format!("raw/x/b.csv {why} Add: --input {root}/raw"),
             ]
         );
+    }
+
+    #[test]
+    fn the_column_that_names_samples_need_not_be_read() {
+        let mut reports = TaskReports::default();
+        reports.add(TaskReport { unread: texts(&["sample"]), ..TaskReport::default() }, 1);
+        for (name, notes) in [("a", 0), ("sample=a", 1)] {
+            let params = vec![("sample".into(), "a".into())];
+            let task = TaskSpec { name: name.into(), inputs: Vec::new(), stdin: None, params };
+            let table = TaskTable::of(Vec::new(), vec![task]);
+            assert_eq!(reports.lines(&table, Path::new(""), Path::new("out")).len(), notes);
+        }
     }
 
     #[test]
