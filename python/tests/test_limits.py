@@ -52,7 +52,8 @@ def test_each_directory_is_a_task_with_only_its_own_files():
         path = Path("smp", name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(name)
-    script = "import glob, sys; print(sys.argv[1], *sorted(glob.glob('**/*.fq', recursive=True)))"
+    search = "glob.glob('**/*.fq', root_dir='/in', recursive=True)"
+    script = f"import glob, sys; print(sys.argv[1], *sorted({search}))"
     Path("fit.py").write_text(script)
     results = polity.run("fit.py", each="smp/*/", progress=False).results()
     printed = {result.name: result.check().stdout for result in results}
