@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 /// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too. 9:
 /// stricter draws, disputes and admissions, tasks that the validators' owners settle, the engine
 /// for scripts, large files, tasks without limits, and tasks in segments ([`crate::Checkpoints`]).
+/// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]).
 pub const RULES: u32 = 9;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and
