@@ -259,6 +259,7 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
 }
 
 /// As [`table`], but first shortens the cells of one column, down to the width of its heading.
+/// `NAME@VERSION` loses its version first.
 pub(crate) fn table_shortening(column: usize, head: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let width = |at: usize| {
         rows.iter().map(|row| row[at].chars().count()).fold(head[at].len(), usize::max) + GAP
@@ -266,7 +267,9 @@ pub(crate) fn table_shortening(column: usize, head: &[&str], mut rows: Vec<Vec<S
     let others: usize = (0..head.len()).filter(|at| *at != column).map(width).sum();
     let room = COLUMNS.saturating_sub(others).max(head[column].len());
     for row in &mut rows {
-        row[column] = text::truncate_middle(&row[column], room);
+        let cell = &row[column];
+        let versioned = cell.rsplit_once('@').filter(|_| cell.chars().count() > room);
+        row[column] = text::truncate_middle(versioned.map_or(cell, |(name, _)| name), room);
     }
     table(head, &rows)
 }
