@@ -33,7 +33,8 @@ async fn objects_are_read_in_the_order_of_their_names_and_from_any_position() {
     let keyless = S3Address { access_key: None, ..server.address("private/none") };
     let mut temporary = feed(keyless, false, Format::Lines);
     temporary.part = part_with_secret(Path::new("/"), TEMPORARY);
-    assert_eq!(temporary.read_to_end(false).await, ("".into(), vec![]));
+    // Only a request with the right token and signature gets the empty listing.
+    assert_has(&failure(temporary.next().await), "has no object whose name begins");
 
     server.put("bad", "Report,,\n\"a\"x,b,c\n");
     let refused = feed(server.address("public/bad"), false, Format::Csv).next().await;
