@@ -80,7 +80,8 @@ def test_a_private_job_is_named_after_its_model_and_keeps_its_prompt(node, tmp_p
     assert job["program_name"] == "smol@1.0.0"
     api = json.loads((node / "api.json").read_text())
     url = f"http://{api['addr']}/v1/jobs/{job['job']}/archive"
-    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {api['token']}"})
+    token = (node / "api.token").read_text()
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
     with urllib.request.urlopen(request) as body, tarfile.open(fileobj=body, mode="r|") as archive:
         names = {Path(entry.name).name for entry in archive}
     assert {"prompt", "model.json", "options.json", "prompt.json"} <= names
