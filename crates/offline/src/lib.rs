@@ -17,6 +17,7 @@ pub mod layout;
 pub mod lazy_json;
 pub mod manifest;
 pub mod notebook;
+pub mod publication;
 mod quantity;
 pub mod read;
 pub mod segments;
