@@ -26,10 +26,14 @@ impl Work {
             let Some(candidate) = record.candidate(&node) else { continue };
             let Some(attempts) = record.attempts(task) else { continue };
             let is_queued = attempts.waiting.contains(&candidate);
-            // A home without peers cannot finish such a task, so its patience starts again.
+            // A home without peers cannot finish such a task. Its patience starts again when the
+            // first of them returns, because the others follow one by one.
             let needs_peer =
                 record.order.payload.verification.k > 1 && attempts.outcomes.is_empty();
-            let start = if needs_peer && self.is_cut_off(record, &node) { step.now } else { since };
+            let start = match needs_peer {
+                true => self.online_since(record, &node).unwrap_or(step.now).max(since),
+                false => since,
+            };
             let deadline = start.after_ms(patience.get(&job).copied().unwrap_or(0));
             if !is_queued && deadline > step.now {
                 deadlines.push(deadline);
@@ -88,18 +92,23 @@ impl Work {
         }
     }
 
-    /// Whether the home's own link may be why it cannot reach a node. Machines of its own party may
-    /// be in the same room, so they say nothing about the link to other parties.
+    /// Whether the home's own link may be why it cannot reach a node.
     pub(crate) fn is_cut_off(&self, record: &JobRecord, node: &PublicKey) -> bool {
+        self.online_since(record, node).is_none()
+    }
+
+    /// Since when other peers show that the home's link towards a node works. Machines of its own
+    /// party may be in the same room, so they say nothing about the link to other parties.
+    fn online_since(&self, record: &JobRecord, node: &PublicKey) -> Option<Time> {
+        if !self.wide_area || *node == self.me {
+            return Some(Time(0));
+        }
         let party = |node: &PublicKey| record.candidate(node).map(|index| record.party(index));
         let is_foreign = |node: &PublicKey| party(node) != party(&self.me);
-        self.wide_area
-            && *node != self.me
-            && !self.workers.nodes().any(|(other, state)| {
-                state.link == Link::Up
-                    && *other != self.me
-                    && (is_foreign(other) || !is_foreign(node))
-            })
+        let peers = self.workers.nodes().filter(|(other, state)| {
+            state.link == Link::Up && **other != self.me && (is_foreign(other) || !is_foreign(node))
+        });
+        peers.map(|(_, state)| state.connected_since).min()
     }
 
     fn replicas_on(&self, node: &PublicKey) -> impl Iterator<Item = (JobId, TaskIndex, &Replica)> {

@@ -21,8 +21,8 @@ const MIN_RUN_TICKS: u64 = 50;
 /// After this much work, the home waits for a worker far longer than [`OUTAGE`]. A task that has
 /// just begun gets only the grace time.
 const LONG_RUN_TICKS: u64 = 900;
-/// More rounds of [`SPIN`] than a processor below 6 GHz does in a hundredth of a second.
-const ROUNDS_PER_TICK: u64 = 15_000_000;
+/// The rounds of [`SPIN`] that measure the processor. They take 20 ticks even at 6 GHz.
+const TRIAL_ROUNDS: u64 = 300_000_000;
 
 /// Owners with one node each. The first is the only validator.
 struct Wan {
@@ -70,7 +70,7 @@ impl Wan {
     #[track_caller]
     fn run_on_others(&self, job: &str) {
         let owners: Vec<_> = (2..=self.nodes.len()).map(|n| format!("--owner=owner {n}")).collect();
-        // The expiry only ends a job that hangs. A long replica needs over a minute of a slow core,
+        // The expiry only ends a job that hangs. A long replica needs half a minute of a slow core,
         // and yields it to the other tests.
         let mut args = vec!["run", "--verify", "2of3", "--timeout", "12m"];
         args.extend(job.split(' ').chain(owners.iter().map(String::as_str)));
@@ -102,13 +102,24 @@ fn guest_ticks(node: &Node) -> u64 {
     ticks.sum()
 }
 
-/// Causes a fault once two workers have run a task for `ticks`, while a third is free. `fault` gets
-/// a busy worker.
-fn assert_nothing_runs_again(ticks: u64, fault: impl FnOnce(&Wan, usize)) {
+/// Writes `spin.wasm`, which runs for about three times [`LONG_RUN_TICKS`] on this processor.
+fn write_long_task(wan: &Wan) {
+    let write = |rounds: u64| {
+        let spin = wat::parse_str(SPIN.replace("ROUNDS", &rounds.to_string())).unwrap();
+        fs::write(wan.dir().join("spin.wasm"), spin).unwrap();
+    };
+    let home = &wan.nodes[0];
+    write(TRIAL_ROUNDS);
+    let before = guest_ticks(home);
+    home.polity(&["run", "spin.wasm", "--verify=single", "--owner=owner 1"]).ok();
+    write(3 * LONG_RUN_TICKS * TRIAL_ROUNDS / (guest_ticks(home) - before));
+}
+
+/// Causes a fault once two workers have run a task for long, while a third is free. `fault` gets a
+/// busy worker.
+fn assert_nothing_runs_again(fault: impl FnOnce(&Wan, usize)) {
     let wan = Wan::start(&Profile::Near.links(4), 4);
-    let rounds = (ticks + 4 * MIN_RUN_TICKS) * ROUNDS_PER_TICK;
-    let spin = wat::parse_str(SPIN.replace("ROUNDS", &rounds.to_string())).unwrap();
-    fs::write(wan.dir().join("spin.wasm"), spin).unwrap();
+    write_long_task(&wan);
     let home = &wan.nodes[0];
     let before: Vec<_> = wan.nodes.iter().map(guest_ticks).collect();
     let workers = |ticks: u64| {
@@ -124,7 +135,7 @@ fn assert_nothing_runs_again(ticks: u64, fault: impl FnOnce(&Wan, usize)) {
     };
     wan.run_on_others("spin.wasm --detach");
     // Each step has its own time limit, because programs yield to everything else on the machine.
-    for step in 1..=ticks / MIN_RUN_TICKS {
+    for step in 1..=LONG_RUN_TICKS / MIN_RUN_TICKS {
         until("two runs", || (workers(step * MIN_RUN_TICKS).len() == 2).then_some(()));
     }
     let first_workers = workers(MIN_RUN_TICKS);
@@ -179,12 +190,12 @@ fn a_limit_slows_a_transfer_down_and_explain_shows_its_rate() {
 
 #[test]
 fn an_outage_of_a_worker_reruns_nothing() {
-    assert_nothing_runs_again(LONG_RUN_TICKS, |wan, worker| wan.outage(worker, OUTAGE, false));
+    assert_nothing_runs_again(|wan, worker| wan.outage(worker, OUTAGE, false));
 }
 
 #[test]
 fn an_outage_of_the_home_reruns_nothing() {
-    assert_nothing_runs_again(MIN_RUN_TICKS, |wan, _| wan.outage(0, 3 * OUTAGE, false));
+    assert_nothing_runs_again(|wan, _| wan.outage(0, 3 * OUTAGE, false));
 }
 
 #[test]
@@ -205,7 +216,7 @@ fn a_job_that_is_ordered_during_an_outage_of_the_home_waits_and_is_compared() {
 
 #[test]
 fn a_worker_that_returns_with_a_new_address_keeps_its_replica() {
-    assert_nothing_runs_again(LONG_RUN_TICKS, |wan, worker| {
+    assert_nothing_runs_again(|wan, worker| {
         wan.links.cut(worker);
         wan.links.change_address(worker).unwrap();
         wan.outage(worker, OUTAGE, false);

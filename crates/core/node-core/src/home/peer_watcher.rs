@@ -278,7 +278,11 @@ impl PeerWatcher {
 
     async fn on_event(&mut self, event: PeerEvent) -> Result<(), HomeError> {
         match event {
-            PeerEvent::Up(node) => drop(self.retries.remove(&node)),
+            // This node's own link may be back, so the workers that it waits for get a new probe.
+            PeerEvent::Up(node) => {
+                let (busy, _) = self.home.cluster.read_local(Work::nodes_with_replicas);
+                self.retries.retain(|other, _| *other != node && !busy.contains(other));
+            }
             // A round would miss a node that is back already and needs its messages again, and one
             // that has left the roster.
             PeerEvent::Down(node) => {

@@ -196,6 +196,25 @@ fn a_home_without_peers_blames_nobody_and_uses_up_no_attempts() {
 }
 
 #[test]
+fn a_free_node_that_the_home_reaches_first_after_its_outage_replaces_nobody() {
+    // The outage may end at any moment between two checks of the absent nodes.
+    for checks in 0..4 {
+        let mut world = world();
+        let (job, nodes) = submit(&mut world, "2of3");
+        work_for(&mut world, 3 * REPORT_INTERVAL_MS);
+        let peers: Vec<_> = world.up.keys().copied().filter(|node| *node != world.me()).collect();
+        peers.iter().for_each(|node| world.disconnect(*node));
+        work_for(&mut world, MINUTE_MS + checks * REPORT_INTERVAL_MS);
+        world.connect(*peers.iter().find(|node| !nodes.contains(node)).unwrap());
+        work_for(&mut world, 3 * REPORT_INTERVAL_MS);
+        assert_eq!(nodes_of(&world, job), nodes);
+        world.connect(nodes[0]);
+        work_for(&mut world, 2 * REPORT_INTERVAL_MS);
+        assert_eq!(nodes_of(&world, job).len(), 3, "a node that stays away is replaced");
+    }
+}
+
+#[test]
 fn outcomes_that_waited_for_the_home_are_not_impossibly_fast() {
     let mut world = world();
     let (job, nodes) = submit(&mut world, "2of3");
