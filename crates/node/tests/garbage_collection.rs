@@ -69,6 +69,27 @@ fn the_lines_of_a_flow_survive() {
 }
 
 #[test]
+fn a_download_of_collected_results_is_refused_before_it_begins() {
+    let machine = Machine::new();
+    let echo = include_str!("../../../bench/runner/src/bench/wan/echo.wat");
+    fs::write(machine.path("project/echo.wasm"), wat::parse_str(echo).unwrap()).unwrap();
+    let lines = "{\"n\":1}\n";
+    fs::write(machine.path("project/lines.jsonl"), lines).unwrap();
+    let file = "source.in.from = 'lines.jsonl'\nstage.echo = { in = 'in', run = 'echo.wasm' }\n\
+                sink.out = { in = 'echo', to = 'out.jsonl' }";
+    fs::write(machine.path("project/copy.toml"), file).unwrap();
+    machine.polity(&["stream", "run", "copy.toml", "--detach"]).ok();
+    until("the line in the sink", || {
+        (fs::read_to_string(machine.path("project/out.jsonl")).ok()? == lines).then_some(())
+    });
+    machine.polity(&["stream", "remove", "copy", "--yes"]).ok();
+    assert_released(&machine, lines.as_bytes());
+    let client = ApiClient::of(&machine.embedded());
+    let error = client.results_archive(client.jobs()[0].job).unwrap_err();
+    assert_eq!(error.code, api::Code::ObjectUnavailable, "{error}");
+}
+
+#[test]
 fn the_program_of_a_stopped_service_survives() {
     let machine = Machine::new();
     let program = write_program(&machine);

@@ -22,6 +22,7 @@ use std::{
 
 /// A tar file consists of records of this size, and ends with two empty ones.
 const RECORD_BYTES: usize = 512;
+const LOOKUPS_AT_ONCE: usize = 4_096;
 
 struct ResultsArchive {
     service: Arc<ApiService>,
@@ -45,6 +46,7 @@ pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<Archive
 
     let mut files = layout::files_in(&receipt.body);
     files.extend(archive.model_inputs(&receipt.body.table).await?);
+    archive.check_available(&files).await?;
     let has_page = files.iter().any(|file| file.path.starts_with(layout::PAGE));
     let page = (!has_page).then(|| (layout::PAGE, Bytes::from(client::page::html())));
     let mut first = Vec::new();
@@ -62,6 +64,21 @@ pub(crate) async fn open(service: Arc<ApiService>, job: JobId) -> Result<Archive
 }
 
 impl ResultsArchive {
+    /// Fails if a file is gone, as those of a removed flow are. Later, an error can only cut the
+    /// download off.
+    async fn check_available(&self, files: &[ResultFile]) -> Result<(), ApiError> {
+        for files in files.chunks(LOOKUPS_AT_ONCE) {
+            let cids = files.iter().map(|file| file.cid).collect();
+            let stored = self.service.home().store.has(cids).await.map_err(internal)?;
+            for (file, is_stored) in files.iter().zip(stored) {
+                if !is_stored {
+                    self.next_piece(&mut FileWalker::new(file.cid, u64::MAX)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// The prompts and options of a model's job, unless garbage collection has freed them.
     async fn model_inputs(&self, table: &TaskTable) -> Result<Vec<ResultFile>, ApiError> {
         let inputs = saved_files(table);
