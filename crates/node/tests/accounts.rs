@@ -114,7 +114,7 @@ fn the_statements_of_four_owners_agree_after_jobs_flows_calls_and_kills() {
     let mut second =
         Node::up(&dir.join("second"), &["--join", "-", "--listen", &listen], Some(&line));
     second.ready(4);
-    run(&second, "account settle @4 0.5 --reference INV-9 --advance").ok();
+    run(&second, "account settle @4 0.5 --reference INV-9").ok();
     until("equal accounts", || (accounts(&second) == accounts(&nodes[1])).then_some(()));
     compare_statements(dir, &nodes, border);
 }

@@ -138,8 +138,7 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         let found = accounts.iter().find(|it| it.account.owner == owner);
         let debt = found.map_or(Sum::ZERO, |it| it.account.balance.max(Sum::ZERO));
         let question = format!("This owner owes you {debt}. Sign that you received {amount}?");
-        // Without a debt, the node refuses a new settlement.
-        if !confirmed(debt == Sum::ZERO || debt >= amount.into(), &question, context.out)? {
+        if !confirmed(debt >= amount.into(), &question, context.out)? {
             return Err(Failure::usage("nothing was settled"));
         }
     }

@@ -44,6 +44,12 @@ pub(crate) fn routes(routes: &mut RoutesTo<'_, AccountService>) {
     });
 }
 
+/// This owner is in debt for its own use, and no bill of the other owner explains the payment.
+fn is_wrong_sided(account: &Account, amount: Amount) -> bool {
+    let Account { balance, provided, used, .. } = account;
+    *balance < Sum::ZERO && used.charged > used.paid && provided.paid + amount > provided.charged
+}
+
 impl AccountService {
     async fn list(&self, is_local: bool) -> Result<Vec<AccountInfo>, ApiError> {
         let store = self.ready().await?;
@@ -70,7 +76,7 @@ impl AccountService {
             }
             AccountChange::Settle { amount, reference, advance } => {
                 if !advance {
-                    self.check_debtor(store, owner, reference.clone()).await?;
+                    self.check_debtor(store, owner, amount, reference.clone()).await?;
                 }
                 store.settle(owner, amount, reference).await?
             }
@@ -88,6 +94,7 @@ impl AccountService {
         &self,
         store: &Arc<AccountStore>,
         debtor: PublicKey,
+        amount: Amount,
         reference: String,
     ) -> Result<(), ApiError> {
         // The latest bills may still be with the other owner.
@@ -96,7 +103,7 @@ impl AccountService {
             let is_repeated =
                 lock(&store.entries).index.payments.contains_key(&(debtor, reference));
             let info = store.infos().remove(&debtor);
-            Ok(is_repeated || info.is_some_and(|info| info.account.balance > Sum::ZERO))
+            Ok(is_repeated || info.is_none_or(|info| !is_wrong_sided(&info.account, amount)))
         };
         if store.run(may_settle).await? {
             return Ok(());
@@ -233,5 +240,31 @@ impl AccountStore {
             }
         }
         Ok(Some(writer.finish(self.clock.now(), &self.key)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advances_and_offset_bills_are_not_wrong_sided() {
+        let amount: Amount = "1".parse().unwrap();
+        let times = |count: i128| Sum(count * Sum::from(amount).0);
+        let owner = identity::SecretKey::from_seed([1; 32]).public();
+        for (case, our_bills, their_bills, their_payments, expected) in [
+            ("a debtor", 5, 0, 0, true),
+            ("a debtor who was paid in full", 5, 2, 2, true),
+            ("an advance", 0, 0, 0, false),
+            ("a second advance", 0, 0, 3, false),
+            ("a bill that later use has offset", 5, 1, 0, false),
+        ] {
+            let mut account = Account::new(owner);
+            account.used.charged = times(our_bills);
+            account.provided.charged = times(their_bills);
+            account.provided.paid = times(their_payments);
+            account.balance = times(their_bills - their_payments - our_bills);
+            assert_eq!(is_wrong_sided(&account, amount), expected, "{case}");
+        }
     }
 }
