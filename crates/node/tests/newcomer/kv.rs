@@ -93,7 +93,9 @@ fn scripts_share_values_and_take_turns() {
     let fence = next_line(&mut stuck.stdout);
     ends_with(4, &user, &format!("unlock run/job --fence {first_fence}"));
     ends_with(0, &user, &format!("unlock run/job --fence {fence}"));
-    assert_eq!(stuck.wait_with_output().unwrap().status.code(), Some(126));
+    let ended = stuck.wait_with_output().unwrap();
+    assert_eq!(ended.status.code(), Some(0));
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("was lost"), "{ended:?}");
 
     // The lock is free again, and a command can read the terminal that `script` creates.
     let line = format!("'{POLITY}' kv lock run/job --try -- sh -c 'read code; exit $code'");

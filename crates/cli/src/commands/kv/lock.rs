@@ -28,7 +28,7 @@ Exit codes:
           119 stands for its codes 120..127
   124     somebody else has the lock, with --try or after --timeout
   125     the command line is wrong, or the command cannot be started
-  126     the lease was lost; a command that still ran was stopped
+  126     the lease could not be renewed, so the command was stopped
 
 Examples:
   polity kv lock run/backup -- ./backup.sh
@@ -96,17 +96,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let exit = result?;
     match released {
         Ok(()) => {}
-        Err(error) if error.code == Code::LockLost => {
-            let message = format!(
-                "the command ended with {}, but the lease of {} was lost, so another holder may \
-                 have run at the same time",
-                exit.code(),
-                info.key
-            );
-            return Err(Failure::new(Exit::Stopped, message)
-                .with_code(error.code)
-                .next("check its results; a longer --lease outlasts longer pauses"));
-        }
+        // The exit code stays the command's, because scripts may repeat a stopped command.
+        Err(error) if error.code == Code::LockLost => out.print_message(format!(
+            "The lease of {} was lost, so another holder may have run at the same time. Check the \
+             command's results; a longer --lease outlasts longer pauses.",
+            text::escape(&info.key)
+        )),
         Err(error) => out.print_message(format!(
             "{} was not released, and ends with its lease: {}",
             text::escape(&info.key),
