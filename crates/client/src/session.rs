@@ -172,9 +172,25 @@ impl<N: NodeApi> Session<N> {
         dir: &Path,
         observer: &mut dyn Observer,
     ) -> Result<FinishedJob, Failure> {
+        self.run_as(None, plan, options, dir, observer).await
+    }
+
+    /// Like [`Self::run`]. A caller that needs the job's id beforehand passes the `order` that
+    /// [`Plan::job`] made of this plan, which is then submitted as it is.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub async fn run_as(
+        &self,
+        order: Option<Job>,
+        plan: Plan,
+        options: &JobOptions,
+        dir: &Path,
+        observer: &mut dyn Observer,
+    ) -> Result<FinishedJob, Failure> {
         let manifest = Manifest { run: plan.run(), tasks: plan.table.len(), known: Vec::new() };
         let results = ResultsDir::open(dir.into(), manifest, plan.limits.output_bytes)?;
-        let followed = match self.find_or_submit(plan, options, observer).await {
+        let followed = match self.find_or_submit(order, plan, options, observer).await {
             Ok(followed) => followed,
             Err(failure) => {
                 results.discard();
@@ -209,10 +225,15 @@ impl<N: NodeApi> Session<N> {
 
     async fn find_or_submit(
         &self,
+        order: Option<Job>,
         plan: Plan,
         options: &JobOptions,
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
+        if let Some(job) = order {
+            let missing = upload::missing(&plan, &self.node).await?;
+            return self.submit(job, plan, &[], missing, observer).await;
+        }
         let plan = match options.scheduling.checkpoints {
             Some(_) => plan.with_checkpoints_for(&self.home.status)?,
             None => plan.with_places_for(&self.home.status)?,

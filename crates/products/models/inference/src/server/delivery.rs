@@ -35,13 +35,10 @@ pub(super) trait EventForm {
 }
 
 pub(super) async fn deliver(mut waiter: Waiter, form: Form) -> Result<Reply, HttpError> {
-    if timeout(FIRST_BYTE, waiter.until(|progress| has_news(progress, 0))).await.is_err() {
-        // The headers name the job.
-        waiter.until(|progress| progress.ordered.is_some() || progress.result.is_some()).await;
-    }
+    let _elapsed = timeout(FIRST_BYTE, waiter.until(|progress| has_news(progress, 0))).await;
     let result = waiter.progress.borrow().result.clone();
     let answers = result.inspect(|_| waiter.mark_delivered()).transpose()?;
-    let ordered = waiter.progress.borrow().ordered.clone().expect("only an ordered job has news");
+    let ordered = waiter.ordered();
     let Ordered { job, verification, .. } = ordered;
     let mut reply = match (form, answers) {
         (Form::Whole(write), Some(answers)) => json_reply(&write(&ordered, &answers)?),
@@ -177,17 +174,17 @@ fn remaining_deltas(sent: &[Delta], answers: &[Answer]) -> Result<Vec<Delta>, Ht
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::{chat::ChatRequest, shared_job::SharedJob};
+    use crate::server::{
+        chat::ChatRequest,
+        shared_job::{SharedJob, tests::queued_job},
+    };
     use http_body_util::BodyExt;
     use serde_json::{from_value, json};
     use std::rc::Rc;
 
     fn running_job() -> Rc<SharedJob> {
-        let id = "bafyreiehgbq7vsh5wwj2kidto3eje2hvzkj7aq5paycjcz2hm5cmrjwhku".parse().unwrap();
-        let verification = protocol::Verification::SINGLE;
-        let ordered = Ordered { job: id, model: "m".into(), verification, created: 0 };
-        let job = SharedJob::new(Default::default(), true, 0);
-        job.progress.send_modify(|progress| progress.ordered = Some(ordered));
+        let job = queued_job(Default::default(), true);
+        job.progress.send_modify(|progress| progress.is_submitted = true);
         job
     }
 
@@ -220,6 +217,15 @@ mod tests {
             let end = next(&mut reply).await;
             assert!(end.contains(expected) && end.contains("[DONE]") == (answer == "ab"), "{end}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_queued_request_gets_its_headers_and_stays_alive() {
+        let job = queued_job(Default::default(), true);
+        let mut reply = chat(&job, false).await.unwrap();
+        assert_eq!(reply.headers()["polity-job"], job.join().ordered().job.to_string());
+        assert_eq!(next(&mut reply).await, " ");
+        assert_eq!(job.running(), None);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,10 +1,6 @@
 //! Runs the job of a request, and cancels it when its clients have left.
 
-use super::{
-    MAX_RECEIPTS, Server,
-    error::HttpError,
-    shared_job::{Ordered, SharedJob},
-};
+use super::{MAX_RECEIPTS, Server, error::HttpError, shared_job::SharedJob};
 use crate::{AnswerFile, fetch_model};
 use api::{ApiError, NodeApi, request::list::GetLiveOutput};
 use client::{
@@ -14,13 +10,12 @@ use client::{
         order::{JobOptions, Plan},
         runs,
     },
-    machine,
     model::Model,
     private_dir, text,
 };
 use hyper::StatusCode;
 use model_format::{Answer, Delta};
-use protocol::{JobId, TaskIndex};
+use protocol::{Job, JobId, TaskIndex};
 use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
 use tokio::time::sleep;
 
@@ -33,6 +28,7 @@ pub(super) struct NewJob {
     pub(super) shared: Rc<SharedJob>,
     pub(super) model: Model,
     pub(super) plan: Plan,
+    pub(super) order: Job,
     pub(super) options: JobOptions,
     pub(super) is_streamed: bool,
 }
@@ -52,7 +48,7 @@ impl Server {
         let is_submitting = Cell::new(false);
         let mut abandoned = pin!(async {
             shared.abandoned().await;
-            // A job cannot be cancelled before its id is known.
+            // A job cannot be cancelled before the node has it.
             while is_submitting.get() {
                 shared.abandoned().await;
             }
@@ -90,7 +86,7 @@ impl Server {
     }
 
     async fn run(&self, new: NewJob, is_submitting: &Cell<bool>) -> Result<Vec<Answer>, HttpError> {
-        let NewJob { shared, model, plan, options, is_streamed } = new;
+        let NewJob { shared, model, plan, order, options, is_streamed } = new;
         let _slot = self.job_slots.acquire().await;
         let session = Session::connect(&self.data).await?;
         fetch_model(&session.node, &model, |_| {}).await?;
@@ -101,17 +97,11 @@ impl Server {
             let mut served = self.served_jobs.borrow_mut();
             served.push_front(job);
             served.truncate(MAX_RECEIPTS);
-            let created = machine::now().0 / 1000;
-            let ordered = Ordered {
-                job,
-                model: model.reference(),
-                verification: options.verification,
-                created,
-            };
-            shared.progress.send_modify(|progress| progress.ordered = Some(ordered));
+            shared.progress.send_modify(|progress| progress.is_submitted = true);
         });
         is_submitting.set(true);
-        let mut running = pin!(session.run(plan, &options, dir.path(), &mut observer));
+        let mut running =
+            pin!(session.run_as(Some(order), plan, &options, dir.path(), &mut observer));
         let finished = tokio::select! {
             finished = &mut running => finished?,
             // Without live output, the rest of the text comes with the final answer.

@@ -1,10 +1,10 @@
 //! Checks a request against its model, and finds or plans the job that answers it.
 
 use super::{
-    Server,
+    MAX_JOBS, Server,
     error::HttpError,
     jobs::NewJob,
-    shared_job::{SharedJob, Waiter},
+    shared_job::{Ordered, SharedJob, Waiter},
 };
 use crate::{Batch, Item};
 use client::{
@@ -24,6 +24,7 @@ use protocol::{Distinct, Verification};
 use std::{sync::Arc, time::Duration};
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(3600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A request is refused if a dispute leaves room for fewer tokens than this.
 const MIN_TOKENS: u32 = 32;
 /// Limits of all waiting and running jobs together.
@@ -71,7 +72,10 @@ impl Server {
         let parties =
             nodes::parties_online(&session.node, status, verify).await.map_err(Failure::from)?;
         let (verification, _) = order::verification(verify, parties, status.distinct)?;
-        let timeout = Some(JOB_TIMEOUT.min(Duration::from_millis(status.job_lifetime_ms)));
+        // The order's lifetime includes its wait for the jobs before it.
+        let turns = 1 + self.jobs.borrow().len() / MAX_JOBS;
+        let timeout = (JOB_TIMEOUT * turns as u32).min(MAX_TIMEOUT);
+        let timeout = Some(timeout.min(Duration::from_millis(status.job_lifetime_ms)));
         let job_options = JobOptions { verification, timeout, ..session.default_options()? };
 
         let Question { mut options, texts, .. } = question;
@@ -109,8 +113,11 @@ impl Server {
                  Polity-Verify: single, or start the server with --verify single",
             ));
         }
-        let shared = SharedJob::new(request, is_random, size_bytes);
-        self.start(NewJob { shared, model, plan, options: job_options, is_streamed })
+        let order = plan.job(&session.home, &job_options)?;
+        let created = order.issued.0 / 1000;
+        let ordered = Ordered { job: order.id(), model: model.reference(), verification, created };
+        let shared = SharedJob::new(request, is_random, size_bytes, ordered);
+        self.start(NewJob { shared, model, plan, order, options: job_options, is_streamed })
     }
 
     fn start(&self, new: NewJob) -> Result<Waiter, HttpError> {

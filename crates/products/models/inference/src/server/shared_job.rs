@@ -17,6 +17,7 @@ pub(super) struct SharedJob {
     /// Covers everything that the answer depends on, except a random seed.
     request: Digest,
     is_random: bool,
+    ordered: Ordered,
     pub(super) size_bytes: usize,
     pub(super) progress: watch::Sender<JobProgress>,
     joined: Notify,
@@ -25,13 +26,14 @@ pub(super) struct SharedJob {
 
 #[derive(Default)]
 pub(super) struct JobProgress {
-    pub(super) ordered: Option<Ordered>,
+    pub(super) is_submitted: bool,
     /// What a node of this owner has generated so far.
     pub(super) deltas: Vec<Delta>,
     /// The answers of a final job whose receipt was verified.
     pub(super) result: Option<Result<Vec<Answer>, HttpError>>,
 }
 
+/// Known before the job is submitted, so that a queued request can get its headers.
 #[derive(Clone)]
 pub(super) struct Ordered {
     pub(super) job: JobId,
@@ -49,10 +51,16 @@ pub(super) struct Waiter {
 }
 
 impl SharedJob {
-    pub(super) fn new(request: Digest, is_random: bool, size_bytes: usize) -> Rc<Self> {
+    pub(super) fn new(
+        request: Digest,
+        is_random: bool,
+        size_bytes: usize,
+        ordered: Ordered,
+    ) -> Rc<Self> {
         Rc::new(Self {
             request,
             is_random,
+            ordered,
             size_bytes,
             progress: watch::Sender::new(JobProgress::default()),
             joined: Notify::new(),
@@ -74,7 +82,7 @@ impl SharedJob {
     /// The id of the job, from its submission to its end.
     pub(super) fn running(&self) -> Option<JobId> {
         let progress = self.progress.borrow();
-        progress.ordered.as_ref().filter(|_| progress.result.is_none()).map(|ordered| ordered.job)
+        (progress.is_submitted && progress.result.is_none()).then_some(self.ordered.job)
     }
 
     /// Resolves when no client waits, and none is expected back.
@@ -89,6 +97,10 @@ impl SharedJob {
 }
 
 impl Waiter {
+    pub(super) fn ordered(&self) -> Ordered {
+        self.job.ordered.clone()
+    }
+
     /// From now on the same request is a new question.
     pub(super) fn mark_delivered(&self) {
         self.job.is_delivered.set(true);
@@ -100,12 +112,19 @@ impl Waiter {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+
+    pub(in crate::server) fn queued_job(request: Digest, is_random: bool) -> Rc<SharedJob> {
+        let job = "bafyreiehgbq7vsh5wwj2kidto3eje2hvzkj7aq5paycjcz2hm5cmrjwhku".parse().unwrap();
+        let verification = Verification::SINGLE;
+        let ordered = Ordered { job, model: "m".into(), verification, created: 0 };
+        SharedJob::new(request, is_random, 0, ordered)
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_job_ends_thirty_seconds_after_its_last_client_left() {
-        let job = SharedJob::new(Digest::default(), true, 0);
+        let job = queued_job(Digest::default(), true);
         let mut abandoned = std::pin::pin!(job.abandoned());
         for _retry in 0..3 {
             let waiter = job.join();
@@ -120,7 +139,7 @@ mod tests {
     fn only_a_retry_joins_a_random_answer() {
         let request = Digest::plain(b"request");
         for is_random in [false, true] {
-            let job = SharedJob::new(request, is_random, 0);
+            let job = queued_job(request, is_random);
             let waiter = job.join();
             assert_eq!(job.answers(&request), !is_random);
             drop(waiter);
