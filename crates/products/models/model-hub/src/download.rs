@@ -21,6 +21,8 @@ const MAX_ATTEMPTS: usize = 50;
 /// A GGUF header holds the tokenizer, which takes up to 8 MB in the known families.
 const GGUF_HEADER_BYTES: u64 = 16 << 20;
 const SAFETENSORS_HEADER_BYTES: u64 = 1 << 20;
+/// Exporters write the nodes of a graph before its weights.
+const ONNX_HEADER_BYTES: u64 = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
@@ -88,36 +90,29 @@ impl Transfer<'_> {
         on_progress: &dyn Fn(Progress),
     ) -> Result<Download, Error> {
         let Listing { commit, files } = &self.listing;
-        let Selection { mut companions, mut weights, main_file } =
-            select(self.source, files, &self.config().await?, requirements)?;
+        let mut selection = select(self.source, files, &self.config().await?, requirements)?;
         let mut path = self.cache.snapshot(commit);
-        path.extend(main_file);
-        let graph = main_file.filter(|main| main.ends_with(".onnx"));
-        if graph.is_some() {
-            companions.append(&mut weights);
-        }
-        let companion_bytes = size_bytes(&companions);
-        let total = companion_bytes.saturating_add(size_bytes(&weights));
-        self.fetch_all(&companions, 0, total, on_progress).await?;
-        if let Some(graph) = graph {
-            weights = self.data_files(graph, requirements)?;
-        }
-        let selection = Selection { companions, weights, main_file };
+        path.extend(selection.main_file);
+        let total =
+            size_bytes(&selection.companions).saturating_add(size_bytes(&selection.weights));
+        self.fetch_all(&selection.companions, 0, total, on_progress).await?;
         self.preview(&selection, requirements.importer).await?;
         // The weights come last, so a cache that has them has everything.
-        let total = companion_bytes.saturating_add(size_bytes(&selection.weights));
-        self.fetch_all(&selection.weights, companion_bytes, total, on_progress).await?;
+        self.fetch_weights(&selection, on_progress).await?;
+        if let Some(graph) = selection.main_file.filter(|main| main.ends_with(".onnx")) {
+            selection.companions.append(&mut selection.weights);
+            selection.weights = self.data_files(graph, requirements.importer)?;
+            // A smaller file is no advice for a model that cannot run at all.
+            self.preview(&selection, requirements.importer).await?;
+            self.check_size(&selection.weights, requirements.max_bytes)?;
+            self.fetch_weights(&selection, on_progress).await?;
+        }
         self.cache.set_commit(&self.source.revision, commit)?;
         Ok(Download { path, commit: commit.clone(), is_offline: self.remote.is_none() })
     }
 
     /// The files that a downloaded ONNX graph names.
-    fn data_files(
-        &self,
-        graph: &str,
-        requirements: Requirements<'_>,
-    ) -> Result<Vec<&ListedFile>, Error> {
-        let Requirements { importer, max_bytes, .. } = requirements;
+    fn data_files(&self, graph: &str, importer: &dyn Importer) -> Result<Vec<&ListedFile>, Error> {
         let repository = self.source.repository.clone();
         let path = self.cache.snapshot(&self.listing.commit).join(graph);
         let folder = graph.trim_end_matches(|letter| letter != '/');
@@ -130,12 +125,17 @@ impl Transfer<'_> {
             };
             files.push(file);
         }
-        let size_bytes = size_bytes(&files);
+        Ok(files)
+    }
+
+    fn check_size(&self, files: &[&ListedFile], max_bytes: u64) -> Result<(), Error> {
+        let size_bytes = size_bytes(files);
         if size_bytes > max_bytes {
+            let repository = self.source.repository.clone();
             let advice = "choose a smaller model, or a quantised file if its publisher has one";
             return Err(Error::TooLarge { repository, size_bytes, max_bytes, advice });
         }
-        Ok(files)
+        Ok(())
     }
 
     /// Lets the importer refuse a model before a long download. Sparse files stand for the weights.
@@ -147,7 +147,7 @@ impl Transfer<'_> {
         let snapshot = self.cache.snapshot(&self.listing.commit);
         let snapshot = path::absolute(&snapshot).map_err(Error::io(&snapshot))?;
         let is_long = selection.weights.iter().any(|file| {
-            file.size_bytes > header_bytes(file) && !snapshot.join(&file.path).exists()
+            file.size_bytes > 2 * header_bytes(file) && !snapshot.join(&file.path).exists()
         });
         let Some(remote) = self.remote.as_ref().filter(|_| is_long) else { return Ok(()) };
         let directory = tempfile::tempdir().map_err(Error::io(&std::env::temp_dir()))?;
@@ -191,6 +191,16 @@ impl Transfer<'_> {
         }
         header.truncate(wanted_bytes);
         Ok(header)
+    }
+
+    async fn fetch_weights(
+        &self,
+        selection: &Selection<'_>,
+        on_progress: &dyn Fn(Progress),
+    ) -> Result<(), Error> {
+        let done = size_bytes(&selection.companions);
+        let total = done.saturating_add(size_bytes(&selection.weights));
+        self.fetch_all(&selection.weights, done, total, on_progress).await
     }
 
     async fn fetch_all(
@@ -296,6 +306,7 @@ fn header_bytes(file: &ListedFile) -> u64 {
     match file.path.rsplit('.').next() {
         Some("gguf") => GGUF_HEADER_BYTES,
         Some("safetensors") => SAFETENSORS_HEADER_BYTES,
+        Some("onnx") => ONNX_HEADER_BYTES,
         _ => 0,
     }
 }

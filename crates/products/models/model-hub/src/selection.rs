@@ -135,10 +135,14 @@ fn main_file<'a>(
         && !paths().any(|path| path == "modules.json");
     // The ONNX program cannot generate text with the export of a language model.
     let mut whole: Vec<_> = paths().filter(is_whole).collect();
-    whole.retain(|path| !(is_known || generates) || path.ends_with(".gguf"));
+    whole.retain(|path| !is_known || path.ends_with(".gguf"));
     let named = |name: &&str| whole.iter().find(|path| path.trim_start_matches("onnx/") == *name);
     if let Some(preferred) = onnx_names.iter().find_map(named) {
         return Ok(Some(preferred));
+    }
+    // A single export may still give tensors, which the importer sees from the start of its graph.
+    if generates && whole.len() > 1 {
+        whole.retain(|path| path.ends_with(".gguf"));
     }
     let has = |end: &str| paths().any(|path| path.ends_with(end));
     Err(match (&whole[..], family) {

@@ -31,7 +31,7 @@ struct World {
     pauses: RefCell<Vec<(u64, bool)>>,
 }
 
-/// Refuses safetensors, with a description of their preview.
+/// Refuses safetensors and cut graphs, with a description of their preview.
 struct FakeImporter;
 
 impl Importer for FakeImporter {
@@ -41,7 +41,8 @@ impl Importer for FakeImporter {
 
     fn check_preview(&self, model: &Path) -> Result<(), String> {
         if model.is_file() {
-            return Ok(());
+            let real_bytes = fs::read(model).unwrap().iter().position(|byte| *byte == 0);
+            return real_bytes.map_or(Ok(()), |count| Err(format!("a graph cut at {count}")));
         }
         assert!(model.join(TOKENIZER.0).exists());
         let weights = fs::read_to_string(model.join(WEIGHTS)).unwrap();
@@ -207,7 +208,12 @@ async fn a_silent_hub_and_invalid_variables_are_reported() {
 #[tokio::test]
 async fn unsuitable_models_are_refused_before_their_weights_are_requested() {
     let cases: [(_, &[&str], _, _); 12] = [
-        (GEMMA, &[WEIGHTS, "onnx/model.onnx"], "ana/tiny", "in any format"),
+        (
+            GEMMA,
+            &[WEIGHTS, "onnx/decoder.onnx", "onnx/decoder_q4.onnx"],
+            "ana/tiny",
+            "in any format",
+        ),
         (GEMMA, &["pytorch_model.bin"], "ana/tiny", "in any format"),
         (LLAMA, &["onnx/model.onnx"], "ana/tiny", "only the ONNX export"),
         (LLAMA, &[WEIGHTS], "ana/other", "no model ana/other"),
@@ -285,6 +291,17 @@ async fn the_importer_refuses_large_weights_by_their_header() {
     world.assert_fails("ana/tiny", "in ana/tiny: 1048576 of 3000000").await;
     assert!(world.progress.get().0 < 100);
     assert_eq!(world.server.count("/large/"), 1);
+}
+
+#[tokio::test]
+async fn the_importer_judges_the_export_of_a_generator_by_the_start_of_its_graph() {
+    let small = ["model.onnx", "model.onnx_data", "Constant_7"];
+    assert!(World::new(&[GEMMA], &small).await.get("ana/tiny").await.unwrap().path.is_file());
+
+    let mut world = World::new(&[GEMMA, ("model.onnx", &"w".repeat(9_000_000))], &[]).await;
+    world.requirements.max_bytes = 1 << 30;
+    world.assert_fails("ana/tiny", "a graph cut at 4194304").await;
+    assert!(world.progress.get().0 < 100);
 }
 
 #[tokio::test]

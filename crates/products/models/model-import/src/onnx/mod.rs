@@ -2,6 +2,7 @@
 
 mod embedding;
 mod graph;
+mod graph_start;
 mod image;
 mod operators;
 mod pipeline;
@@ -69,7 +70,10 @@ pub(crate) fn import(
 }
 
 pub(crate) fn check(source: &Path, settings: &Settings) -> Result<(), Error> {
-    read(source, settings).map(drop)
+    match read(source, settings) {
+        Err(Error::Damaged { .. }) => graph_start::check(source, settings.purpose),
+        result => result.map(drop),
+    }
 }
 
 fn read(source: &Path, settings: &Settings) -> Result<Checked, Error> {

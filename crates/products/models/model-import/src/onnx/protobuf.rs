@@ -98,6 +98,21 @@ impl Message {
         })
     }
 
+    /// The first nodes of a file that has only zeros from some byte on.
+    pub(super) fn read_first_nodes(path: &Path) -> Result<Vec<Self>, Error> {
+        let (file, size_bytes) = source::open(path)?;
+        let mut reader = Reader { file: BufReader::new(file), position: 0, used_bytes: 0 };
+        let mut nodes = Vec::new();
+        if let Err(error) = reader.first_nodes(size_bytes, &mut nodes) {
+            if !matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
+                return Err(Error::io(path)(error));
+            }
+            // The zeros may begin within this node.
+            nodes.pop();
+        }
+        Ok(nodes)
+    }
+
     pub(super) fn named(name: &str) -> Self {
         Self::default().with(field::NAME, name)
     }
@@ -248,6 +263,35 @@ impl Read for Reader {
 }
 
 impl Reader {
+    fn first_nodes(&mut self, end: u64, nodes: &mut Vec<Message>) -> io::Result<()> {
+        let mut kind = Kind::Model;
+        loop {
+            self.reserve(size_of::<Message>() as u64)?;
+            let key = read_varint(self)?;
+            match (kind, key >> 3, key & 7) {
+                (Kind::Model, field::MODEL_GRAPH, 2) => {
+                    read_varint(self)?;
+                    kind = Kind::Graph;
+                }
+                (Kind::Model, 1.., 0) => {
+                    read_varint(self)?;
+                }
+                (Kind::Model, number @ 1.., 2) => {
+                    self.sized_value(kind, number, end, 0)?;
+                }
+                (Kind::Graph, field::GRAPH_NODE, 2) => {
+                    if let Value::Message(node) =
+                        self.sized_value(kind, field::GRAPH_NODE, end, 1)?
+                    {
+                        nodes.push(node);
+                    }
+                }
+                (Kind::Graph, 1.., _) => return Ok(()),
+                _ => return Err(invalid(NOT_ONNX)),
+            }
+        }
+    }
+
     fn message(&mut self, kind: Kind, end: u64, depth: u32) -> io::Result<Message> {
         if depth > MAX_DEPTH {
             return Err(invalid("its graphs are nested too deeply"));

@@ -284,3 +284,29 @@ fn another_format_is_advised_only_if_it_would_run() {
         assert_eq!(folder.import_with(&settings).expect_err(family).contains("GGUF"), runs);
     }
 }
+
+#[test]
+fn the_start_of_a_graph_is_refused_only_for_what_its_whole_nodes_show() {
+    let folder = Folder::embedder();
+    let preview = |operator: &str, input: &str, real_bytes: usize| {
+        let graph = Message::default()
+            .with(field::GRAPH_NODE, new_node(operator, &[input, "input_ids"], "y"))
+            .with(field::GRAPH_INITIALIZER, inline(FLOAT, [30, 10]));
+        // Real files begin with a version and their producer.
+        let mut bytes =
+            [Message::default().with(1, 8).with(2, "a").encode(), model(graph)].concat();
+        bytes[real_bytes..].fill(0);
+        folder.write("model.onnx", bytes);
+        crate::check_preview(&folder.path("model.onnx"), &Settings::default())
+            .map_err(|error| error.to_string())
+    };
+    for real_bytes in 0..100 {
+        assert_eq!(preview("Gather", "w", real_bytes), Ok(()), "{real_bytes}");
+    }
+    for (operator, input, cause) in [
+        ("Unheard", "w", "the operator Unheard"),
+        ("Gather", "past_key_values.0.key", "language models cannot run"),
+    ] {
+        assert!(preview(operator, input, 200).expect_err(cause).contains(cause));
+    }
+}
