@@ -107,6 +107,7 @@ def test_an_answer_reruns_with_other_kernels_and_for_a_stranger(node, tmp_path):
     assert "by its own description" in report["Model"]
     assert report["Program"].startswith("llama")
     assert QUESTION in report["Prompt"]
+    assert "temperature" in report["Variables"]
     (out / ".polity/inputs/prompt").write_text("What is the capital of Germany?")
     assert "prompt differs" in run("verify", out, exit=123).stdout
     run("get", "smol@1.0.0", "-o", tmp_path / "smol")
@@ -156,6 +157,7 @@ def test_bad_texts_fail_alone_and_saved_forms_give_the_clean_answer(tmp_path):
         (tmp_path / f"{name}.txt").write_bytes(content)
     ask = ["model", "run", "minilm", "--json", "-o", "out", "--each"]
     run(*ask, "clean.txt", cwd=tmp_path)
+    assert "temperature" not in run("verify", tmp_path / "out").stdout
     done = run(*ask, "*.txt", cwd=tmp_path, exit=1)
     binary, clean, empty, notepad = json.loads(done.stdout)["answers"]
     assert clean["embedding"] == notepad["embedding"]

@@ -18,6 +18,8 @@ const MAX_CHARS: usize = 60;
 const IN_BROWSER: bool = cfg!(target_family = "wasm");
 /// Orders have only the hash of a seed. The report recognises the numbers up to this one.
 const MAX_GUESSED_SEED: u32 = 9_999;
+/// Every model job has these options, but the ONNX program does not read them.
+const GENERATION_OPTIONS: [&str; 4] = ["form", "max_tokens", "temperature", "top_p"];
 const CHANGED: &str = "changed";
 const NOT_COMPARED: &str = "not compared";
 const UNCHANGED: &str = "unchanged";
@@ -366,7 +368,13 @@ impl Wording<'_> {
             all.extend((name != "{}").then(|| format!("{} = {values}", self.quote(name))));
         }
         if let Some(Value::Object(options)) = self.json_of("options.json") {
+            // The signed program decides this, and not the model's own description.
+            let known = self.summary.computation.known;
+            let is_onnx = known.is_some_and(|(_, program)| program.starts_with("onnx,"));
             for (name, value) in options {
+                if is_onnx && GENERATION_OPTIONS.contains(&name.as_str()) {
+                    continue;
+                }
                 let value = value.as_str().map_or_else(|| value.to_string(), String::from);
                 if !["", "null", "[]"].contains(&value.as_str()) {
                     all.push(format!("{} = {}", self.quote(&name), self.quote(&value)));
