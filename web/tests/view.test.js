@@ -333,8 +333,11 @@ test("machines, data and grants have screens, and a reader is told what is the o
 
   await page.goto(`${server.origin}/content`);
   await page.getByRole("row", { name: /^thesis@.* snapshot .* lost with one node/ }).waitFor();
-  // The pin and the name of sum.py are one copy.
-  await sees("2 of 2");
+  // The pin and the name of sum.py are one copy. Three jobs have results.
+  await sees("5 of 5");
+  await page
+    .getByRole("row", { name: /^picky\.py job \S+ results .* lost with one node/ })
+    .waitFor();
   // This screen is the last that the menu checks.
   await menuEntry("Keys and locks").waitFor();
   assert.deepEqual(

@@ -2,8 +2,9 @@
 
 import { call, fewAtATime, get, getIfSupported } from "../api.js";
 import { h } from "../dom.js";
-import { button, heading, nodeLinks, emptyState, tag, text, tile } from "../components.js";
+import { button, heading, jobLink, nodeLinks, emptyState, tag, text, tile } from "../components.js";
 import { Choices, withQuery } from "../listing.js";
+import { loadPrograms, programOf } from "../programs.js";
 import { errorText, redraw, state } from "../state.js";
 import { number, plural, size } from "../format.js";
 
@@ -12,6 +13,7 @@ import { number, plural, size } from "../format.js";
  * @property {string} cid
  * @property {string[]} names
  * @property {string} kind
+ * @property {string} [job] the job whose results it stands for
  * @property {unknown} [bytes] from metadata, which can have any type
  * @property {string[]} keepers the nodes that are known to keep all of it
  * @property {import("../types").Placement[]} [found] its shards; absent until their holders have answered
@@ -60,10 +62,10 @@ async function storedHere(cids) {
   return stored;
 }
 
-/** Everything that the owner has named, pinned or spread. Content with several names counts once. */
+/** Everything that the owner has named, pinned, spread or computed. Content with several names counts once. */
 async function listItems() {
-  /** @type {[import("../types").Entry[], { root: string, name?: string }[], string[], import("../types").Cluster]} */
-  const [names, pins, spread, cluster] = await Promise.all([
+  /** @type {[import("../types").Entry[], { root: string, name?: string }[], string[], import("../types").Cluster, import("../types").JobSummary[]]} */
+  const [names, pins, spread, cluster, jobs] = await Promise.all([
     ownNames(),
     allPages((/** @type {{ root: string }[]} */ previous) => {
       const root = previous.at(-1)?.root;
@@ -79,6 +81,7 @@ async function listItems() {
       get(withQuery("/v1/storage/where", { after: previous.at(-1) })),
     ),
     get("/v1/cluster"),
+    get("/v1/jobs"),
   ]);
   const stored = await storedHere(names.flatMap(({ cid }) => cid ?? []));
   const voters = cluster.members.filter(({ votes }) => votes).map(({ node }) => node);
@@ -106,7 +109,18 @@ async function listItems() {
   }
   for (const { root, name } of pins) add(root, "pin", [state.status.node], name);
   for (const cid of spread) add(cid, "shards", []).found = undefined;
-  return [...all.values()];
+  const withResults = jobs.filter(({ agreed }) => agreed > 0);
+  void loadPrograms(withResults);
+  // Every voter copies a job's results. Executors only cache them.
+  const results = withResults.map(({ job }) => ({
+    cid: job,
+    job,
+    kind: "results",
+    names: [],
+    keepers: voters,
+    found: [],
+  }));
+  return [...all.values(), ...results];
 }
 
 const isOnline = (/** @type {string} */ node) => state.nodes.get(node)?.connected;
@@ -150,11 +164,17 @@ function holdersOf({ found, keepers }) {
 }
 
 /** @param {Item} item */
+function titleOf({ cid, names, job }) {
+  const name = job ? programOf(job) : names.slice(0, 3).join(", ");
+  return [
+    name && h("div", null, text(name)),
+    job ? jobLink(job) : h("code.whole.quiet", null, cid),
+  ];
+}
+
+/** @param {Item} item */
 const row = (item) => [
-  [
-    item.names.length > 0 && h("div", null, text(item.names.slice(0, 3).join(", "))),
-    h("code.whole.quiet", null, item.cid),
-  ],
+  titleOf(item),
   item.kind,
   typeof item.bytes === "number" ? size(item.bytes) : "–",
   h(item.error ? "span" : "span.unbroken", null, safety(item)),
@@ -195,7 +215,7 @@ export function contentScreen({ query, signal }) {
     return [
       heading(
         "Content",
-        "Your models, snapshots, buckets, names and pins, most at risk first.",
+        "Your results, models, snapshots, buckets, names and pins, most at risk first.",
         choices.searchField(),
         checkAgain,
       ),
@@ -217,7 +237,7 @@ export function contentScreen({ query, signal }) {
             null,
             choices.table(["Content", "Kind", "Size", "Safety", "Location"], worstFirst.map(row)),
           )
-        : emptyState("Nothing is named or pinned.", "polity put FILE"),
+        : emptyState("Nothing is stored yet.", "polity put FILE"),
       atRisk > 0 &&
         h(
           "p",
@@ -228,7 +248,7 @@ export function contentScreen({ query, signal }) {
       h(
         "p.quiet",
         null,
-        "Copies in tiers, in caches and in other nodes' pins are not counted, nor are the results of jobs until you name or pin them.",
+        "Copies in tiers, in caches and in other nodes' pins are not counted. Results and buckets count once for each voter of your cluster. To keep another copy of results, download them from their job's page.",
       ),
     ];
   }
