@@ -10,6 +10,7 @@ import { after, before, test } from "node:test";
 import { dropFiles, inspect, start } from "./browser.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
+const NODE_LABEL = /^owner.* node \w{8}$/;
 const SCRIPT = `import sys
 rows = open(sys.argv[1]).read().split()
 print("${MARKUP}", len(rows))
@@ -94,6 +95,7 @@ test("results appear beside their proof, and stay text", async () => {
   );
   assert.equal(await page.locator("main img, main b").count(), 1);
   assert.equal(await page.locator("dt:text('Signed by') + dd a").count(), 3);
+  assert.match(await fact("Signed by").getByRole("link").first().innerText(), NODE_LABEL);
   await click("c.txt");
   await page.getByRole("cell", { name: "8", exact: true }).waitFor();
   await page.reload();
@@ -302,6 +304,7 @@ test("machines, data and grants have screens, and a reader is told what is the o
     ["Machines", /^\d+ of \d+$/],
     ["Cluster", "voters reachable"],
     ["Devices", "online"],
+    ["Devices", NODE_LABEL],
     ["Slurm", /^No allocator yet/],
     ["Names", /^about=<img src=x/],
     ["Snapshots", /^None yet/],
@@ -356,6 +359,28 @@ test("machines, data and grants have screens, and a reader is told what is the o
   await sees("leader");
   await page.getByRole("navigation").waitFor({ state: "hidden" });
   await inspect(page, "cluster");
+});
+
+test("a job with a model's files shows the model, the prompt and the answer", async () => {
+  // The view knows such a job by its inputs, so a line of Python can give the answer.
+  mkdirSync(join(world.dir, "model"));
+  mkdirSync(join(world.dir, "items"));
+  write("model/model.json", JSON.stringify({ source: "ana/tiny", precision: "int8" }));
+  write("options.json", "{}");
+  write("items/prompt", JSON.stringify([{ role: "user", content: "Why?" }]));
+  ok("name", "set", "tiny@1.0.0", "model", "--type", "model");
+  const answer = `dict(text='${MARKUP}', tokens=2, finish='length')`;
+  const code = `import json; print(json.dumps(${answer}))`;
+  const inputs = ["--input", "model", "--input", "options.json", "--each", "items"];
+  ok("run", "python", ...inputs, "--verify", "single", "--arg=-c", "--arg", code);
+  await page.goto(`${server.origin}/jobs`);
+  await page.getByRole("searchbox").fill("tiny");
+  await page
+    .getByRole("row", { name: /^tiny@1\.0\.0 job/ })
+    .getByRole("link")
+    .click();
+  for (const text of ["ana/tiny, int8", "Why?", "answer, 2 tokens, cut off", MARKUP])
+    await sees(text);
 });
 
 test("a link works once, and nobody comes in without a token", async () => {
