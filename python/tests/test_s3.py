@@ -256,6 +256,16 @@ def test_a_presigned_address_does_only_what_was_signed(settings, bucket, at, ver
             assert send("GET", s3.generate_presigned_url("get_object", at, days * 86_400)) == answer
 
 
+def test_the_key_of_another_machine_is_refused_with_the_reason(settings: dict[str, str]) -> None:
+    own = settings["access_key_id"]
+    other = own[:-1] + ("B" if own.endswith("A") else "A")
+    with (
+        connect(settings | {"access_key_id": other}) as s3,
+        pytest.raises(ClientError, match=r"InvalidAccessKeyId.*each has its own"),
+    ):
+        s3.list_buckets()
+
+
 def test_a_refused_write_changes_nothing(s3, settings, bucket, at):
     s3.put_object(**at, Body=b"kept")
     url = f"{settings['url']}/{bucket}/object"
