@@ -139,12 +139,12 @@ impl Home {
             .collect()
     }
 
-    /// Deletes a finished private job from the cluster. Returns the members that have not confirmed
-    /// it.
+    /// Removes a finished job from the cluster: deletes its private files, and releases the states
+    /// of its segments. Returns the members that have not confirmed it.
     ///
     /// # Errors
     /// If the job is not finished, is neither private nor in segments, or the cluster has no leader.
-    pub async fn forget_private(&self, job: JobId) -> Result<Vec<PublicKey>, ApiError> {
+    pub async fn forget_job(&self, job: JobId) -> Result<Vec<PublicKey>, ApiError> {
         let with_states = move |work: &work::Work| match work.job(&job) {
             Some(record) => record.order().payload.has_checkpoints().then_some(JobState::Running),
             None => work

@@ -40,7 +40,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, ForgetJob { job }, _| {
         async move {
             api.find_job(job).await?;
-            api.home().forget_private(job).await
+            api.home().forget_job(job).await
         }
         .boxed()
     });
