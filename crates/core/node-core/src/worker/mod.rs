@@ -315,6 +315,11 @@ impl Worker {
         if !is_own && self.parts.control.is_out_of_service(&order.payload) {
             return self.decline_all(from, job, new_replicas, NoResult::Busy);
         }
+        // This ledger may only lag behind that of the home, which asks a busy node again.
+        if order.payload.rules() > self.parts.chain.ledger().rules_of_next_block() {
+            tracing::info!(%job, "declined a job that needs newer rules than this ledger has");
+            return self.decline_all(from, job, new_replicas, NoResult::Busy);
+        }
         if let Err(rejected) = self.loading.push(submitter, new_replicas) {
             self.decline_all(from, job, rejected, NoResult::Busy);
         }

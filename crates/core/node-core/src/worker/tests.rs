@@ -51,7 +51,8 @@ async fn world_with(runtime: Arc<dyn Runtime>) -> World {
         Signed::new(founder, NetworkId::FOUNDING, &key(n))
     };
     let founders = [1, 2].map(founder).into();
-    let genesis = Genesis::found("work".into(), Time(1), founders, 1, Params::default()).unwrap();
+    let params = Params { rules: protocol::SEGMENT_RULES - 1, ..Params::default() };
+    let genesis = Genesis::found("work".into(), Time(1), founders, 1, params).unwrap();
     let chain = Chain::in_memory(genesis).await;
     let dir = tempfile::tempdir().unwrap();
     let store = storage::open(dir.path(), storage::Config::default()).unwrap();
@@ -443,4 +444,26 @@ async fn a_cordoned_node_declines_new_tasks_of_other_owners_and_finishes_the_oth
     is_cordoned.store(true, Ordering::Relaxed);
     assert!(matches!(assign().await, ToHome::Committed(_)), "the replica is not new");
     working.abort();
+}
+
+#[tokio::test]
+async fn a_worker_is_busy_for_a_job_whose_rules_its_ledger_lacks() {
+    let world = world().await;
+    let table = TaskTable::of(Vec::new(), Vec::new());
+    let mut job = world.order(Cid::of(Codec::Raw, b"program"), &table).payload;
+    job.terms.checkpoints = Some(protocol::Checkpoints::new(2, None));
+    let order = Signed::new(job.clone(), job.network, &key(2));
+    let (home, mut at_home) = Messenger::new(world.mesh.node(job.home));
+    let receiving = tokio::spawn(home.receive(Arc::new(|_| true)));
+    let (sender, inbound) = mpsc::channel(1);
+    let working = tokio::spawn(run(world.parts, inbound));
+    let (done, _handled) = oneshot::channel();
+    let replicas = vec![(TASK, Attempt(0))];
+    let message = ToWorker::Assign { order, drawn: Height(0), replicas, addition: None };
+    sender.send(InboundMessage { from: job.home, message, done }).await.unwrap();
+    let replicas = vec![(TASK, Attempt(0), NoResult::Busy)];
+    let answer = at_home.for_home.recv().await.unwrap();
+    assert_eq!(answer.message, ToHome::NoResult { job: job.id(), replicas });
+    working.abort();
+    receiving.abort();
 }
