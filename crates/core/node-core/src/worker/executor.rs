@@ -256,6 +256,10 @@ impl Executor {
         nodes: &[PublicKey],
     ) -> Result<(), NoResult> {
         let TaskSource { id, order: job, .. } = source;
+        // A state is fetched only once its segment is accepted.
+        if job.has_checkpoints() && job.table != order.payload.table {
+            return Ok(());
+        }
         let private = self.private_store(order).await?;
         let download = self.downloads.begin(*id);
         let from = Sources {
