@@ -98,6 +98,8 @@ pub enum Refusal {
     NotTheHome(PublicKey),
     #[error("the job's home has not signed these results")]
     NotSignedByHome,
+    #[error("a job with segments and a price cannot be submitted to another owner's node")]
+    ForeignHome,
     /// A task has more replicas than its job allows.
     #[error("task {0}: more replicas than the job allows")]
     TooMany(TaskIndex),

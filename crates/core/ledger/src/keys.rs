@@ -156,7 +156,22 @@ impl Ledger {
         if self.roster.removed_node(&order.payload.home).is_some() {
             return Err(Refusal::Removed(order.payload.home));
         }
+        self.check_payer_of_segments(order)?;
         self.check_key_at(&Job::submitter(order), &order.by, order.payload.issued)
+    }
+
+    /// Only a receipt shows where the state of a segment came from, and workers are paid without
+    /// one. So a home that invents states must do that at its own owner's cost.
+    ///
+    /// # Errors
+    /// If a job in segments has a price, and the home of another owner.
+    pub fn check_payer_of_segments(&self, order: &Signed<Job>) -> Result<(), Refusal> {
+        let job = &order.payload;
+        let has_paid_segments = job.has_checkpoints() && job.terms.price.is_some();
+        if has_paid_segments && self.owner_ever(&job.home)? != Job::submitter(order) {
+            return Err(Refusal::ForeignHome);
+        }
+        Ok(())
     }
 
     /// Checks that `key` is the owner's present key, or was that at `issued` and is not revoked.

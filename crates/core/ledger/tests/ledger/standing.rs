@@ -167,3 +167,19 @@ fn an_order_in_segments_needs_rules_9_and_is_bounded_in_number_and_time() {
     polity.block_at(polity.time().after_ms(27 * DAY_MS), vec![]);
     assert_eq!(polity.refusal(late), None);
 }
+
+#[test]
+fn nobody_pays_for_segments_that_the_home_of_another_owner_adds() {
+    let polity = Polity::with(|params| params.rules = RULES);
+    let refusal = |submitter: u8, price: Option<&str>| {
+        let order = polity.order_with(|job| {
+            job.tasks = 2;
+            job.terms.checkpoints = Some(Checkpoints::new(3, None));
+            job.terms.price = price.map(|price| price.to_string().try_into().unwrap());
+        });
+        let order = Signed::new(order.payload, polity.network(), &key(submitter));
+        polity.refusal(agree(agreed(&polity, &order, addition(2, "state"), &[2])))
+    };
+    assert_eq!(refusal(2, Some("1")), Some(Refusal::ForeignHome));
+    assert_eq!([refusal(1, Some("1")), refusal(2, None)], [None, None]);
+}

@@ -83,6 +83,9 @@ impl OrderChecker<'_> {
         }
         self.check_kind(job)?;
         self.check_times(job)?;
+        ledger.check_payer_of_segments(&order).map_err(|refusal| {
+            refused(refusal.to_string()).next("submit it to a node of your own")
+        })?;
         if job.kind.names_devices() {
             return self.check_command(order);
         }

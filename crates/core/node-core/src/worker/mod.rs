@@ -414,7 +414,7 @@ impl Worker {
             return Err("its tasks may take longer than max_task_ms allows");
         }
         if ledger.check_order_is_live(order).is_err() {
-            return Err("its submitter's key is unknown or replaced, or its home was removed");
+            return Err("its submitter's key is unknown or replaced, or its home is not allowed");
         }
         if order.payload.expires <= self.parts.clock.now() {
             return Err("it has expired");
