@@ -25,7 +25,12 @@ enum NextStep {
 impl Work {
     /// Takes all steps of a task that are possible now.
     pub(crate) fn advance(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
-        if self.jobs.get(&job).is_some_and(|record| record.has_contest(task)) {
+        let record = self.jobs.get(&job);
+        // This segment was still in the queue when the verdict came.
+        if record.is_some_and(|record| record.is_in_refuted_chain(task)) {
+            return self.unsettle(job, task, NotAgreed::Unfinished, step);
+        }
+        if record.is_some_and(|record| record.has_contest(task)) {
             return self.advance_contest(job, task, step);
         }
         if self.is_poison(&job, task) {

@@ -3,7 +3,8 @@
 
 use crate::{Effect, JobRecord, Progress, TaskStatus, Work, state::AddedTasks, step::StepContext};
 use protocol::{
-    Addition, Checkpoints, JobEvent, JobId, NotAgreed, Outcome, Segments, TaskIndex, limits,
+    Addition, Checkpoints, JobEvent, JobId, NotAgreed, Outcome, OutcomeDigest, Segments, TaskIndex,
+    limits,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -16,6 +17,9 @@ pub(crate) struct SegmentState {
     pub(crate) waiting: BTreeSet<TaskIndex>,
     /// Tasks that have ended at a checkpoint.
     unfinished: u32,
+    /// Tasks with a final segment that a verdict has refuted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    refuted: BTreeSet<TaskIndex>,
     state_bytes: u64,
     table_bytes: u64,
     /// Why the whole job takes no more segments.
@@ -59,6 +63,35 @@ impl Work {
         record.progress.waiting += 1;
         self.additions.insert(id, job);
         step.jobs_to_schedule.insert(job);
+    }
+
+    /// Whether a verdict is the first to refute a final segment of a task. `id` is that of the
+    /// statements about the segment.
+    pub fn refutes_chain(&self, id: JobId, segment: TaskIndex, found: OutcomeDigest) -> bool {
+        let record = self.job_of_task(id, segment).and_then(|job| self.jobs.get(&job));
+        let Some(record) = record else { return false };
+        let Some(TaskStatus::Final(outcome, _)) = record.status(segment) else { return false };
+        record.order.payload.has_checkpoints()
+            && !record.is_in_refuted_chain(segment)
+            && outcome.digest() != found
+    }
+
+    /// Leaves a task unfinished, because all that follows from a false state is worthless.
+    pub(crate) fn end_refuted_chain(
+        &mut self,
+        job: JobId,
+        segment: TaskIndex,
+        step: &mut StepContext<'_>,
+    ) {
+        let Some(record) = self.jobs.get_mut(&job) else { return };
+        let task = record.segments.added.task_of(segment);
+        let last = record.segments.added.last(task);
+        record.segments.refuted.insert(task);
+        if record.segments.waiting.contains(&last) {
+            record.leave_unfinished(last, step);
+        } else {
+            self.unsettle(job, last, NotAgreed::Unfinished, step);
+        }
     }
 
     /// Applies [`JobRecord::task_events`] to the effects from index `first` on.
@@ -140,6 +173,10 @@ impl JobRecord {
         (outcome.end == Checkpoints::END).then_some(outcome)
     }
 
+    pub(crate) fn is_in_refuted_chain(&self, segment: TaskIndex) -> bool {
+        self.segments.refuted.contains(&self.segments.added.task_of(segment))
+    }
+
     /// Decides whether the task goes on after a segment that has just become final.
     pub(crate) fn note_final_segment(&mut self, segment: TaskIndex) {
         let Some(terms) = self.order.payload.terms.checkpoints else { return };
@@ -155,6 +192,7 @@ impl JobRecord {
         let goes_on = before != Some(outputs)
             && added.number(segment) < terms.segments
             && state_bytes <= terms.state_bytes
+            && !self.is_in_refuted_chain(segment)
             && self.segments.stopped.is_none();
         self.segments.state_bytes = state_bytes;
         if goes_on {

@@ -128,10 +128,9 @@ impl World {
                 NotAgreed::Poison => !honest || self.setting.loses(),
                 NotAgreed::Refuted | NotAgreed::RefusedByLedger => !honest,
                 NotAgreed::Expired => !self.has_enough_honest_owners(job),
-                NotAgreed::Undecided
-                | NotAgreed::After(_)
-                | NotAgreed::OverBudget
-                | NotAgreed::Unfinished => false,
+                // A verdict has refuted an earlier segment.
+                NotAgreed::Unfinished => !honest && record.segments().number(task) > 1,
+                NotAgreed::Undecided | NotAgreed::After(_) | NotAgreed::OverBudget => false,
             };
             assert!(
                 excused

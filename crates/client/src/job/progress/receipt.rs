@@ -48,7 +48,9 @@ fn check_against_events(
             .map(|outcome| Outcome { task: last, ..outcome.clone() }.digest());
         let same = match stage {
             Stage::Final(_) => settled.is_some() && settled == reported,
-            Stage::Unsettled(NotAgreed::Unfinished) => settled.is_some(),
+            Stage::Unsettled(NotAgreed::Unfinished) => {
+                settled.is_some() || report.unsettled.get(&last) == Some(&NotAgreed::Unfinished)
+            }
             _ => settled.is_none(),
         };
         if !same {

@@ -130,10 +130,22 @@ impl Home {
         Ok(drawn.min(low))
     }
 
-    /// Reports the results of the disputes that `work` waits for.
+    /// Reports the results of the disputes that `work` waits for, and refuted segments.
     async fn submit_rulings(&self) -> Result<(), HomeError> {
         for (job, task) in self.cluster.read(Work::disputed).await? {
             self.submit_ruling(job, task).await?;
+        }
+        let ledger = self.chain.ledger();
+        let refuted_segments = |work: &Work| -> Vec<_> {
+            let disputes = ledger.disputes().filter(|dispute| dispute.after_final);
+            disputes
+                .filter_map(|dispute| Some((dispute.job, dispute.task, dispute.outcome()?)))
+                .filter(|&(job, task, found)| work.refutes_chain(job, task, found))
+                .collect()
+        };
+        let (refuted, _) = self.cluster.read_local(refuted_segments);
+        for (job, task, found) in refuted {
+            self.submit_input(Input::Ruled { job, task, outcome: Some(found) }).await?;
         }
         Ok(())
     }

@@ -11,6 +11,9 @@ impl Work {
         outcome: Option<OutcomeDigest>,
         step: &mut StepContext<'_>,
     ) {
+        if outcome.is_some_and(|found| self.refutes_chain(job, task, found)) {
+            return self.end_refuted_chain(self.job_of(job), task, step);
+        }
         let job = self.job_of_task(job, task).unwrap_or(job);
         let Some(record) = self.jobs.get_mut(&job) else {
             self.counts.late += 1;

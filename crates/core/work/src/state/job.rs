@@ -291,9 +291,10 @@ impl JobRecord {
         self.draw.is_none() && self.held.is_empty() && !self.is_finished()
     }
 
-    /// The number of final tasks that ended with exit 0.
+    /// The number of final tasks that ended with exit 0, and have no refuted segment.
     pub(crate) fn succeeded(&self) -> u32 {
-        let count = self.outcomes().filter(|outcome| outcome.end.is_success()).count();
+        let successes = self.outcomes().filter(|outcome| outcome.end.is_success());
+        let count = successes.filter(|outcome| !self.is_in_refuted_chain(outcome.task)).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 }

@@ -1,7 +1,7 @@
 //! Tasks in segments: the home goes on from each final checkpoint, within the bounds of the order.
 
 use crate::{
-    worker::Behaviour::Saving,
+    worker::{Behaviour::Saving, outcome_of},
     world::{LIFETIME_MS, NETWORK, World, key},
 };
 use objects::{Cid, Codec};
@@ -88,5 +88,33 @@ fn a_waiting_checkpoint_ends_with_its_job() {
         world.step(late);
         world.finish(job);
         assert_eq!(story(&world, 0), "1 unfinished");
+    }
+}
+
+#[test]
+fn a_verdict_against_a_final_segment_ends_its_task() {
+    for third_segment in ["due", "queued", "running"] {
+        let (mut world, job) = start(2, true, 1, Checkpoints::new(9, None));
+        let second = next_segment(&mut world, job).unwrap();
+        let task = TaskIndex(0);
+        let claimed = world.work.job(&job).unwrap().checkpoint(task).unwrap().digest();
+        world.step(Input::Ruled { job, task, outcome: Some(claimed) });
+        world.step(second);
+        let third = next_segment(&mut world, job).expect("a confirmed task goes on");
+        if third_segment == "queued" {
+            world.step(Input::Pause { job });
+        }
+        if third_segment != "due" {
+            world.step(third.clone());
+        }
+        let task = TaskIndex(1);
+        let id = world.work.job(&job).unwrap().statement_id(task);
+        let found = outcome_of(id, task, 0).digest();
+        world.step(Input::Ruled { job: id, task, outcome: Some(found) });
+        assert!(!world.work.refutes_chain(id, task, found), "the node reports it once");
+        world.step(third);
+        world.step(Input::Resume { job });
+        world.finish(job);
+        assert_eq!(story(&world, 0), "1 2 unfinished", "{third_segment}");
     }
 }
