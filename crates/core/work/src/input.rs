@@ -268,7 +268,7 @@ pub enum Input {
     NextSegment {
         job: JobId,
         previous: TaskIndex,
-        /// With the size of its table. `None` if the state does not fit into a table.
+        /// With the size of its table. `None` if the state is lost, or does not fit into a table.
         next: Option<(Addition, u32)>,
     },
     /// Drops the summary of a finished job that is private or has states.

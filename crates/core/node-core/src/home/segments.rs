@@ -8,6 +8,7 @@ use identity::PublicKey;
 use objects::Cid;
 use protocol::{Addition, JobId, Outcome, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};
+use storage::exchange::FetchError;
 use tokio::{
     task::JoinSet,
     time::{Duration, Instant, sleep},
@@ -18,6 +19,8 @@ use work::{Input, Work};
 const STATES_AT_ONCE: usize = 16;
 const MAX_SOURCES: usize = 16;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// A state is lost if no node delivers one of its blocks for this long.
+const STATE_PATIENCE: Duration = Duration::from_secs(3_600);
 
 type SegmentId = (JobId, TaskIndex);
 
@@ -30,14 +33,47 @@ struct DueSegment {
     executors: Vec<PublicKey>,
 }
 
+/// Why a segment cannot be added yet.
+struct NotPrepared {
+    reason: String,
+    /// The block that nobody delivered; `None` if the cause lies with the home.
+    missing: Option<Cid>,
+}
+
+impl From<String> for NotPrepared {
+    fn from(reason: String) -> Self {
+        Self { reason, missing: None }
+    }
+}
+
+/// The failed tries to prepare one segment.
+#[derive(Default)]
+struct Retry {
+    at: Option<Instant>,
+    /// By block, so that a transfer that advances never times out.
+    missing_since: BTreeMap<Cid, Instant>,
+}
+
+impl Retry {
+    /// Plans the next try after a failure. Returns false if the state is lost.
+    fn schedule(&mut self, missing: Option<Cid>, now: Instant) -> bool {
+        self.at = Some(now + RETRY_PAUSE);
+        let Some(block) = missing else {
+            self.missing_since.clear();
+            return true;
+        };
+        now < *self.missing_since.entry(block).or_insert(now) + STATE_PATIENCE
+    }
+}
+
 impl Home {
-    /// Runs on the leader. A checkpoint waits until its state arrives, or its job ends.
+    /// Runs on the leader. A checkpoint waits until its state arrives or is lost, or its job ends.
     pub(super) async fn continue_segments(self) -> Result<(), HomeError> {
         let mut changes = self.watch_tasks();
         let mut roster_changes = RosterWatcher::of(&self.chain);
         let mut preparations = JoinSet::new();
         let mut preparing = BTreeSet::new();
-        let mut retries: BTreeMap<SegmentId, Instant> = BTreeMap::new();
+        let mut retries: BTreeMap<SegmentId, Retry> = BTreeMap::new();
         self.cluster.read(|_| ()).await?;
         loop {
             changes.mark_unchanged();
@@ -57,20 +93,22 @@ impl Home {
                 Some(prepared) = preparations.join_next() => {
                     let (id, table) = prepared.map_err(super::resume_panic)?;
                     preparing.remove(&id);
-                    match table {
-                        Ok(table) => self.add_segment(id, table).await?,
-                        Err(reason) => {
-                            self.record_task_error((id.0, Some(id.1)), Step::Keep, reason);
-                            retries.insert(id, Instant::now() + RETRY_PAUSE);
+                    if let Err(NotPrepared { reason, missing }) = &table {
+                        self.record_task_error((id.0, Some(id.1)), Step::Keep, reason);
+                        if retries.entry(id).or_default().schedule(*missing, Instant::now()) {
+                            continue;
                         }
+                        tracing::warn!(job = %id.0, %reason, "a task has lost its state");
                     }
+                    retries.remove(&id);
+                    self.add_segment(id, table.unwrap_or(None)).await?;
                 }
             }
         }
     }
 
     /// Stores state and table, and returns the table with its size; `None` if it would be invalid.
-    async fn prepare_segment(&self, due: DueSegment) -> Result<Option<(Cid, u32)>, String> {
+    async fn prepare_segment(&self, due: DueSegment) -> Result<Option<(Cid, u32)>, NotPrepared> {
         let DueSegment { job, signed_table, task, state, mut executors } = due;
         let private = self.private_store(job).await.map_err(|error| error.message)?;
         let private = private.as_deref();
@@ -86,6 +124,7 @@ impl Home {
         let mut peers = self.streams.peers();
         peers.retain(|peer| !self.is_local(peer));
         executors.retain(|node| !self.is_local(node));
+        let is_offline = peers.is_empty() && !executors.is_empty();
         let from = match private {
             Some(store) => self.holders_of(store),
             None => sources(&self.chain, self.key.public(), peers, &executors, MAX_SOURCES),
@@ -94,7 +133,14 @@ impl Home {
         for file in &state.outputs {
             let fetcher = self.fetcher_of(private);
             let fetched = fetcher.fetch_file_unchecked(file.cid, &from, file.size_bytes).await;
-            fetched.map_err(|error| format!("the state of task {task}: {error}"))?;
+            fetched.map_err(|error| NotPrepared {
+                reason: format!("the state of task {task}: {error}"),
+                missing: match error {
+                    FetchError::NotFound { cid, .. } => (!is_offline).then_some(cid),
+                    FetchError::Content(_) | FetchError::TooLarge { .. } => Some(file.cid),
+                    FetchError::Store(_) => None,
+                },
+            })?;
             roots.push(file.cid);
         }
         let stored = (block.cid, block.bytes.len() as u32);
@@ -136,7 +182,7 @@ impl Home {
 fn due_segments(
     work: &Work,
     preparing: &BTreeSet<SegmentId>,
-    retries: &mut BTreeMap<SegmentId, Instant>,
+    retries: &mut BTreeMap<SegmentId, Retry>,
 ) -> Vec<DueSegment> {
     retries.retain(|(job, _), _| work.job(job).is_some());
     let now = Instant::now();
@@ -146,12 +192,11 @@ fn due_segments(
         let states = record.waiting_checkpoints();
         let mut states: Vec<_> = states
             .filter(|state| !preparing.contains(&(job, state.task)))
-            .map(|state| (retries.get(&(job, state.task)).copied(), state))
+            .map(|state| (retries.get(&(job, state.task)).and_then(|retry| retry.at), state))
             .filter(|(retry, _)| retry.is_none_or(|at| at <= now))
             .collect();
         states.sort_by_key(|(retry, _)| *retry);
         for (_, state) in states.into_iter().take(STATES_AT_ONCE - busy) {
-            retries.remove(&(job, state.task));
             due.push(DueSegment {
                 job,
                 signed_table: record.order().payload.table,
@@ -162,4 +207,24 @@ fn due_segments(
         }
     }
     due
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use objects::Codec;
+
+    #[test]
+    fn a_state_is_lost_only_if_the_same_block_stays_missing() {
+        let [first, second] = [b"1", b"2"].map(|block| Some(Cid::of(Codec::Raw, block)));
+        let start = Instant::now();
+        let mut retry = Retry::default();
+        let mut goes_on = |missing, minutes: u64| {
+            retry.schedule(missing, start + Duration::from_secs(60 * minutes))
+        };
+        assert!(goes_on(first, 0) && goes_on(first, 59));
+        assert!(goes_on(second, 100), "the transfer has advanced");
+        assert!(goes_on(None, 200) && goes_on(second, 300), "the home was offline");
+        assert!(!goes_on(second, 360));
+    }
 }

@@ -118,3 +118,15 @@ fn a_verdict_against_a_final_segment_ends_its_task() {
         assert_eq!(story(&world, 0), "1 2 unfinished", "{third_segment}");
     }
 }
+
+#[test]
+fn a_lost_state_ends_only_its_own_task() {
+    let (mut world, job) = start(2, true, 2, Checkpoints::new(9, None));
+    next_segment(&mut world, job).unwrap();
+    world.step(Input::NextSegment { job, previous: TaskIndex(0), next: None });
+    while let Some(next) = next_segment(&mut world, job) {
+        world.step(next);
+    }
+    world.check_end(job);
+    assert_eq!([0, 1].map(|task| story(&world, task)), ["1 unfinished", "1 agreed final"]);
+}
