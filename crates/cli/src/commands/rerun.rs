@@ -127,7 +127,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
     }
-    let table = if resume { history.resumed_table() } else { history.table().clone() };
+    let table = if resume {
+        history.resumed_table(&node, &mut observer).await?
+    } else {
+        history.table().clone()
+    };
     if table.is_empty() {
         context.out.print_message("All tasks of this job have succeeded.");
         return Ok(Exit::Success);

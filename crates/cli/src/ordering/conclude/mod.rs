@@ -22,7 +22,7 @@ use crate::{
     },
     verifying::{rerun_files, witnesses},
 };
-use api::NodeApi;
+use api::{Code, NodeApi};
 use client::{
     exit::Exit,
     failure::Failure,
@@ -124,7 +124,16 @@ pub(crate) async fn conclude<N: NodeApi>(
         let files =
             client::job::fetch::JobFiles::of(node, conclusion.followed_result.job, run.table);
         if run.table.has_checkpoints() {
-            segments::save(&files, run.results, run.keep_states).await?;
+            match segments::save(&files, run.results, run.keep_states).await {
+                // The explanation of the unfinished task follows, with the command that resumes it.
+                Err(lost)
+                    if lost.code == Some(Code::ObjectUnavailable)
+                        && conclusion.exit != Exit::Success =>
+                {
+                    out.print_message(format!("A checkpoint is lost: {}", lost.message));
+                }
+                saved => saved?,
+            }
         }
         if let Err(failure) = rerun_files::save(&files, run.table, run.results.dir()).await {
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
@@ -244,6 +253,18 @@ async fn store_receipt<N: NodeApi>(
                     conclusion.refuted = refuted_nodes(&report);
                     conclusion.contests = contests::of(&receipt, &report);
                     conclusion.shows = single_owner::label_receipt(genesis, &report);
+                    let wrong = segments::refuted(node, &receipt.body, &report).await?;
+                    if !wrong.is_empty() {
+                        let resume = format!("rerun {} --resume", text::short_id(job));
+                        out.print_message(format!(
+                            "{} the validators found a wrong segment in {}. To repeat the work \
+                             from there, run:\n  {}",
+                            out.paint(Tone::Bad, "FAIL:"),
+                            text::plural(wrong.len(), "task"),
+                            command_line(run.data, &resume, &[])
+                        ));
+                        conclusion.exit = Exit::Unverified;
+                    }
                 }
                 Err(reason) => {
                     out.print_message(format!(

@@ -105,12 +105,23 @@ pub async fn to_memory(
     limit_bytes: u64,
 ) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
+    read(node, cid, limit_bytes, |content| bytes.extend_from_slice(content)).await?;
+    Ok(bytes)
+}
+
+/// Reads the content of `cid` piece by piece.
+pub(crate) async fn read(
+    node: &impl BlockSource,
+    cid: Cid,
+    limit_bytes: u64,
+    mut on_content: impl FnMut(&[u8]),
+) -> Result<(), Failure> {
     let mut walker = FileWalker::new(cid, limit_bytes);
     while let Some(wanted) = walker.wanted() {
         let block = node.fetch_block(wanted).await?;
-        bytes.extend_from_slice(&walker.give(wanted, block).map_err(damaged)?);
+        on_content(&walker.give(wanted, block).map_err(damaged)?);
     }
-    Ok(bytes)
+    Ok(())
 }
 
 /// Fetches a task table, which is one block of DAG-CBOR.

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     data::DataDir,
     failure::Failure,
-    job::follow::Observer,
+    job::{follow::Observer, segments},
     text,
     verify::{NetworkPins, single_owner},
 };
@@ -134,21 +134,14 @@ impl RunHistory {
         self.original().table()
     }
 
-    /// The tasks of the latest job that did not succeed, each with its last state.
-    pub fn resumed_table(&self) -> TaskTable {
+    /// See [`segments::resumed_table`], for the latest job.
+    pub async fn resumed_table(
+        &self,
+        node: &impl NodeApi,
+        observer: &mut dyn Observer,
+    ) -> Result<TaskTable, Failure> {
         let PastJob { receipt, report, .. } = &self.0[0];
-        let table = &receipt.body.table;
-        let tasks = (0..receipt.body.order.payload.tasks).map(TaskIndex);
-        let mut rows = Vec::new();
-        for task in tasks.filter(|task| known::successful_outcome(receipt, report, *task).is_none())
-        {
-            let alone = match report.checkpoints_of(&receipt.body, task).last() {
-                Some(state) => table.segment(task, &state.outputs),
-                None => table.only(&[task.0 as usize]),
-            };
-            rows.extend_from_slice(alone.rows());
-        }
-        TaskTable::of(table.args.clone(), rows).with_common(table.common().clone())
+        segments::resumed_table(node, &receipt.body, report, observer).await
     }
 
     /// How each task of the run ended.

@@ -66,7 +66,8 @@ impl JobFacts<'_> {
         } else if has_expired {
             "The job has expired.".to_string()
         } else {
-            "Its state did not change, the states exceed --state-limit, or the job was cancelled."
+            "Its state is unchanged, lost or refuted, the states exceed --state-limit, or the job \
+             was cancelled."
                 .to_string()
         };
         let next = if job.kind.is_private() {

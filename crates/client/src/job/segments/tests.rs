@@ -1,0 +1,91 @@
+//! From which states the tasks of a job resume.
+
+#[path = "../../../../protocol/tests/fixture/mod.rs"]
+mod fixture;
+
+use super::*;
+use api::{
+    ApiError, ClusterApi, Reply, StorageApi,
+    request::{AnyAnswer, AnyRequest, Caller, RequestHandler},
+};
+use bytes::Bytes;
+use fixture::{
+    key, network,
+    segments::{GENUINE, body},
+};
+use identity::Digest;
+use objects::{Cid, Codec};
+use protocol::{Finding, Height, Receipt, Time};
+
+#[derive(Default)]
+struct Node {
+    evidence: Vec<EvidenceInfo>,
+    lost_state: Option<u8>,
+}
+
+impl RequestHandler for Node {
+    fn answer(&self, _: Caller, _: AnyRequest) -> Reply<'_, AnyAnswer> {
+        Box::pin(async { Err(ApiError::new(Code::Unsupported, "no answer")) })
+    }
+}
+
+impl ClusterApi for Node {}
+impl StorageApi for Node {}
+
+impl NodeApi for Node {
+    fn evidence(&self) -> Reply<'_, Vec<EvidenceInfo>> {
+        Box::pin(async { Ok(self.evidence.clone()) })
+    }
+
+    fn blob(&self, cid: Cid) -> Reply<'_, Bytes> {
+        let state = state_of(cid).filter(|state| Some(*state) != self.lost_state);
+        let block = state.map(|state| Bytes::from(vec![state]));
+        Box::pin(async { block.ok_or_else(|| ApiError::new(Code::ObjectUnavailable, "lost")) })
+    }
+}
+
+fn state_of(cid: Cid) -> Option<u8> {
+    (0..=u8::MAX).find(|state| Cid::of(Codec::Raw, &[*state]) == cid)
+}
+
+/// The state of each task that runs again.
+async fn resumed(node: Node, body: &Body) -> Vec<Option<u8>> {
+    let report = Receipt::seal(body.clone(), network(), &key(101)).verify(None).unwrap();
+    let table = resumed_table(&node, body, &report, &mut ()).await.unwrap();
+    let state =
+        |input: &protocol::Input| Checkpoints::state_path(&input.name).and(state_of(input.cid));
+    table.rows().iter().map(|row| row.inputs.iter().find_map(state)).collect()
+}
+
+#[tokio::test]
+async fn a_lost_state_costs_one_segment() {
+    let body = body(&GENUINE[..3]);
+    assert_eq!(resumed(Node::default(), &body).await, [Some(3)]);
+    assert_eq!(resumed(Node { lost_state: Some(3), ..Node::default() }, &body).await, [Some(2)]);
+}
+
+#[tokio::test]
+async fn a_task_resumes_before_its_first_refuted_segment_even_if_it_succeeded() {
+    let body = body(&GENUINE);
+    let refuting = |node: u8, segments: &[usize]| {
+        let evidence = segments.iter().filter_map(|at| {
+            let Outcome { job, task, .. } = body.outcomes[*at];
+            let finding = Finding {
+                node: key(node).public(),
+                owner: key(node - 100).public(),
+                cause: Cause::Refuted { job, task },
+                tx: Digest::default(),
+                height: Height(9),
+                time: Time(9),
+            };
+            EvidenceInfo::of(finding, "a liar".into())
+        });
+        Node { evidence: evidence.collect(), lost_state: None }
+    };
+    assert_eq!(resumed(refuting(102, &[4, 2, 5]), &body).await, [Some(1)]);
+    assert_eq!(resumed(refuting(102, &[0]), &body).await, [None]);
+    assert!(
+        resumed(refuting(104, &[2]), &body).await.is_empty(),
+        "its result was not the final one"
+    );
+}
