@@ -79,8 +79,8 @@ fn twenty_segments_survive_killed_workers_a_restarted_home_and_a_lie() {
         let line = format!("verify {line} --genesis genesis.polity");
         polity(dir, &line.split(' ').collect::<Vec<_>>())
     };
-    let short = verify("short").ok();
-    assert!(short.out.contains("1 of 1 task is unfinished"), "{short:?}");
+    let short = verify("short");
+    assert!(short.code == Some(123) && short.out.contains("no task has finished"), "{short:?}");
     let sample = verify("out --rerun --sample 3 --inputs letters.wasm").ok();
     assert!(sample.out.contains("85%"), "{sample:?}");
     fs::remove_dir_all(dir.join("out/.polity/segments")).unwrap();

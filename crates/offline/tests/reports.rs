@@ -8,7 +8,7 @@ mod command;
 mod fixture;
 
 use fixture::{
-    disputed, key, network, proven,
+    disputed, key, network, proven, segments,
     witnessed::{self, TRUE_FUEL, computed, confirmed_by},
 };
 use identity::NetworkId;
@@ -44,6 +44,19 @@ fn steps_that_nothing_final_covers_fail() {
         assert_eq!(Summary::of(&checked, &Review::default()).unwrap().verdict, Verdict::Failed);
         assert!(text.contains(&format!("FAIL {reason}")) && !text.contains("OK agreed"), "{text}");
     }
+}
+
+#[test]
+fn an_unfinished_task_counts_as_one_without_a_result() {
+    let none = check(segments::body(&segments::GENUINE[..1]));
+    assert_eq!(none.exit().code(), 123);
+    assert_eq!(none.json()["holds"], false);
+    assert_eq!(Summary::of(&none, &Review::default()).unwrap().verdict, Verdict::Failed);
+    assert!(words(&none).contains("FAIL no task has finished"), "{}", none.text());
+
+    let one = check(segments::body(&segments::GENUINE[..2]));
+    assert_eq!(one.exit().code(), 0);
+    assert!(one.unsuccessful_tasks().unwrap().contains("unfinished"));
 }
 
 #[test]

@@ -404,7 +404,7 @@ impl ReceiptCheck {
     pub fn exit(&self) -> Exit {
         match &self.result {
             Err(_) => Exit::Unverified,
-            Ok(valid) if missing_finality(&valid.report).is_some() => Exit::Unverified,
+            Ok(valid) if valid.missing_result().is_some() => Exit::Unverified,
             Ok(valid) if valid.files.as_ref().is_some_and(Files::is_wrong) => Exit::Unverified,
             Ok(valid) => match valid.rerun.as_ref().map_or(Exit::Success, Rerun::exit) {
                 Exit::Success if valid.pinned_by.is_none() => Exit::Unpinned,
@@ -427,7 +427,7 @@ impl ReceiptCheck {
             .into(),
             Ok(valid) => {
                 let mut value = valid.json();
-                if let Some(reason) = missing_finality(&valid.report) {
+                if let Some(reason) = valid.missing_result() {
                     value["holds"] = json!(false);
                     value["reason"] = json!(reason);
                 }

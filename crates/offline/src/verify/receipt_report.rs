@@ -78,7 +78,7 @@ impl ValidReceipt {
         self.signed(&mut lines);
         self.accepted(&mut lines);
         lines.extend(agreed_steps::lines(self));
-        lines.extend(missing_finality(&self.report).map(|reason| row("FAIL", &reason)));
+        lines.extend(self.missing_result().map(|reason| row("FAIL", &reason)));
         self.verdicts(&mut lines);
         lines.extend(self.unsuccessful_tasks().lines());
         let mut text = lines.join("\n") + "\n";
@@ -86,6 +86,14 @@ impl ValidReceipt {
             text.push_str(&rerun.text(|node| self.node(node)));
         }
         text + "not proven:\n" + &items(&self.not_proven())
+    }
+
+    /// As [`missing_finality`]. A checkpoint is final, but it is not a result.
+    pub(super) fn missing_result(&self) -> Option<String> {
+        let body = &self.receipt.body;
+        let is_unfinished = body.outcomes.iter().all(|outcome| body.is_checkpoint(outcome));
+        let reason = "no task has finished: this receipt proves only checkpoints";
+        missing_finality(&self.report).or_else(|| is_unfinished.then(|| reason.into()))
     }
 
     pub(super) fn unsuccessful_tasks(&self) -> UnsuccessfulTasks {

@@ -9,9 +9,7 @@ mod wording;
 pub use overview::Overview;
 pub(super) use overview::quoted;
 
-use super::{
-    Checked, ReceiptCheck, SampleReport, ValidReceipt, missing_finality, rerun::Comparison,
-};
+use super::{Checked, ReceiptCheck, SampleReport, ValidReceipt, rerun::Comparison};
 use crate::{exit::Exit, text};
 use computation::Computation;
 use identity::PublicKey;
@@ -232,7 +230,7 @@ fn failures_of(check: &ReceiptCheck) -> Vec<String> {
             return vec![format!("{path}: {}", text::escape(&error.to_string()))];
         }
     };
-    let mut failures = Vec::from_iter(missing_finality(&valid.report));
+    let mut failures = Vec::from_iter(valid.missing_result());
     if let Some(files) = &valid.files {
         for (path, difference) in &files.wrong {
             let name = quoted(&name_in(&files.dir, path));
