@@ -2,36 +2,31 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { hasDecoys } from "../verify/chosen.js";
 import { directoryOf, systemCalls } from "../verify/wasi.js";
 import { unzipped } from "../verify/zip.js";
 
-/** A zip file with the stored entry fit.py, which Python writes after running `setup`. */
-function zipAfter(setup) {
-  const program = `import sys, zipfile
-with zipfile.ZipFile(sys.stdout.buffer, "w") as packed:
-    entry = zipfile.ZipInfo("fit.py")
-    ${setup}
-    packed.writestr(entry, "text")`;
-  return execFileSync("python3", ["-c", program]);
-}
-
-const read = (...parts) => unzipped(new Map([["a.zip", new Blob(parts)]]));
-
-test("it reads stored entries and Zip64", async () => {
-  for (const setup of ["pass", "zipfile.ZIP64_LIMIT = 1"])
-    assert.equal(await (await read(zipAfter(setup))).get("fit.py").text(), "text");
-});
-
-test("it refuses a zip file that other programs could unpack differently", async () => {
-  const plain = zipAfter("pass");
-  const changed = (from, to) => Buffer.from(plain.toString("latin1").replace(from, to), "latin1");
-  await assert.rejects(read(plain, plain), /is damaged/);
-  await assert.rejects(read(changed("fit", "fat")), /second name/);
-  await assert.rejects(read(changed(/fit/g, "f\x9bt")), /not in UTF-8/);
-  await assert.rejects(read(zipAfter('entry.extra = b"up\\6\\0\\1crc.x"')), /second name/);
-  await assert.rejects(read(zipAfter('packed.writestr("FIT.py", "")')), /two files named/);
+test("it reads or refuses the same zip files as the command", async (context) => {
+  const dir = mkdtempSync(join(tmpdir(), "polity-"));
+  context.after(() => rmSync(dir, { recursive: true }));
+  const cases = JSON.parse(
+    execFileSync("python3", [join(import.meta.dirname, "zip_files.py"), dir]),
+  );
+  assert.ok(cases.length > 0);
+  for (const [zip, isValid, expected] of cases) {
+    const reading = unzipped(new Map([["a.zip", new Blob([readFileSync(zip)])]]));
+    if (isValid) {
+      const files = await reading;
+      assert.deepEqual([...files.keys()], [expected]);
+      assert.equal(await files.get(expected).text(), "text");
+    } else {
+      await assert.rejects(reading, ({ message }) => message.includes(expected), expected);
+    }
+  }
   await assert.rejects(unzipped(new Map([["a.zip", { size: 2 ** 31 }]])), /larger than 1 GiB/);
 });
 

@@ -243,7 +243,7 @@ with zipfile.ZipFile(sys.stdout.buffer, "w", zipfile.ZIP_DEFLATED) as packed:
   }
   writeFileSync(join(world.dir, "paper/fit.py"), "print(4)");
   assert.match(await dropZip("/"), /differ from what ran: paper\/fit.py/);
-  assert.match(await dropZip("/", "../x"), /unsafe path/);
+  assert.match(await dropZip("/", "../x"), /forbidden path/);
   assert.match(await dropZip("/", "paper/fit.py"), /two files named/);
   truncateSync(zip, 100);
   assert.match(await drop(page, zip), /paper.zip is damaged/);

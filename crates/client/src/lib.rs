@@ -47,6 +47,7 @@ pub mod run;
 pub mod service;
 pub mod session;
 pub mod training;
+pub mod unzip;
 pub mod witness;
 
 pub use data_dir::{DataDir, data, machine, private_dir, stall, text_file, tls, whole_file};

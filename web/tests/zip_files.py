@@ -1,0 +1,80 @@
+"""Writes zip files for the tests of both verifiers into a directory.
+
+It prints a row for each: its path, whether it is valid, and its one file or its refusal.
+"""
+
+import io
+import json
+import struct
+import sys
+import warnings
+import zipfile
+from pathlib import Path
+from unittest.mock import patch
+
+# Offsets in a record of the central directory.
+FLAGS, PACKED_SIZE, SIZE, ATTRIBUTES = 8, 20, 24, 38
+
+
+def packed(*names: str, method: int = zipfile.ZIP_DEFLATED, extra: bytes = b"") -> bytes:
+    """Return a zip file in which each file has the content "text"."""
+    output = io.BytesIO()
+    with zipfile.ZipFile(output, "w") as archive:
+        for name in names:
+            entry = zipfile.ZipInfo(name)
+            entry.extra = extra
+            archive.writestr(entry, "" if name.endswith("/") else "text", method)
+    return output.getvalue()
+
+
+def with_field(offset: int, value: int) -> bytes:
+    """Return a zip file with another value in its central directory."""
+    content = bytearray(packed("fit.py"))
+    struct.pack_into("<I", content, content.index(b"PK\1\2") + offset, value)
+    return bytes(content)
+
+
+warnings.filterwarnings("ignore", "Duplicate name")
+plain = packed("fit.py")
+with patch("zipfile.ZIP64_LIMIT", 1):
+    zip64 = packed("fit.py")
+valid = [
+    (packed("fit.py", method=zipfile.ZIP_STORED), "fit.py"),
+    (zip64, "fit.py"),
+    (packed("/", "./", "./a/", "./a/b/fit.py"), "a/b/fit.py"),
+    (packed("a/Zu\u0308rich", ".DS_Store", "__MACOSX/a/._Zu\u0308rich"), "a/Zürich"),
+    (packed("Zu\u0308rich"), "Zu\u0308rich"),
+    (packed("a\\Gr___e").replace(b"___", "ößñ".encode("cp850")), "a/Größñe"),
+]
+refused = [
+    (packed(), "has no files"),
+    (plain[:-10], "is damaged"),
+    (plain + plain, "is damaged"),
+    (packed("other.py") + plain, "is damaged"),
+    (packed("../outside"), "forbidden path ../outside"),
+    (packed("a\\..\\..\\outside"), "forbidden path a/../../outside"),
+    (packed(f"{sys.argv[1]}/outside"), "forbidden path /"),
+    (packed("C:\\outside"), "forbidden path C:/outside"),
+    (packed("a/" * 3000 + "b"), "forbidden path a/a/"),
+    (with_field(ATTRIBUTES, 0o120777 << 16), "symbolic link fit.py"),
+    (packed("fit.py", "fit.py"), "two files named fit.py"),
+    (packed("a/fit.py", "A/FIT.py."), "two files named A/FIT.py."),
+    (packed("u\u0308", "ü"), "two files named ü"),
+    (packed("a", "a/b"), "two files named a/b"),
+    (packed("a/b", "a"), "two files named a"),
+    (plain.replace(b"fit", b"fat", 1), "second name for fit.py"),
+    (packed("fit.py", extra=b"up\6\0\1crc.x"), "second name for fit.py"),
+    (plain.replace(b"fit", b"f\x9bt"), "not in UTF-8"),
+    (with_field(FLAGS, 1), "is encrypted"),
+    (with_field(FLAGS, zipfile.ZIP_LZMA << 16), "unsupported compression"),
+    (with_field(SIZE, 3 << 30), "zip bomb: with fit.py"),
+    (with_field(SIZE, 2), "is damaged at fit.py"),
+    (with_field(SIZE, 5), "is damaged at fit.py"),
+    (with_field(PACKED_SIZE, 1000), "overlap, such as fit.py"),
+]
+rows = []
+for number, (content, expected) in enumerate(valid + refused):
+    path = Path(sys.argv[1], f"{number}.zip")
+    path.write_bytes(content)
+    rows.append((str(path), number < len(valid), expected))
+print(json.dumps(rows))
