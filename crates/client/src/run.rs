@@ -303,14 +303,15 @@ async fn find_known<N: NodeApi>(
     let status = &session.home.status;
     let is_script = status.script_engine.is_some_and(|engine| engine.fingerprint == whole.engine);
     if is_script && status.distinct == protocol::Distinct::Nodes {
-        // That engine has never had the lower defaults here, and each lookup hashes all inputs.
+        // That engine has never had the lower defaults here.
         lower.retain(|limits| *limits != Limits::default());
     }
+    let seeds: Vec<_> = table.task_rows().map(|row| table.seed_of_row(&whole.seed, &row)).collect();
     for limits in [whole.limits].into_iter().chain(lower) {
         let job = Job { limits, ..whole.clone() };
         let indexes = known.missing(table.len());
-        let tasks = indexes.iter().filter_map(|at| table.task(*at));
-        let keys: Vec<TaskKey> = tasks.map(|task| job.key_of(table, &task)).collect();
+        let keys: Vec<TaskKey> =
+            indexes.iter().map(|at| job.key_of_seed(table, seeds[*at])).collect();
         let query = ResultQuery { keys: &keys, k: job.verification.k, placement: job.placement };
         let mut found = known::find(&session.node, &pins, &query).await?;
         for (at, ..) in found.parts.iter_mut().flat_map(|part| &mut part.tasks) {

@@ -367,9 +367,11 @@ fn describe(request: &RunRequest, known: &KnownResults, out: Out) -> Result<Exit
         "cost": estimate,
         "refusal": refusal.map(|refusal| &refusal.message),
     });
-    let tasks = plan.table.tasks().map(task).map(LazyJson::from);
+    let tasks = plan.table.task_rows().map(task).map(LazyJson::from);
     let whole = LazyJson::with_list(whole, "tasks", tasks);
-    out.lazy_data(whole, || plan.table.tasks().map(|task| format!("{}\n", task.name)).collect())?;
+    out.lazy_data(whole, || {
+        plan.table.task_rows().map(|task| format!("{}\n", task.name)).collect()
+    })?;
     let most = text::format_size((missing * CHUNK_BYTES) as u64);
     out.print_message(format!("{} to send, {most} at most", text::plural(missing, "block")));
     if let Some(estimate) = estimate {

@@ -4,7 +4,11 @@ use super::local_reader::LocalReader;
 use crate::{content::Content, failure::Failure, read::read_bounded, segments, text};
 use bytes::Bytes;
 use objects::{Cid, Codec};
-use protocol::limits::{FILE_BYTES, PROGRAM_BYTES};
+use protocol::{
+    Input, TaskTable,
+    limits::{FILE_BYTES, PROGRAM_BYTES},
+    port::CommonInputs,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -109,6 +113,28 @@ impl FileIndex {
             Failure::usage(format!("no given file has the content {cid}"))
                 .next("name the file with --inputs PATH")
         })
+    }
+}
+
+/// The many common files of a table, which the engine prepares once.
+pub(super) struct CommonFiles<'a> {
+    pub(super) table: &'a TaskTable,
+    pub(super) stored: Arc<CommonInputs>,
+    /// Those that need no local file.
+    pub(super) others: Vec<Input>,
+}
+
+impl<'a> CommonFiles<'a> {
+    pub(super) fn of(table: &'a TaskTable, files: &FileIndex) -> Self {
+        let mut stored = CommonInputs::default();
+        let mut others = Vec::new();
+        for input in table.common().inputs.iter().cloned() {
+            match files.reader.size_bytes(&input.cid) {
+                Some(size_bytes) => stored.files.push(Input { size_bytes, ..input }),
+                None => others.push(input),
+            }
+        }
+        Self { table, stored: Arc::new(stored), others }
     }
 }
 

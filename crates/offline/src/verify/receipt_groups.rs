@@ -95,8 +95,9 @@ fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<TaskCode> {
         if !SCRIPT_ENDINGS.iter().any(|it| name.ends_with(it)) || *name == covered.run_name {
             return None;
         }
-        let task = tables.task(covered.task)?;
-        let mut inputs = task.inputs.iter().chain(&table.common().inputs);
+        let task = tables.row(covered.task)?;
+        // Clients add the script after the other common files.
+        let mut inputs = task.inputs.iter().chain(table.common().inputs.iter().rev());
         inputs.find(|input| input.name == *name).map(|input| input.cid)
     };
     part.covered.iter().map(|covered| TaskCode { program, script: script(covered) }).collect()

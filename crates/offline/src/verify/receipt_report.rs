@@ -511,11 +511,11 @@ pub(super) fn path_list(what: &str, paths: &[PathBuf]) -> Vec<String> {
 }
 
 fn name_of(tables: &JobTables<'_>, task: TaskIndex) -> String {
-    tables.task(task).map_or_else(|| task.to_string(), |spec| spec.into_owned().name)
+    tables.row(task).map_or_else(|| task.to_string(), |spec| spec.into_owned().name)
 }
 
 fn args_of(tables: &JobTables<'_>, task: TaskIndex) -> Vec<String> {
-    let args = |(table, index): (&TaskTable, _)| Some(table.args_of(&*table.task_of(index)?));
+    let args = |(table, _): (&TaskTable, _)| Some(table.args_of(&*tables.row(task)?));
     tables.find(task).and_then(args).unwrap_or_default()
 }
 

@@ -142,7 +142,7 @@ impl ReceiptPart {
             if report.segments.task_of(task) != task {
                 continue;
             }
-            let Some(spec) = receipt.body.tables().task(task) else { continue };
+            let Some(spec) = receipt.body.tables().row(task) else { continue };
             // While a directory waits for its job it still contains the previous receipt.
             if !covered_names.insert(run_name.clone()) {
                 continue;

@@ -2,7 +2,7 @@
 
 use super::{
     Sample, ValidEvidence, ValidReceipt,
-    file_index::{FileIndex, NeededFile},
+    file_index::{CommonFiles, FileIndex, NeededFile},
     row,
 };
 use crate::{exit::Exit, failure::Failure, text};
@@ -11,16 +11,18 @@ use identity::{Digest, PublicKey};
 use objects::Cid;
 use protocol::{
     Checkpoints, Input, Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, SizeCaps,
-    StatementIds, TaskIndex, TaskSpec,
+    StatementIds, TaskIndex, TaskSpec, TaskTable,
     port::{SpillDir, StoredInputs},
 };
 use serde_json::{Value, json};
-use std::{borrow::Cow, collections::BTreeMap, fs, path::PathBuf};
+use std::{borrow::Cow, collections::BTreeMap, fs, path::PathBuf, ptr, sync::Arc};
 
 /// The maximum number of items of a printed list.
 const LISTED: usize = 20;
 /// How much of its inputs a task gets in memory with [`RerunInputs::spill_dir`].
 const MEMORY_BYTES: u64 = 64 << 20;
+/// From this many common files on, each task reads only those that it opens.
+const MANY_FILES: usize = 128;
 /// The outputs of a rerun leave this much of the disk free.
 const RESERVE_BYTES: u64 = 256 << 20;
 
@@ -232,6 +234,7 @@ struct RerunContext<'a> {
     tables: JobTables<'a>,
     /// The ids in the outcomes of the tasks.
     ids: StatementIds,
+    common: Option<CommonFiles<'a>>,
 }
 
 impl<'a> RerunContext<'a> {
@@ -250,14 +253,25 @@ impl<'a> RerunContext<'a> {
         let mut files = FileIndex::of(inputs.program.as_deref(), &inputs.inputs)?;
         files.add_interpreter(&job.program, &inputs.interpreters);
         let mut needed: Vec<NeededFile> = vec![("the program".into(), job.program)];
-        for spec in tasks.iter().filter_map(|task| tables.task(*task)) {
-            needed.extend(spec.inputs.iter().map(|input| (input.name.clone(), input.cid)));
+        let mut last_table = None;
+        for (table, index) in tasks.iter().filter_map(|task| tables.find(*task)) {
+            let Some(spec) = table.row_of(index.0 as usize) else { continue };
+            let is_new = last_table.replace(table).is_none_or(|last| !ptr::eq(last, table));
+            let common = table.common().inputs.iter().take_while(|_| is_new);
+            needed.extend(
+                spec.inputs.iter().chain(common).map(|input| (input.name.clone(), input.cid)),
+            );
             needed.extend(spec.stdin.map(|cid| (format!("stdin of {}", spec.name), cid)));
         }
         let missing = files.missing(needed);
         if missing.is_empty() {
+            let has_many = |table: &&TaskTable| {
+                inputs.spill_dir.is_some() && table.common().inputs.len() >= MANY_FILES
+            };
+            let common = tables.tables().find(has_many).map(|table| CommonFiles::of(table, &files));
             return Ok(Self {
                 run_task,
+                common,
                 files,
                 spill_dir: inputs.spill_dir.clone(),
                 job,
@@ -300,7 +314,7 @@ impl<'a> RerunContext<'a> {
     }
 
     fn spec(&self, task: TaskIndex) -> Result<Cow<'a, TaskSpec>, Failure> {
-        self.tables.task(task).ok_or_else(|| no_task(task))
+        self.tables.row(task).ok_or_else(|| no_task(task))
     }
 
     /// If the outcome of this machine's engine cannot be compared with the job's: both engines.
@@ -324,15 +338,19 @@ impl<'a> RerunContext<'a> {
             None
         };
         let path = self.spill_dir.clone().unwrap_or_else(std::env::temp_dir);
+        let (common, others) = match &self.common {
+            Some(common) if ptr::eq(common.table, table) => (common.stored.clone(), &common.others),
+            _ => (Arc::default(), &table.common().inputs),
+        };
         let mut stored = StoredInputs {
             reader: reader.clone(),
             own: Vec::new(),
-            common: Default::default(),
+            common,
             stdin: spec.stdin.and_then(|cid| Some((cid, size_if_stored(&cid)?))),
             spill_dir: SpillDir { path, reserve_bytes: RESERVE_BYTES },
         };
         let mut inputs = Vec::new();
-        for input in &spec.inputs {
+        for input in spec.inputs.iter().chain(others) {
             match size_if_stored(&input.cid) {
                 Some(size_bytes) => stored.own.push(Input { size_bytes, ..input.clone() }),
                 None => inputs.push((input.name.clone(), self.files.input(&input.cid)?)),
@@ -355,7 +373,7 @@ impl<'a> RerunContext<'a> {
             stdin,
             stored,
             env: table.request_env_of(&spec),
-            seed: table.seed_of(&self.job.seed, &spec),
+            seed: table.seed_of_row(&self.job.seed, &spec),
             task,
             outputs_dir,
         };

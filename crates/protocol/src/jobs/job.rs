@@ -298,8 +298,12 @@ impl Job {
     /// program, seed, inputs and their places, arguments, parameters, engine, and every limit but
     /// wall time.
     pub fn key_of(&self, table: &TaskTable, task: &TaskSpec) -> TaskKey {
+        self.key_of_seed(table, table.seed_of(&self.seed, task))
+    }
+
+    /// As [`Self::key_of`], for a task whose seed is known.
+    pub fn key_of_seed(&self, table: &TaskTable, seed: Digest) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
-        let seed = table.seed_of(&self.seed, task);
         let all = (self.program, seed, self.engine, fuel, memory_bytes, output_bytes);
         let encoded = match table.common().places.as_slice() {
             [] => canonical::encode(&all),

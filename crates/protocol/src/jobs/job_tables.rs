@@ -63,6 +63,12 @@ impl<'a> JobTables<'a> {
         table.task_of(index)
     }
 
+    /// A task without the common files.
+    pub fn row(&self, task: TaskIndex) -> Option<Cow<'a, TaskSpec>> {
+        let (table, index) = self.find(task)?;
+        table.row_of(index.0 as usize)
+    }
+
     pub fn name(&self, task: TaskIndex) -> Option<Cow<'a, str>> {
         let (table, index) = self.find(task)?;
         table.name(index.0 as usize)
@@ -71,7 +77,8 @@ impl<'a> JobTables<'a> {
     /// The digest of everything that the result of a task depends on.
     pub fn key_of(&self, job: &Job, task: TaskIndex) -> Option<TaskKey> {
         let (table, index) = self.find(task)?;
-        Some(job.key_of(table, &*table.task_of(index)?))
+        let row = table.row_of(index.0 as usize)?;
+        Some(job.key_of_seed(table, table.seed_of_row(&job.seed, &row)))
     }
 
     /// The tables that the home added to this order.

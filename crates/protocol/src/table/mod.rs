@@ -144,6 +144,11 @@ impl TaskTable {
         (0..self.len()).map(|at| self.task(at).expect("the index is below the length"))
     }
 
+    /// All tasks in order, without the common files.
+    pub fn task_rows(&self) -> impl ExactSizeIterator<Item = Cow<'_, TaskSpec>> + Clone {
+        (0..self.len()).map(|at| self.row_of(at).expect("the index is below the length"))
+    }
+
     /// The rows that its tasks are made of: the tasks themselves, unless there are axes.
     pub fn rows(&self) -> &[TaskSpec] {
         &self.tasks

@@ -1,7 +1,7 @@
 //! The seeds of the tasks' random numbers.
 
 use super::{Input, TaskSpec, TaskTable};
-use identity::{Digest, canonical};
+use identity::{Digest, Hasher, canonical};
 use std::sync::OnceLock;
 
 /// The bits that turn the CBOR of a number into the head of an array of that length.
@@ -51,7 +51,11 @@ impl TaskTable {
             common,
             &canonical::encode(&task.stdin),
         ];
-        Digest::of("polity task seed", &[seed.as_bytes(), &parts.concat()])
+        let mut hasher = Hasher::new("polity task seed");
+        hasher.part(seed.as_bytes());
+        hasher.begin_part(parts.iter().map(|part| part.len() as u64).sum());
+        parts.iter().for_each(|part| hasher.extend_part(part));
+        hasher.finish()
     }
 }
 

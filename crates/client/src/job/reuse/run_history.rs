@@ -71,13 +71,14 @@ impl PastJob {
         let by_name: HashMap<_, _> =
             (0..whole.table().len()).filter_map(|at| Some((whole.table().name(at)?, at))).collect();
         let is_same_command = (one.program, one.seed) == (other.program, other.seed)
-            && self.table().args == whole.table().args;
+            && self.table().args == whole.table().args
+            && self.table().common().inputs == whole.table().common().inputs;
         // A standing order has no table of its own.
         !self.table().is_empty()
             && is_same_command
-            && self.table().tasks().all(|spec| {
+            && self.table().task_rows().all(|spec| {
                 let at = by_name.get(spec.name.as_str()).copied();
-                at.and_then(|at| whole.table().task(at)) == Some(spec)
+                at.and_then(|at| whole.table().row_of(at)) == Some(spec)
             })
     }
 }
@@ -148,7 +149,7 @@ impl RunHistory {
     pub fn ends(&self) -> Vec<LastEnd> {
         let mut latest: HashMap<String, LastEnd> = HashMap::new();
         for (place, past) in self.0.iter().enumerate() {
-            for (spec, task) in past.table().tasks().zip((0..).map(TaskIndex)) {
+            for (spec, task) in past.table().task_rows().zip((0..).map(TaskIndex)) {
                 let end = || {
                     if known::successful_outcome(&past.receipt, &past.report, task).is_some() {
                         LastEnd::Successful(place, task)
@@ -161,7 +162,7 @@ impl RunHistory {
                 latest.entry(spec.into_owned().name).or_insert_with(end);
             }
         }
-        self.table().tasks().map(|spec| latest[&spec.name]).collect()
+        self.table().task_rows().map(|spec| latest[&spec.name]).collect()
     }
 
     /// The results of the successful tasks, with their receipts.

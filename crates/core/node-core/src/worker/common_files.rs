@@ -8,15 +8,18 @@ use super::{
     task_tables::MAX_RECENT_JOBS,
 };
 use concurrency::lock;
-use protocol::{Checkpoints, Input, Job, NoResult, TaskTable, port::CommonInputs};
+use identity::{Digest, canonical};
+use protocol::{Checkpoints, Input, Job, NoResult, TaskSpec, TaskTable, port::CommonInputs};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
     time::Instant,
 };
 
 const MANY_FILES: usize = 128;
+const RECENT_SEEDS: usize = 256;
 
+#[derive(Default)]
 pub(super) struct CommonFiles {
     pub(super) stored: Arc<CommonInputs>,
     /// The files that each task fetches like its own.
@@ -27,6 +30,8 @@ pub(super) struct CommonFiles {
     pub(super) shareable_bytes: u64,
     /// When the last fetch of `stored` ended, and how.
     last_fetch: tokio::sync::Mutex<Option<(Instant, Result<(), NoResult>)>>,
+    /// By the digests of their rows, newest first.
+    seeds: Mutex<VecDeque<(Digest, Arc<OnceLock<Digest>>)>>,
 }
 
 /// The jobs with many common files, newest first.
@@ -78,7 +83,26 @@ impl CommonFiles {
             stored: Arc::new(CommonInputs { files: stored, ..CommonInputs::default() }),
             others,
             last_fetch: Default::default(),
+            seeds: Mutex::default(),
         }
+    }
+
+    /// A seed hashes the names of all files, so the executors of one process compute it once.
+    pub(super) fn seed_of(&self, job: &Job, table: &TaskTable, row: &TaskSpec) -> Digest {
+        let compute = || table.seed_of_row(&job.seed_for(table), row);
+        if self.stored.files.is_empty() {
+            return compute();
+        }
+        let key = Digest::plain(&canonical::encode(row));
+        let mut seeds = lock(&self.seeds);
+        let known = seeds.iter().find(|(known, _)| *known == key).map(|(_, seed)| seed.clone());
+        let seed = known.unwrap_or_else(|| {
+            seeds.truncate(RECENT_SEEDS - 1);
+            seeds.push_front((key, Arc::default()));
+            seeds[0].1.clone()
+        });
+        drop(seeds);
+        *seed.get_or_init(compute)
     }
 
     /// Tasks that wait for one fetch also fail together.

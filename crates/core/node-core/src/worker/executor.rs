@@ -450,7 +450,7 @@ impl Executor {
         from: &[PublicKey],
     ) -> Result<LoadedTask<'_>, NoResult> {
         let from = self.sources(from);
-        let common = CommonFiles::new(Vec::new(), table.common().inputs.clone());
+        let common = Arc::new(CommonFiles::new(Vec::new(), table.common().inputs.clone()));
         let inputs = fetch_inputs(job, self.caps_of(job), &common, row, from).await?;
         self.load(&self.replicas, job, table, row, &inputs, from).await
     }
@@ -485,7 +485,7 @@ impl Executor {
         let stored = reads_in_place(job).then(|| StoredInputs {
             reader: Arc::new(StoreReader::new(from)),
             own: fetched.stored.clone(),
-            common: fetched.stored_common.clone(),
+            common: fetched.common.stored.clone(),
             stdin: fetched.stored_stdin,
             spill_dir: self.shared_inputs.spill_dir.clone().unwrap_or_else(temp_dir),
         });
@@ -497,7 +497,7 @@ impl Executor {
             stdin,
             stored,
             env: table.request_env_of(row),
-            seed: table.seed_of_row(&job.seed_for(table), row),
+            seed: fetched.common.seed_of(job, table, row),
             limits: job.limits,
             host: None,
             watcher: None,

@@ -9,7 +9,7 @@ use super::{
 use crate::engine_settings::{kernel_fingerprint, script_fingerprint};
 use bytes::Bytes;
 use objects::{Cid, Codec};
-use protocol::{Input, Job, NoResult, SizeCaps, TaskSpec, limits, port::CommonInputs};
+use protocol::{Input, Job, NoResult, SizeCaps, TaskSpec, limits};
 use std::sync::Arc;
 
 /// Memory for the inputs that tasks do not share, in KiB. Tasks wait until there is room for
@@ -28,7 +28,7 @@ pub(super) struct FetchedInputs {
     /// The memory for the others, and for stdin.
     pub(super) own_kib: u32,
     pub(super) stored: Vec<Input>,
-    pub(super) stored_common: Arc<CommonInputs>,
+    pub(super) common: Arc<CommonFiles>,
     pub(super) stored_stdin: Option<(Cid, u64)>,
 }
 
@@ -42,14 +42,14 @@ pub(super) fn reads_in_place(job: &Job) -> bool {
 pub(super) async fn fetch_inputs(
     job: &Job,
     caps: SizeCaps,
-    common: &CommonFiles,
+    common: &Arc<CommonFiles>,
     row: &TaskSpec,
     from: Sources<'_>,
 ) -> Result<FetchedInputs, NoResult> {
     check_sizes(job, caps, common, row, 0)?;
     let mut inputs = FetchedInputs {
         shared: shared_files(job, &common.others),
-        stored_common: common.stored.clone(),
+        common: common.clone(),
         ..FetchedInputs::default()
     };
     let room_bytes = if reads_in_place(job) { OWN_MEMORY_BYTES } else { u64::MAX };

@@ -20,6 +20,8 @@ const MIN_FILE_BYTES: u64 = 256 << 10;
 /// The maximum number of files of one job, and of files whose holders are known.
 const MAX_FILES: usize = 16_384;
 const MAX_HOLDERS: usize = 8;
+/// If more tasks than this share more files than this, these count as one file.
+const MAX_SHARED: usize = 64;
 /// The maximum number of earmarked tasks in one job.
 const MAX_TASKS: usize = 65_536;
 /// A node is earmarked at most this percentage of the tasks that its cores would get anyway.
@@ -63,7 +65,11 @@ impl LargeInputs {
             room -= files.len();
             files
         };
-        let common = large(&table.common().inputs);
+        let mut common = large(&table.common().inputs);
+        if common.len().min(table.len()) > MAX_SHARED {
+            let start = common.iter().fold(0, |sum: u64, file| sum.wrapping_add(file.0));
+            common = vec![File(start, total_bytes(&common))];
+        }
         let rows = (0..).zip(table.rows().iter().map(|row| large(&row.inputs)));
         let by_row = rows.filter(|(_, files)| !files.is_empty()).collect();
         let tasks_per_row = u32::try_from(table.len().checked_div(table.rows().len())?).ok()?;
@@ -264,6 +270,29 @@ impl JobRecord {
             || self.earmarked.values().any(|tasks| tasks.contains(&TaskIndex(self.next)))
         {
             self.next += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use protocol::{Common, Input, TaskSpec};
+
+    #[test]
+    fn the_many_common_files_of_a_sweep_count_as_one_of_their_total_size() {
+        let input = |number: u8| Input {
+            name: number.to_string(),
+            cid: Cid::of(objects::Codec::Raw, &[number]),
+            size_bytes: 1 << 20,
+        };
+        let row =
+            TaskSpec { name: "a".into(), inputs: Vec::new(), stdin: None, params: Vec::new() };
+        for (tasks, files) in [(1, 100), (100, 1)] {
+            let common = Common { inputs: (0..100).map(input).collect(), ..Common::default() };
+            let table = TaskTable::of(Vec::new(), vec![row.clone(); tasks]).with_common(common);
+            let common = LargeInputs::of(&table).expect("the files are large").common;
+            assert_eq!((common.len(), total_bytes(&common)), (files, 100 << 20));
         }
     }
 }

@@ -194,11 +194,14 @@ impl Tiers {
                 if seen.insert(&table) {
                     found.extend(private.public_files().await.map_err(blob_error)?);
                 }
-            } else if let Some(table) = self.table(table).await?
-                && let Some(spec) = table.task_of(index)
+            } else if let Some(tasks) = self.table(table).await?
+                && let Some(spec) = tasks.row_of(index.0 as usize)
             {
                 found.push(program);
                 found.extend(spec.inputs.iter().map(|input| input.cid).chain(spec.stdin));
+                if seen.insert(&table) {
+                    found.extend(tasks.common().inputs.iter().map(|input| input.cid));
+                }
             }
             files.extend(found.into_iter().filter(|file| seen.insert(file)));
         }
