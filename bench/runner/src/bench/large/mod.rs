@@ -2,6 +2,7 @@
 
 mod files;
 mod segments;
+mod shared;
 mod tasks;
 mod usage;
 
@@ -19,6 +20,8 @@ const PARTS: &[(&str, Part)] = &[
     ("table", files::table),
     // The size is the number of tasks in the smaller of two sweeps.
     ("tasks", tasks::run),
+    // The size is the number of tasks that the second sweep adds.
+    ("shared", shared::run),
     // The size is the number of segments.
     ("segments", segments::run),
 ];
