@@ -62,6 +62,8 @@ pub type ReadAt = dyn Fn(u64, &mut [u8]) -> Result<(), NoResult> + Send + Sync;
 pub struct OutputFile {
     pub size_bytes: u64,
     pub read_at: Arc<ReadAt>,
+    /// Says that nobody reads this range again, so that a full disk gets room for its copy.
+    pub release: Arc<dyn Fn(Range<u64>) + Send + Sync>,
 }
 
 impl fmt::Debug for OutputFile {

@@ -6,7 +6,8 @@ use crate::private::PrivateStore;
 use bytes::Bytes;
 use objects::{Block, Cid};
 use protocol::{
-    NoResult,
+    Limits, NoResult,
+    limits::TASK_OUTPUT_BYTES,
     port::{BlobError, Blobs},
 };
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -47,6 +48,7 @@ pub(super) struct OutputWriter {
     requests: mpsc::Sender<WriteRequest>,
     in_progress: watch::Sender<usize>,
     unrevealed: Arc<UnrevealedOutputs>,
+    store: Store,
     _writer: JoinSet<()>,
 }
 
@@ -77,6 +79,7 @@ impl OutputWriter {
         let (in_progress, mut count) = watch::channel(0);
         let mut writer = JoinSet::new();
         let kept = unrevealed.clone();
+        let kept_store = store.clone();
         writer.spawn(async move {
             let mut batch = Vec::new();
             while requests.recv_many(&mut batch, MAX_BATCH).await > 0 {
@@ -92,7 +95,19 @@ impl OutputWriter {
                 }
             }
         });
-        Self { requests: sender, in_progress, unrevealed: kept, _writer: writer }
+        Self { requests: sender, in_progress, unrevealed: kept, store: kept_store, _writer: writer }
+    }
+
+    /// Declines a task whose author expects more gigabytes than fit. The maximum is a default, and
+    /// says nothing about the need.
+    pub(super) async fn check_room(&self, limits: &Limits) -> Result<(), NoResult> {
+        if !(TASK_OUTPUT_BYTES + 1..Limits::UNLIMITED.output_bytes).contains(&limits.output_bytes) {
+            return Ok(());
+        }
+        self.store.check_room(limits.output_bytes).await.map_err(|error| {
+            tracing::warn!(%error, "declined a task whose output limit exceeds the free space");
+            NoResult::HostFailure
+        })
     }
 
     pub(super) fn expect_outputs(&self) -> ExpectedOutputs<'_> {
@@ -224,6 +239,23 @@ fn reply(
             for request in batch {
                 let _cancelled = request.result.send(Err(error.clone()));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_large_output_limit_needs_room_unless_it_is_the_default() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = storage::Config { quota_bytes: 1 << 30, ..storage::Config::default() };
+        let writer =
+            OutputWriter::start(storage::open(dir.path(), config).unwrap(), Arc::default());
+        for (gib, expected) in [(1, Ok(())), (2, Err(NoResult::HostFailure)), (16, Ok(()))] {
+            let limits = Limits { output_bytes: gib << 30, ..Limits::default() };
+            assert_eq!(writer.check_room(&limits).await, expected);
         }
     }
 }

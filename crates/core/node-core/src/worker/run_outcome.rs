@@ -108,6 +108,7 @@ impl OutputBlocks {
         {
             let len = (file.size_bytes - self.offset).min(CHUNK_BYTES as u64) as usize;
             (file.read_at)(self.offset, &mut buffer[..len])?;
+            (file.release)(self.offset..self.offset + len as u64);
             self.builder.push(&buffer[..len], &mut self.ready);
             self.offset += len as u64;
             batch_bytes += len;

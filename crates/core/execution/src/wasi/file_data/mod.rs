@@ -258,8 +258,18 @@ impl Backing {
     pub(crate) fn output_file(&self, data: FileData) -> OutputFile {
         let backing = Self { stop: None, ..self.clone() };
         let size_bytes = data.size();
+        let data = Arc::new(data);
+        let release = {
+            let backing = backing.clone();
+            let data = data.clone();
+            move |range: Range<u64>| {
+                if let FileData::Spilled(pages) = &*data {
+                    backing.disk().spill.release(pages, range);
+                }
+            }
+        };
         let read_at = move |offset: u64, target: &mut [u8]| backing.read(&data, offset, target);
-        OutputFile { size_bytes, read_at: Arc::new(read_at) }
+        OutputFile { size_bytes, read_at: Arc::new(read_at), release: Arc::new(release) }
     }
 
     fn grow_in_memory(&mut self, bytes: &mut Vec<u8>, more_bytes: u64) -> Result {

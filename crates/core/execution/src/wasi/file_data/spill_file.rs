@@ -4,10 +4,12 @@
 
 use super::{Result, split};
 use protocol::{NoResult, port::SpillDir};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     collections::{BTreeMap, VecDeque},
     fs::{self, File},
     io,
+    ops::Range,
     os::unix::fs::FileExt,
     sync::Arc,
 };
@@ -16,6 +18,8 @@ const PAGE_BYTES: usize = 64 << 10;
 const CACHED_PAGES: usize = 128;
 /// The free space of the disk is checked each time the file has grown by this many pages.
 const PAGES_PER_CHECK: usize = 256;
+/// With more free space than this, punching holes would only cost time.
+const TIGHT_BYTES: u64 = 1 << 30;
 
 /// One file of the guest.
 #[derive(Clone, Default)]
@@ -27,7 +31,7 @@ pub(crate) struct Pages {
 }
 
 pub(super) struct SpillFile {
-    dir: SpillDir,
+    pub(super) dir: SpillDir,
     /// Created when the first page leaves the cache.
     pub(super) file: Option<File>,
     /// By slot; `None` if the slot was not written since a page got it.
@@ -99,6 +103,23 @@ impl SpillFile {
             self.cache.retain(|page| page.slot != slot);
             self.checksums[slot] = None;
             self.free_slots.push(slot);
+        }
+    }
+
+    /// Returns the whole pages in a range to a nearly full disk, unless a hard link still needs them.
+    pub(super) fn release(&self, pages: &Pages, range: Range<u64>) {
+        let Some(file) = &self.file else { return };
+        if Arc::strong_count(&pages.slots) > 1 || self.check_room(TIGHT_BYTES).is_ok() {
+            return;
+        }
+        let page_bytes = PAGE_BYTES as u64;
+        let numbers = range.start.div_ceil(page_bytes)..range.end / page_bytes;
+        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        for &slot in numbers.filter_map(|number| pages.slots.get(&number)) {
+            if let Err(error) = fallocate(file, hole, offset_of(slot), page_bytes) {
+                tracing::debug!(%error, "the file system keeps a task's files until all are stored");
+                return;
+            }
         }
     }
 

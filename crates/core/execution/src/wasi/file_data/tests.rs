@@ -4,8 +4,9 @@ use super::*;
 use objects::Codec;
 use proptest::{collection::vec, prelude::ProptestConfig, prop_assert, proptest};
 use protocol::port::{Answer, InputReader, SpillDir};
+use rustix::fs::{FallocateFlags, fallocate};
 use std::{
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     sync::atomic::{AtomicU64, Ordering::Relaxed},
 };
 
@@ -84,4 +85,27 @@ fn reads_in_order_fetch_each_chunk_once_and_random_ones_a_few_times() {
     assert_eq!(reader.0.swap(0, Relaxed), 41);
     (0..5_000).for_each(|step| check((step * 17 % 41) << 20));
     assert!(reader.0.load(Relaxed) < 10 * 41);
+}
+
+#[test]
+fn a_full_disk_gets_back_the_pages_that_no_output_needs() {
+    let mut backing = backing();
+    let mut data = FileData::default();
+    backing.append(&mut data, &vec![1; 17 << 20]).unwrap();
+    backing.disk().spill.dir.reserve_bytes = u64::MAX;
+    let file = backing.disk().spill.file.as_ref().unwrap().try_clone().unwrap();
+    let blocks = || file.sync_all().and_then(|()| file.metadata()).unwrap().blocks();
+    let before = blocks();
+    let link = backing.output_file(data.share());
+    let output = backing.output_file(data);
+    (link.release)(0..4 << 20);
+    assert_eq!((output.read_at)(0, &mut [0]), Ok(()));
+    drop(link);
+    (output.release)(0..(4 << 20) + 1);
+    assert_eq!((output.read_at)((4 << 20) + 1, &mut [0]), Ok(()));
+    // Not every file system has holes, so the test compares with a hole of its own.
+    let released = blocks();
+    let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    let has_holes = fallocate(&file, hole, 4 << 20, 4 << 20).is_ok() && blocks() < released;
+    assert_eq!(released < before, has_holes);
 }
