@@ -1,6 +1,6 @@
 //! Fetches files from a node into local files or memory, block by block.
 
-use crate::{exit::Exit, failure::Failure};
+use crate::{exit::Exit, failure::Failure, machine, text};
 use api::{
     Code, NodeApi, Reply, path,
     request::{call, list::GetPrivateBlocks},
@@ -8,8 +8,16 @@ use api::{
 use bytes::Bytes;
 use objects::{Cid, FileWalker};
 use protocol::{JobId, TaskTable};
-use std::{collections::HashMap, path::Path};
+use std::{
+    collections::{HashMap, HashSet},
+    path::Path,
+};
 use tokio::io::AsyncWriteExt;
+
+/// Blocks that are fetched together stay in memory. Callers fetch the others one by one.
+const TOGETHER_BYTES: usize = 64 << 20;
+/// The free space is checked before a larger file is fetched.
+const UNCHECKED_BYTES: u64 = 16 << 20;
 
 /// A node, or its files of one job.
 pub trait BlockSource: Sync {
@@ -73,20 +81,46 @@ pub async fn to_file(
     while let Some(wanted) = walker.wanted() {
         let block = node.fetch_block(wanted).await?;
         let content = walker.give(wanted, block).map_err(damaged)?;
+        if wanted == cid {
+            check_room(path, walker.size_bytes().unwrap_or(0))?;
+        }
         file.write_all(&content).await.map_err(failed)?;
     }
     file.flush().await.map_err(failed)
 }
 
-/// Fetches many small blocks together. Blocks that cannot be fetched are missing in the result.
-pub async fn together(node: &impl BlockSource, cids: Vec<Cid>) -> HashMap<Cid, Bytes> {
+fn check_room(path: &Path, size_bytes: u64) -> Result<(), Failure> {
+    if size_bytes <= UNCHECKED_BYTES {
+        return Ok(());
+    }
+    let free_bytes = machine::free_bytes(path)?;
+    if size_bytes <= free_bytes {
+        return Ok(());
+    }
+    let [size, free] = [size_bytes, free_bytes].map(text::format_size);
+    let dir = text::path(path.parent().unwrap_or(path));
+    Err(Failure::new(
+        Exit::Internal,
+        format!("a file of {size} does not fit into {dir}: {free} free"),
+    )
+    .next("free some space, and repeat the command"))
+}
+
+/// Fetches many small blocks together. The result lacks those that cannot be fetched, and those
+/// after the first 64 MiB.
+pub async fn together(node: &impl BlockSource, mut cids: Vec<Cid>) -> HashMap<Cid, Bytes> {
+    // Tasks often write equal files.
+    let mut seen = HashSet::new();
+    cids.retain(|cid| seen.insert(*cid));
     let mut found = HashMap::with_capacity(cids.len());
     let mut remaining = &cids[..];
-    while !remaining.is_empty() {
+    let mut found_bytes = 0;
+    while !remaining.is_empty() && found_bytes < TOGETHER_BYTES {
         let requested = &remaining[..remaining.len().min(path::CIDS)];
         let answered = match node.fetch_blocks(requested.to_vec()).await {
             Ok(blocks) => {
                 found.extend(requested.iter().copied().zip(blocks.iter().cloned()));
+                found_bytes += blocks.iter().map(Bytes::len).sum::<usize>();
                 blocks.len()
             }
             Err(error) if error.code == Code::ObjectUnavailable => 1,
@@ -132,4 +166,34 @@ pub async fn table(node: &impl BlockSource, cid: Cid) -> Result<TaskTable, Failu
 
 fn damaged(error: objects::Error) -> Failure {
     Failure::new(Exit::Unverified, format!("the node sent wrong data: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Answers each request with one block of 1 MiB.
+    struct Endless;
+
+    impl BlockSource for Endless {
+        fn fetch_block(&self, _: Cid) -> Reply<'_, Bytes> {
+            Box::pin(async { Ok(vec![0_u8; 1 << 20].into()) })
+        }
+
+        fn fetch_blocks(&self, cids: Vec<Cid>) -> Reply<'_, Vec<Bytes>> {
+            Box::pin(async move { Ok(vec![self.fetch_block(cids[0]).await?]) })
+        }
+    }
+
+    #[tokio::test]
+    async fn many_small_results_are_not_all_in_memory() {
+        let cids = (0..200_u8).map(|byte| Cid::of(objects::Codec::Raw, &[byte]));
+        assert_eq!(together(&Endless, cids.collect()).await.len(), 64);
+    }
+
+    #[test]
+    fn a_file_that_exceeds_the_free_space_is_refused() {
+        let failure = check_room(&std::env::temp_dir().join("result"), u64::MAX).unwrap_err();
+        assert!(failure.message.contains("does not fit"), "{failure}");
+    }
 }
