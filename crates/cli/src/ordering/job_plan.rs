@@ -24,6 +24,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// Each task places the files outside directories by itself.
+const MANY_SINGLE_FILES: usize = 1_000;
+
 /// The plan for the program of these options, which has already been read.
 pub(crate) fn plan_of(
     options: &RunOptions,
@@ -70,6 +73,10 @@ pub(crate) fn plan_of(
     limit_options::check(&limits)?;
     let seed = order::seed(tasks.seed.as_deref());
     let plan = Plan::of(program, tasks.args.0, inputs, limits, seed)?;
+    let single = plan.table.common().inputs.iter().filter(|input| !input.name.contains('/'));
+    if plan.table.len() > 1 && single.count() >= MANY_SINGLE_FILES {
+        out.print_message("Tasks start faster if --input names the directory of so many files.");
+    }
     if let Some(dir) = &result_options.output {
         results::check_output_dir(dir, &plan.run())?;
     }

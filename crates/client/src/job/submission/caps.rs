@@ -1,8 +1,17 @@
 //! Refuses limits and inputs that no node would accept, before anything is sent.
 
-use crate::{failure::Failure, job::content::Content, text};
+use crate::{
+    failure::Failure,
+    job::{
+        content::Content,
+        inputs::{Inputs, TOO_MANY_ADVICE},
+    },
+    text,
+};
 use api::Status;
-use protocol::{Kind, Limits, SizeCaps, TaskTable, limits};
+use identity::canonical;
+use objects::{Cid, Codec};
+use protocol::{Input, Kind, Limits, SizeCaps, TaskSpec, TaskTable, limits};
 use std::time::Duration;
 
 const SPLIT: &str = "split the data, and run one task for each part: --each 'parts/*'";
@@ -52,16 +61,49 @@ pub fn check_inputs(table: &TaskTable, caps: SizeCaps) -> Result<(), Failure> {
         .map_err(|reason| Failure::usage(format!("{reason}, the maximum for one task")).next(SPLIT))
 }
 
-/// Refuses a file that is too large for every network, without the minutes that it takes to read it.
-pub(super) fn check_files(contents: &[Content]) -> Result<(), Failure> {
-    let max_bytes = SizeCaps::LARGE.file_bytes;
-    for path in contents.iter().filter_map(Content::path) {
-        let size_bytes = path.metadata().map_err(|error| Failure::file(path, &error))?.len();
-        if size_bytes > max_bytes {
-            let [size, max] = [size_bytes, max_bytes].map(text::format_size);
-            let message = format!("{} has {size}; a task can read at most {max}", text::path(path));
-            return Err(Failure::usage(message).next(SPLIT));
+/// Refuses files that are too large or too many for every network, without the minutes that it
+/// takes to read them.
+pub(super) fn check_files(inputs: &Inputs) -> Result<(), Failure> {
+    // All CIDs have the same length.
+    let cid = Cid::of(Codec::Raw, b"");
+    let sizes = inputs.contents.iter().map(checked_size).collect::<Result<Vec<_>, _>>()?;
+    let listed = |files: &[(String, usize)]| -> Vec<Input> {
+        files
+            .iter()
+            .map(|(name, at)| Input { name: name.clone(), cid, size_bytes: sizes[*at] })
+            .collect()
+    };
+    let mut table_bytes = canonical::encode(&listed(&inputs.common)).len();
+    for (fitting, task) in inputs.tasks.iter().enumerate().filter(|_| inputs.each) {
+        let row = TaskSpec {
+            name: task.name.clone(),
+            inputs: listed(&task.inputs),
+            stdin: task.stdin.map(|_| cid),
+            params: task.params.clone(),
+        };
+        table_bytes += canonical::encode(&row).len();
+        if table_bytes > limits::TABLE_BYTES {
+            let [all, fitting] =
+                [inputs.tasks.len(), fitting].map(|count| text::format_number(count as u64));
+            let message = format!("one job can list only about {fitting} of these {all} tasks");
+            return Err(Failure::usage(message).next(TOO_MANY_ADVICE));
         }
     }
     Ok(())
+}
+
+fn checked_size(content: &Content) -> Result<u64, Failure> {
+    let path = match content {
+        Content::File(path) => path,
+        Content::Bytes(bytes) => return Ok(bytes.len() as u64),
+        Content::Stored(root) => return Ok(root.size_bytes),
+    };
+    let max_bytes = SizeCaps::LARGE.file_bytes;
+    let size_bytes = path.metadata().map_err(|error| Failure::file(path, &error))?.len();
+    if size_bytes > max_bytes {
+        let [size, max] = [size_bytes, max_bytes].map(text::format_size);
+        let message = format!("{} has {size}; a task can read at most {max}", text::path(path));
+        return Err(Failure::usage(message).next(SPLIT));
+    }
+    Ok(size_bytes)
 }

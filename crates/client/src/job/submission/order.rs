@@ -109,13 +109,14 @@ impl Plan {
     pub fn of(
         program: impl Into<Program>,
         args: Vec<Argument>,
-        inputs: Inputs,
+        mut inputs: Inputs,
         limits: Limits,
         seed: Digest,
     ) -> Result<Self, Failure> {
+        caps::check_files(&inputs)?;
+        inputs.share_many_files();
         let places = inputs.places();
         let Inputs { mut contents, tasks, axes, common, env, .. } = inputs;
-        caps::check_files(&contents)?;
         let mut named =
             compute_all_cids(&contents).map_err(|(at, error)| unreadable(&contents[at], error))?;
         let NamedContent { content, cids } = program.into().into_named()?;
@@ -421,6 +422,46 @@ pub fn verification(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Tasks that all have this many files with one content.
+    fn inputs_of(tasks: usize, files: usize, content: Content) -> Inputs {
+        let inputs: Vec<_> = (0..files).map(|number| (format!("{number:0200}"), 0)).collect();
+        let task = |number: usize| TaskDraft {
+            name: number.to_string(),
+            inputs: inputs.clone(),
+            stdin: None,
+            params: Vec::new(),
+        };
+        Inputs {
+            contents: vec![content],
+            tasks: (0..tasks).map(task).collect(),
+            common: vec![("script".into(), 0)],
+            each: tasks > 1,
+            ..Inputs::default()
+        }
+    }
+
+    fn plan_with(inputs: Inputs) -> Result<Plan, Failure> {
+        Plan::of(Bytes::from_static(b"\0asm"), Vec::new(), inputs, Limits::default(), seed(None))
+    }
+
+    #[test]
+    fn a_grid_lists_many_files_once_and_keeps_its_tasks() {
+        let [small, large] = ["2", "1000"].map(|count| {
+            let grid = crate::job::grid::Grid::of(&[], None, Some(count)).unwrap();
+            let inputs = inputs_of(1, 200, Content::Bytes(Bytes::new()));
+            plan_with(inputs.for_each_case(&grid, &mut []).unwrap()).unwrap().table
+        });
+        assert_eq!([&small, &large].map(|table| table.common().inputs.len()), [1, 201]);
+        assert_eq!(small.task(1), large.task(1));
+    }
+
+    #[test]
+    fn too_many_files_are_refused_before_any_is_read() {
+        let unreadable = Content::File(std::env::temp_dir());
+        let failure = plan_with(inputs_of(20, 1_000, unreadable)).unwrap_err();
+        assert_eq!(failure.message, "one job can list only about 15 of these 20 tasks");
+    }
 
     #[test]
     fn the_default_is_the_best_possible_verification() {

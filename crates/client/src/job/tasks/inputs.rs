@@ -17,12 +17,21 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub(in crate::job) const TOO_MANY_ADVICE: &str =
+    "split the sweep into several jobs, or pack small files into archives and run a task for each";
+
 /// The maximum number of bytes that are read from stdin.
 const STDIN_BYTES: u64 = 64 << 20;
 
 /// The maximum number of tasks that parameters may add as rows of the task table. If there are
 /// more, the table stores the parameter axes instead.
 const ROWS: usize = 10_000;
+/// The same for the files in all those rows, which then fill about half of a table.
+const FILES_IN_ROWS: u64 = 20_000;
+/// More tasks with files of their own never fit into a table, however short their names are.
+const LISTED_TASKS: usize = 50_000;
+/// From this many files on, workers prepare the common ones once for a job.
+const MANY_FILES: usize = 128;
 
 /// A task whose files have no CIDs yet. They are given as indexes into [`Inputs::contents`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,6 +210,17 @@ impl Inputs {
         self.contents.push(content);
     }
 
+    /// Makes the many files of a grid's only row common. Their order stays, and with it the seeds.
+    pub(in crate::job) fn share_many_files(&mut self) {
+        if let [row] = &mut self.tasks[..]
+            && !self.each
+            && !self.axes.is_empty()
+            && row.inputs.len() >= MANY_FILES
+        {
+            self.common.splice(..0, row.inputs.drain(..));
+        }
+    }
+
     /// Repeats every task for every parameter combination. The name of a task then contains more
     /// than its file's name, so `{}` in arguments is replaced by the parameter with the file's
     /// name.
@@ -218,7 +238,10 @@ impl Inputs {
         if self.each {
             args.iter_mut().for_each(Argument::name_the_file);
         }
-        if grid.count().saturating_mul(self.tasks.len() as u64) > ROWS as u64 {
+        let files: u64 = self.tasks.iter().map(|task| task.inputs.len() as u64).sum();
+        if grid.count().saturating_mul(self.tasks.len() as u64) > ROWS as u64
+            || grid.count().saturating_mul(files) > FILES_IN_ROWS
+        {
             let each = self.each;
             let row = |task: TaskDraft| match each {
                 true => TaskDraft {
@@ -246,13 +269,12 @@ impl Inputs {
 }
 
 pub(super) fn check_count(count: usize) -> Result<(), Failure> {
-    if count <= limits::TASKS as usize {
+    if count <= LISTED_TASKS {
         return Ok(());
     }
     let got = text::format_number(count as u64);
-    let most = text::format_number(limits::TASKS.into());
-    Err(Failure::usage(format!("{got} files; one job can have at most {most} tasks"))
-        .next("split the sweep into several jobs"))
+    Err(Failure::usage(format!("{got} tasks with their own files; one job can list about 35,000"))
+        .next(TOO_MANY_ADVICE))
 }
 
 fn read_stdin() -> Result<Bytes, Failure> {

@@ -127,7 +127,11 @@ impl Matches<'_> {
         };
         let root = FileRoot { cid, size_bytes, dag_size_bytes: size_bytes };
         self.files.push(StoredFile { address: address.into(), name, root });
-        inputs::check_count(self.files.len())
+        // Programs may list more files than one job takes.
+        if self.files.len() > protocol::limits::TASKS as usize {
+            inputs::check_count(self.files.len())?;
+        }
+        Ok(())
     }
 
     async fn in_bucket(
