@@ -165,7 +165,9 @@ fn avoid_reserved(path: PathBuf) -> PathBuf {
 /// The column of a sample sheet that names its tasks, if one has a usual name.
 pub fn sample_column<'a>(columns: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
     let position = |usual: &str| columns.clone().position(|name| name.eq_ignore_ascii_case(usual));
-    ["sample", "sample_id", "sample_name", "id"].into_iter().find_map(position)
+    ["sample", "sample_id", "sampleid", "sample_name", "samplename", "id"]
+        .into_iter()
+        .find_map(position)
 }
 
 #[cfg(test)]

@@ -7,22 +7,22 @@ use std::{iter::Peekable, str::Chars};
 const DECLARATION: &str = "sep=";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct CsvRecord {
+pub(in crate::job) struct CsvRecord {
     /// The line in which the record begins.
-    pub(super) line: usize,
-    pub(super) fields: Vec<Field>,
+    pub(in crate::job) line: usize,
+    pub(in crate::job) fields: Vec<Field>,
 }
 
 /// One value of a table. Spaces around it are removed, unless they are in quotes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Field {
-    pub(super) text: String,
-    pub(super) quoted: bool,
+pub(in crate::job) struct Field {
+    pub(in crate::job) text: String,
+    pub(in crate::job) quoted: bool,
 }
 
 impl Field {
     /// Whether the field has no text and no quotes.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::job) fn is_empty(&self) -> bool {
         self.text.is_empty() && !self.quoted
     }
 }
@@ -32,7 +32,7 @@ impl Field {
 /// # Errors
 /// A quote without an end, text after a closing quote, or a first line with two kinds of
 /// separators.
-pub(super) fn records(text: &str) -> Result<Vec<CsvRecord>, String> {
+pub(in crate::job) fn records(text: &str) -> Result<Vec<CsvRecord>, String> {
     let (separator, hint) = match declared_separator(text) {
         Some(separator) => (separator, true),
         None => (detect_separator(text)?, false),
@@ -57,13 +57,14 @@ fn declared_separator(text: &str) -> Option<char> {
     matches!(rest.next(), None | Some('\r' | '\n')).then_some(separator)
 }
 
-/// Detects the separator from the first line with text: column names contain no separators
-/// themselves.
+/// Detects the separator from the first line with text: column names contain separators only in
+/// quotes.
 fn detect_separator(text: &str) -> Result<char, String> {
     let lines = text.lines().enumerate();
     let Some((at, names)) = { lines }.find(|(_, line)| !line.trim().is_empty()) else {
         return Ok(',');
     };
+    let names: String = names.split('"').step_by(2).collect();
     let found: Vec<_> = [',', ';', '\t'].into_iter().filter(|c| names.contains(*c)).collect();
     match found.as_slice() {
         [] => Ok(','),

@@ -1,6 +1,6 @@
 //! The parameters of a sweep: grids, ranges and tables.
 
-mod csv;
+pub(super) mod csv;
 pub mod grid;
 pub(super) mod param_file;
 pub mod param_warnings;

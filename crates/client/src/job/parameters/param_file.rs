@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The largest file.
-const FILE_BYTES: u64 = 64 << 20;
+pub(in crate::job) const FILE_BYTES: u64 = 64 << 20;
 
 /// What spreadsheets write instead of a value that they could not compute.
 const CELL_ERRORS: [&str; 8] =
@@ -30,13 +30,17 @@ pub(in crate::job) struct ParamTable {
 }
 
 pub(super) fn read(path: &Path) -> Result<Axis, Failure> {
-    let ParamTable { names, rows } = read_table(path)?;
+    let text = text_file::read(path, FILE_BYTES)?;
+    let ParamTable { names, rows } = table_of(path, csv::records(&text))?;
     Ok(Axis { names, steps: rows.into_iter().map(|(_, values)| Step::Row(values)).collect() })
 }
 
-pub(in crate::job) fn read_table(path: &Path) -> Result<ParamTable, Failure> {
-    let text = text_file::read(path, FILE_BYTES)?;
-    let table = csv::records(&text).map_err(|reason| (reason, TABLE)).and_then(table);
+/// Checks what [`csv::records`] found in the file at `path`.
+pub(in crate::job) fn table_of(
+    path: &Path,
+    records: Result<Vec<CsvRecord>, String>,
+) -> Result<ParamTable, Failure> {
+    let table = records.map_err(|reason| (reason, TABLE)).and_then(table);
     table.map_err(|(reason, next)| {
         Failure::usage(format!("{}: {reason}", text::path(path))).next(next)
     })

@@ -1,6 +1,9 @@
 //! Reads a sample sheet: each row is a task, which gets the files that the row names. What a task
 //! sees depends on no other row, so a new sample leaves the results of the others valid.
 
+mod fastq;
+mod table;
+
 use super::{
     files,
     inputs::{self, Inputs, TaskDraft},
@@ -8,11 +11,7 @@ use super::{
 };
 use crate::{
     failure::Failure,
-    job::{
-        content::Content,
-        layout,
-        parameters::param_file::{self, ParamTable},
-    },
+    job::{content::Content, layout, parameters::param_file::ParamTable},
     text,
 };
 use std::{
@@ -40,14 +39,15 @@ struct Sheet<'a> {
 /// # Errors
 /// What is wrong with the sheet or missing on the disk, with its line.
 pub fn read(path: &Path, dir: &Path) -> Result<Inputs, Failure> {
-    let ParamTable { names, rows } = param_file::read_table(path)?;
-    inputs::check_count(rows.len())?;
     let shown = text::path(path);
+    let bases = [path.parent().unwrap_or(dir), dir];
+    let mut notes = Vec::new();
+    let ParamTable { names, rows } = table::read(path, bases, &mut notes)?;
     let mut sheet = Sheet {
-        bases: [path.parent().unwrap_or(dir), dir],
+        bases,
         columns: &names,
         has_files: Vec::new(),
-        inputs: Inputs { each: true, ..Inputs::default() },
+        inputs: Inputs { each: true, notes, ..Inputs::default() },
         indexes: HashMap::new(),
         rows_by_sample: HashMap::new(),
     };
@@ -231,6 +231,19 @@ mod tests {
     }
 
     #[test]
+    fn titles_are_skipped_and_headers_become_names_of_parameters() {
+        for above in
+            ["", "Run 7\n\n", "# by A; B, C\nRun 7,,\n", "sep=,\r[Header]\ra,\"\r[Data],,\r"]
+        {
+            let inputs =
+                read_sheet(&format!("{above}1st read,Sample ID,Dose (mg/l)\nfq/a1,A,2\n")).unwrap();
+            let names: Vec<_> = inputs.parameters().collect();
+            assert_eq!(names, ["Dose_mg_l", "Sample_ID", "_1st_read"], "{above}");
+            assert_eq!(inputs.tasks[0].name, "A");
+        }
+    }
+
+    #[test]
     fn mistakes_are_named_with_their_line() {
         for (text, expected) in [
             ("id,r1\nA,fq/a1\n\nB,fq/b1\n", "line 4: "),
@@ -238,6 +251,11 @@ mod tests {
             ("id,r1\nA,fq/a1\nB,.\n", "line 3: r1: . names no file"),
             ("id,r1\n,fq/a1\n", "line 2: id is empty"),
             ("id,r1\nA,both\n", "line 2: the path can mean two different files"),
+            ("A,fq/a1\nB,fq/a2\n", "line 1 names the file fq/a1"),
+            ("id,r 1,r_1\nA,fq/a1,\n", "two columns in line 1 have the name r_1"),
+            ("[Header]\nDate,1\n", "no section [Data] or [BCLConvert_Data]"),
+            ("[Header]\n[Data]\nSample_ID\nA\n", "line 4: there is no file like A_S1_"),
+            ("[Data]\nLane,Probe\n1,A\n", "no column Sample_ID"),
             ("id,r1\nA,gone\n", "no column names a file"),
         ] {
             let failure = read_sheet(text).unwrap_err();
