@@ -63,6 +63,19 @@ def command(*args: str) -> subprocess.CompletedProcess[str]:
         raise UsageError(f"{path} cannot be run: {error.strerror}", "check $POLITY") from error
 
 
+def report(name: str, *args: str) -> Any:
+    """The JSON of a command that only reads local files."""
+    done = command(name, "--json", *args)
+    if done.returncode:
+        try:
+            error = json.loads(done.stderr)["error"]
+            message, advice = error["message"], error["next"]
+        except (ValueError, KeyError):
+            message, advice = failure(done), None
+        raise UsageError(message, advice)
+    return json.loads(done.stdout)
+
+
 def failure(done: subprocess.CompletedProcess[str]) -> str:
     """What a command printed about its failure."""
     return done.stderr.strip().removeprefix("error: ") or f"polity ended with {done.returncode}"

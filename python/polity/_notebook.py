@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
-from ._errors import UsageError
-from ._node import command, failure
+from ._node import report
 
 
 def script(notebook: Path, *, has_parameters: bool) -> tuple[bytes, dict[str, Path]]:
@@ -15,15 +13,7 @@ def script(notebook: Path, *, has_parameters: bool) -> tuple[bytes, dict[str, Pa
     A syntax error in a cell is raised here, before anything is sent.
     """
     options = ["--with-parameters"] if has_parameters else []
-    done = command("notebook", "--json", *options, "--", str(notebook))
-    if done.returncode:
-        try:
-            error = json.loads(done.stderr)["error"]
-            message, advice = error["message"], error["next"]
-        except (ValueError, KeyError):
-            message, advice = failure(done), None
-        raise UsageError(message, advice)
-    made = json.loads(done.stdout)
+    made = report("notebook", *options, "--", str(notebook))
     # Under this name the script only compiles the cells.
     exec(made["script"], {"__name__": "notebook", "__file__": notebook.name})
     # The caller leaves out the withheld files again, and says so.

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import itertools
 import uuid
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import _files, _limits, _notebook, _packages, _places, _script
+from . import _files, _limits, _notebook, _packages, _places, _samples, _script
 from ._advice import Origin
 from ._buckets import StoredFile
 from ._errors import NodeError, UsageError
@@ -38,6 +39,7 @@ def run(
     program: FilePath,
     *,
     each: FilePath | Iterable[FilePath] | None = None,
+    samples: FilePath | None = None,
     inputs: FilePath | Iterable[FilePath] | None = None,
     args: Sequence[object] | None = None,
     params: Mapping[str, object] | None = None,
@@ -78,6 +80,8 @@ def run(
         it imports travel with it. A notebook's code cells run.
     each: files or directories, or patterns such as 'data/*.csv', 'samples/*/' or
         's3://BUCKET/raw/*.csv'.
+    samples: a sample sheet, instead of `each`. A row's task gets the files that the row names, and
+        the columns as parameters.
     inputs: files and directories that every task has. A script finds them under these paths, if
         they are relative.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
@@ -131,6 +135,11 @@ def run(
     shared = _files.shared(given)
     files = _files.named(_files.of_each(each)) if each is not None else {}
     own_files = {name: _files.at(name, path) for name, path in files.items()}
+    columns: dict[str, dict[str, str]] = {}
+    if samples is not None:
+        if each is not None:
+            raise UsageError("samples= and each= both list the tasks", "use one of them")
+        own_files, columns = _samples.read(samples, show_notes=progress)
     all_own = {name: file for own in own_files.values() for name, file in own.items()}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")
@@ -168,13 +177,15 @@ def run(
     names_file = any("{}" in argument or "{each}" in argument for argument in arguments)
     drops_file_name = is_script and bool(files) and not names_file
     # The name of a task also contains its parameters.
-    arguments = [argument.replace("{}", "{each}") if files else argument for argument in arguments]
+    if own_files:
+        arguments = [argument.replace("{}", "{each}") for argument in arguments]
     if is_script:
         arguments = [path.name, *arguments]
 
     cases = _cases(params or {})
     variables = {name: str(value) for name, value in (env or {}).items()}
-    taken = sorted({"each"} & {*cases[0], *variables} if files else {*cases[0]} & {*variables})
+    of_rows = ["each", *next(iter(columns.values()), ())] if own_files else []
+    taken = [name for name, uses in Counter([*of_rows, *cases[0], *variables]).items() if uses > 1]
     if taken:
         raise UsageError(f"{taken[0]} has two values", "give this parameter another name")
 
@@ -210,18 +221,20 @@ def run(
         budget=budget,
     )
     _limits.check(node, order, shared.values(), own_files)
-    paths = [*shared.values(), *all_own.values(), *([] if is_script else [path])]
+    # Rows of a sheet can have different files under one name.
+    own_paths = [file for own in own_files.values() for file in own.values()]
+    paths = [*shared.values(), *own_paths, *([] if is_script else [path])]
     uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
     if of_notebook is not None:
         uploads[path] = node.store(of_notebook)
     tasks, parts = [], []
-    for file, case in itertools.product(files or [None], cases):
+    for file, case in itertools.product(own_files or [None], cases):
         own = {name: uploads[path] for name, path in own_files[file].items()} if file else {}
         each_name = {"each": file} if file else {}
         tasks.append(
             {
                 "inputs": own,
-                "parameters": {**each_name, **case},
+                "parameters": {**each_name, **columns.get(file or "", {}), **case},
             }
         )
         parts.append([*each_name.values(), *(f"{name}={value}" for name, value in case.items())])

@@ -58,3 +58,20 @@ def test_each_directory_is_a_task_with_only_its_own_files():
     results = polity.run("fit.py", each="smp/*/", progress=False).results()
     printed = {result.name: result.check().stdout for result in results}
     assert printed == {"a": "a a/1.fq a/2.fq\n", "b": "b b/lane/1.fq\n"}
+
+
+def test_each_row_of_a_sheet_is_a_task_with_its_files_and_columns(tmp_path):
+    for sample in "ab":
+        Path(sample).mkdir()
+        Path(sample, "1.fq").write_text(sample)
+    Path("sheet.csv").write_text(f"Sample ID;reads\nA;{tmp_path}/a/1.fq\nB;{tmp_path}/b/1.fq\n")
+    Path("fit.py").write_text("import sys; print(open(sys.argv[1]).read(), *sys.argv[2:])")
+    args = ["{reads}", "{Sample_ID}", "{k}"]
+    job = polity.run("fit.py", samples="sheet.csv", args=args, params={"k": 1}, verify="single")
+    printed = {result.name: result.check().stdout for result in job.results()}
+    assert printed == {"A,k=1": "a A 1\n", "B,k=1": "b B 1\n"}
+    with pytest.raises(polity.UsageError, match="reads has two values"):
+        polity.run("fit.py", samples="sheet.csv", params={"reads": 1})
+    Path("b/1.fq").unlink()
+    with pytest.raises(polity.UsageError, match="line 3"):
+        polity.run("fit.py", samples="sheet.csv")

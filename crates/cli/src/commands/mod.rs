@@ -34,6 +34,7 @@ mod put;
 mod rerun;
 mod run;
 mod s3;
+mod samples;
 mod secret;
 mod service;
 mod slurm;
@@ -119,6 +120,9 @@ enum Command {
     Install(install::Args),
     /// Print the script that runs a Jupyter notebook
     Notebook(notebook::Args),
+    /// Print the tasks of a sample sheet
+    #[command(hide = true)]
+    Samples(samples::Args),
     /// Run a job again, or only its failed tasks
     Rerun(Box<rerun::Args>),
     /// Give another key some of your rights, such as running jobs
@@ -278,6 +282,7 @@ impl Command {
                 | Self::Found(_)
                 | Self::Install(_)
                 | Self::Notebook(_)
+                | Self::Samples(_)
                 | Self::Network(_)
                 | Self::Anonymize(_)
                 | Self::Secret(_)
@@ -485,6 +490,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) | Command::Job(JobCommand::Run(args)) => run::run(*args, context),
         Command::Notebook(args) => notebook::run(&args, context),
+        Command::Samples(args) => samples::run(&args, context),
         Command::Rerun(args) | Command::Job(JobCommand::Rerun(args)) => {
             block_on(rerun::run(*args, context))
         }
