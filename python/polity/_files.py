@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import glob
 import os
-from collections import Counter
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -89,14 +88,17 @@ def matching(patterns: Iterable[FilePath], *, or_directories: bool = False) -> l
 def named(files: Iterable[Path]) -> dict[str, Path]:
     """Files by name. Those with the same name get as much of their paths as is necessary."""
     files = list(files)
-    counts = Counter(file.name for file in files)
+    by_name: dict[str, list[Path]] = {}
+    for file in files:
+        by_name.setdefault(file.name, []).append(file)
     result: dict[str, Path] = {}
-    for name, count in counts.items():
+    for name, namesakes in by_name.items():
+        count = len(namesakes)
         if count > 1:
-            same = [file.resolve() for file in files if file.name == name]
+            same = [file.resolve() for file in namesakes]
             shared = os.path.commonpath([file.parent for file in same])
             long = {file: "_".join(file.relative_to(shared).parts) for file in same}
-        for file in (file for file in files if file.name == name):
+        for file in namesakes:
             own = name if count == 1 else long[file.resolve()]
             _check(own, file)
             if own in result:

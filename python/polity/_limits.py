@@ -5,7 +5,7 @@ The numbers are those of crates/protocol/src/jobs/long_tasks.rs and size_caps.rs
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -19,6 +19,11 @@ _UNLIMITED_FUEL = 9 * 10**15
 _HOUR_MS = 3_600_000
 _DAY_MS = 24 * _HOUR_MS
 _MEMORY_GIB = 4
+# The size of a task table, and the least that its parts take besides their text.
+_TABLE_BYTES = 4 << 20
+_ROW_BYTES = 22
+_INPUT_BYTES = 64
+_PARAMETER_BYTES = 3
 _SPLIT = "split the data, and run one task for each part: each='parts/*'"
 
 
@@ -61,6 +66,18 @@ def check(
             raise _refusal(f"{excess[0]} until all nodes of the network are updated", excess[1])
     if limits.get("wall_ms", 0) > DEFAULT_WALL_MS:
         _check_ceilings(node, order)
+
+
+def check_count(tasks: Sequence[Mapping[str, Any]], names: Sequence[str]) -> None:
+    """Refuses more tasks than an order can list."""
+    size = 0
+    for fitting, (task, name) in enumerate(zip(tasks, names, strict=True)):
+        size += _ROW_BYTES + len(name) + sum(_INPUT_BYTES + len(path) for path in task["inputs"])
+        size += sum(_PARAMETER_BYTES + len(key + text) for key, text in task["parameters"].items())
+        if size > _TABLE_BYTES:
+            message = f"one job can list fewer than {fitting:,} of these {len(tasks):,} tasks"
+            advice = "order several jobs; the command 'polity run' takes grids of a million tasks"
+            raise NodeError("too_large", message, advice)
 
 
 def _refusal(message: str, advice: str) -> NodeError:

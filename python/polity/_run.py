@@ -221,15 +221,10 @@ def run(
         budget=budget,
     )
     _limits.check(node, order, shared.values(), own_files)
-    # Rows of a sheet can have different files under one name.
-    own_paths = [file for own in own_files.values() for file in own.values()]
-    paths = [*shared.values(), *own_paths, *([] if is_script else [path])]
-    uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
-    if of_notebook is not None:
-        uploads[path] = node.store(of_notebook)
-    tasks, parts = [], []
+    tasks: list[dict[str, Any]] = []
+    parts = []
     for file, case in itertools.product(own_files or [None], cases):
-        own = {name: uploads[path] for name, path in own_files[file].items()} if file else {}
+        own = own_files[file] if file else {}
         each_name = {"each": file} if file else {}
         tasks.append(
             {
@@ -239,6 +234,15 @@ def run(
         )
         parts.append([*each_name.values(), *(f"{name}={value}" for name, value in case.items())])
     names = task_names(parts)
+    _limits.check_count(tasks, names)
+    # Rows of a sheet can have different files under one name.
+    own_paths = [file for own in own_files.values() for file in own.values()]
+    paths = [*shared.values(), *own_paths, *([] if is_script else [path])]
+    uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
+    if of_notebook is not None:
+        uploads[path] = node.store(of_notebook)
+    for task in tasks:
+        task["inputs"] = {name: uploads[file] for name, file in task["inputs"].items()}
     earlier = [after] if isinstance(after, Job | str) else [*(after or ())]
     order |= present(
         {

@@ -34,6 +34,7 @@ def test_own_machines_have_only_the_limits_that_are_set_as_on_the_command_line(t
     ("options", "message"),
     [
         ({"each": "huge.csv"}, "huge.csv is larger than 64 GiB"),
+        ({"params": {"x": range(5_000), "y": "a" * 1_000}}, "of these 5,000 tasks"),
         ({"memory": "5G"}, "memory= is too much"),
         ({"output_limit": "17G"}, "the maximum is '16G'"),
         ({"time": "8d"}, "the maximum is '168h'"),
