@@ -13,6 +13,7 @@ pub mod content;
 pub mod devices;
 pub mod exit;
 pub mod failure;
+pub mod joined;
 pub mod layout;
 pub mod lazy_json;
 pub mod manifest;

@@ -13,7 +13,7 @@ mod submission;
 mod tasks;
 
 pub use data_dir::job::{engine, task_report};
-pub use offline::{content, layout, manifest};
+pub use offline::{content, joined, layout, manifest};
 pub use output::{fetch, results};
 pub use parameters::{grid, param_warnings};
 pub use progress::{compilation, downloads, follow, job_progress, names, receipt, runs};

@@ -3,6 +3,7 @@
 use crate::{
     content::Content,
     failure::Failure,
+    joined::CollectRecord,
     layout::{self, EVIDENCE, LOCK, OWN_DIR, PAGE, RECEIPT, RECEIPTS, ResultFile, WRITTEN},
     manifest, read, spelling, text,
     thread_pool::ThreadPool,
@@ -20,8 +21,10 @@ const MAX_UNKNOWN_FILES: usize = 100_000;
 const MAX_EXPLAINED_FILES: usize = 20;
 const MAX_TEXT_BYTES: u64 = 16 << 20;
 const LINE_ENDS: &str = "A file differs only in its line ends (CRLF). Ask for the zipped original.";
-const ACCENTS: &str = "A name has its accents encoded differently (NFD or NFC). Rename that file.";
-const NO_OWN_DIR: &str = "The hidden directory .polity is missing. Ask for the whole folder.";
+pub(super) const ACCENTS: &str =
+    "A name has its accents encoded differently (NFD or NFC). Rename that file.";
+pub(super) const NO_OWN_DIR: &str =
+    "The hidden directory .polity is missing. Ask for the whole folder.";
 
 /// How a file differs from the signed one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,7 +155,7 @@ fn find(dir: &Path, file: &ResultFile) -> Result<PathBuf, (PathBuf, Difference)>
     }
 }
 
-fn compare(path: &Path, cid: &Cid) -> Option<Difference> {
+pub(super) fn compare(path: &Path, cid: &Cid) -> Option<Difference> {
     match Content::File(path.into()).compute_cids() {
         Ok(named) if named.root.cid == *cid => None,
         Ok(_) => Some(Difference::Changed),
@@ -189,6 +192,7 @@ pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf
         dir.join(OWN_DIR).join(LOCK),
         dir.join(OWN_DIR).join(WRITTEN),
         manifest::path(dir),
+        CollectRecord::path_in(dir),
         receipt.to_path_buf(),
     ];
     let page = dir.join(PAGE);

@@ -34,7 +34,7 @@ const REPORTED_IN_FULL: usize = 3;
 #[derive(Debug)]
 pub struct ReceiptSet {
     pub(super) dir: PathBuf,
-    tasks: usize,
+    pub(super) tasks: usize,
     pub(super) parts: Vec<ReceiptPart>,
 }
 

@@ -122,6 +122,11 @@ pub(super) fn join(
         if joined == 0 {
             all_there = false;
             print_nothing_joined(one, &done, out);
+        } else {
+            let lacking: HashSet<_> = without.iter().collect();
+            let names = specs.iter().map(|spec| &spec.name);
+            let names = names.filter(|name| done.contains_key(*name) && !lacking.contains(name));
+            one.record(run.results.dir(), names.cloned().collect(), run.header)?;
         }
         all.push(json!({
             "collect": one.to_arg(),

@@ -5,6 +5,7 @@ use crate::options::local_path;
 use client::{
     failure::Failure,
     job::{
+        joined::{CollectRecord, Joiner, expand_placeholders},
         layout,
         results::{ResultsDir, TaskResult},
         segments,
@@ -16,13 +17,11 @@ use protocol::{TaskSpec, TaskTable};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::{self, BufRead, BufReader, Read, Write},
+    io::{self, Write},
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
-/// The longest header line.
-const HEADER_BYTES: u64 = 1 << 20;
 const STEP_BYTES: usize = 256 << 10;
 /// The maximum number of symbolic links that are followed in a row, as on Linux.
 const LINKS: usize = 40;
@@ -200,6 +199,24 @@ impl Collect {
         Ok(collected)
     }
 
+    /// Notes in the directory `results` how the outputs of these tasks were joined.
+    pub(crate) fn record(
+        &self,
+        results: &Path,
+        tasks: Vec<String>,
+        header: bool,
+    ) -> Result<(), Failure> {
+        let dir = results.canonicalize().map_err(|error| Failure::file(results, &error))?;
+        let file = self.file().filter(|file| !is_stream(file)).map(|file| {
+            let file = resolve_links(file);
+            let shared = dir.iter().zip(&file).take_while(|(one, other)| one == other).count();
+            let mut path: PathBuf = dir.iter().skip(shared).map(|_| "..").collect();
+            path.extend(file.iter().skip(shared));
+            path.to_string_lossy().into_owned()
+        });
+        CollectRecord { file, output: self.output.clone(), header, tasks }.save(results)
+    }
+
     fn write(
         &self,
         out: &mut impl Write,
@@ -208,7 +225,7 @@ impl Collect {
         header: bool,
     ) -> Result<CollectSummary, Failure> {
         let mut collected = CollectSummary::default();
-        let mut joined = Joiner { first: None, header };
+        let mut joined = Joiner::new(header);
         for (spec, done) in tasks {
             let Some(done) = done else { continue };
             let output = self.output.as_ref().map(|path| expand_placeholders(path, spec));
@@ -226,8 +243,7 @@ impl Collect {
             if !paths.contains(&path) && (output.is_some() || done.outcome.stdout != empty_cid()) {
                 paths.push(path.clone());
             }
-            let source = FileSequence { open: None, next: paths.into_iter() };
-            let same = joined.add(source, out);
+            let same = joined.add(paths, out);
             if !same.map_err(|error| Failure::file(&path, &error))? {
                 collected.other_header.push(spec.name.clone());
             }
@@ -344,12 +360,6 @@ fn resolve_links(file: &Path) -> PathBuf {
     }
 }
 
-/// Replaces `{}` and `{x}` in a path, as in arguments.
-fn expand_placeholders(path: &str, spec: &TaskSpec) -> String {
-    let table = TaskTable::of(vec![path.into()], Vec::new());
-    table.args_of(spec).swap_remove(0)
-}
-
 fn empty_cid() -> Cid {
     Cid::of(Codec::Raw, b"")
 }
@@ -390,90 +400,6 @@ impl<W: Write> Write for PipeWriter<W> {
             flushed => flushed,
         }
     }
-}
-
-/// Reads several files as one.
-struct FileSequence {
-    open: Option<File>,
-    next: std::vec::IntoIter<PathBuf>,
-}
-
-impl Read for FileSequence {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            if let Some(file) = &mut self.open
-                && let count @ 1.. = file.read(buffer)?
-            {
-                return Ok(count);
-            }
-            let Some(path) = self.next.next() else { return Ok(0) };
-            self.open = Some(File::open(path)?);
-        }
-    }
-}
-
-/// Appends outputs to each other.
-struct Joiner {
-    /// The header: the first line of the first output.
-    first: Option<Vec<u8>>,
-    /// Whether all outputs begin with the same header, which is written once.
-    header: bool,
-}
-
-impl Joiner {
-    /// Appends an output. Text always ends with a line feed afterwards, so that rows stay separate.
-    /// Other content is copied byte by byte. Returns whether the first line equals the header.
-    fn add(&mut self, source: impl Read, out: &mut impl Write) -> io::Result<bool> {
-        let mut source = BufReader::with_capacity(STEP_BYTES, source);
-        let mut same = true;
-        if self.header {
-            let mut line = Vec::new();
-            (&mut source).take(HEADER_BYTES).read_until(b'\n', &mut line)?;
-            if line.is_empty() {
-                return Ok(true);
-            }
-            let text = line.trim_ascii_end();
-            match &self.first {
-                Some(first) if first == text => {}
-                Some(_) => {
-                    same = false;
-                    write_line(out, &line)?;
-                }
-                None => {
-                    self.first = Some(text.to_vec());
-                    write_line(out, &line)?;
-                }
-            }
-        }
-        let mut last = None;
-        let mut text = true;
-        loop {
-            let bytes = source.fill_buf()?;
-            let Some(end) = bytes.last() else { break };
-            last = Some(*end);
-            text = text && bytes.iter().all(is_text_byte);
-            out.write_all(bytes)?;
-            let read = bytes.len();
-            source.consume(read);
-        }
-        if (text || self.header) && last.is_some_and(|end| end != b'\n') {
-            out.write_all(b"\n")?;
-        }
-        Ok(same)
-    }
-}
-
-/// Whether a byte can be text in any code page, by the same rule as file(1).
-fn is_text_byte(byte: &u8) -> bool {
-    matches!(byte, 7..=13 | 27 | 32..=126 | 128..)
-}
-
-/// Writes a line, and adds a missing line feed.
-fn write_line(out: &mut impl Write, line: &[u8]) -> io::Result<()> {
-    out.write_all(line)?;
-    // A line of the largest size was cut, so its rest follows.
-    let whole = line.ends_with(b"\n") || line.len() as u64 == HEADER_BYTES;
-    if whole { Ok(()) } else { out.write_all(b"\n") }
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ mod wording;
 pub use overview::Overview;
 pub(super) use overview::quoted;
 
-use super::{Checked, ReceiptCheck, SampleReport, ValidReceipt, rerun::Comparison};
-use crate::{exit::Exit, text};
+use super::{Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun::Comparison};
+use crate::{exit::Exit, failure::Failure, text};
 use computation::Computation;
 use identity::PublicKey;
 use local_inputs::LocalInputs;
@@ -91,6 +91,14 @@ impl RunPart<'_> {
 impl Summary {
     /// Also checks the witnesses and the inputs. `None` for evidence and for commands to devices.
     pub fn of(checked: &Checked, review: &Review) -> Option<Self> {
+        Self::with_tables(checked, review, checked.joined_tables())
+    }
+
+    fn with_tables(
+        checked: &Checked,
+        review: &Review,
+        tables: Result<Vec<JoinedTable>, Failure>,
+    ) -> Option<Self> {
         let (checks, receipts_dir): (Vec<&ReceiptCheck>, &Path) = match checked {
             Checked::Command(_) | Checked::Evidence(_) => return None,
             Checked::Receipt(check) => (vec![&**check], check.path.parent()?),
@@ -114,6 +122,20 @@ impl Summary {
         if let Checked::ReceiptSet(set) = checked {
             failures.extend(set.failures());
             caveats.extend(set.selection());
+        }
+        let mut joined = BTreeSet::new();
+        failures.extend(tables.as_ref().err().map(|failure| failure.message.clone()));
+        for table in tables.iter().flatten() {
+            let Some(path) = &table.path else { continue };
+            let shown = quoted(&name(path));
+            match table.fault(&shown) {
+                Some(fault) if table.is_among_results => failures.push(fault),
+                // A later run may have collected into the same file.
+                Some(fault) => caveats.push(fault),
+                None if table.difference.is_none() => caveats.extend(table.caveat(&shown)),
+                None => {}
+            }
+            joined.insert(path);
         }
 
         let parts = parts_of(checked);
@@ -144,6 +166,7 @@ impl Summary {
 
         let is_unsigned = |path: &&PathBuf| {
             !inputs.companions.contains(*path)
+                && !joined.contains(path)
                 && !DESKTOP_FILES.iter().any(|end| path.ends_with(end))
         };
         let unknown = files.iter().flat_map(|files| &files.unknown);
