@@ -6,6 +6,7 @@
 mod command;
 #[path = "../../protocol/tests/fixture/mod.rs"]
 mod fixture;
+mod studies;
 
 use fixture::{
     disputed, key, network, proven, segments,

@@ -23,6 +23,7 @@ mod sample;
 pub mod single_owner;
 mod skips;
 pub mod statement;
+pub mod study;
 mod summary;
 mod unsuccessful_tasks;
 
@@ -267,6 +268,16 @@ impl Checked {
             Self::Command(_) | Self::Evidence(_) => Vec::new(),
             Self::Receipt(check) => check.result.iter().collect(),
             Self::ReceiptSet(receipt_set) => receipt_set.valid_receipts().collect(),
+        }
+    }
+
+    fn valid_receipts_mut(&mut self) -> Vec<&mut ValidReceipt> {
+        match self {
+            Self::Command(_) | Self::Evidence(_) => Vec::new(),
+            Self::Receipt(check) => check.result.iter_mut().collect(),
+            Self::ReceiptSet(set) => {
+                set.parts.iter_mut().flat_map(|part| &mut part.check.result).collect()
+            }
         }
     }
 

@@ -1,13 +1,12 @@
 //! Describes a question in a report. Its table does not show filters, bounds or epsilon.
 
-use super::row;
 use crate::text;
 use protocol::datasets::{
     Question,
     question::{BoundedColumn, RowFilter, Statistic},
 };
 
-pub(super) fn rows(question: &Question) -> Vec<String> {
+pub(super) fn facts(question: &Question) -> Vec<(&'static str, String)> {
     let query = match question {
         Question::Statistics { query, .. } => query,
         Question::Training(round) => {
@@ -15,7 +14,7 @@ pub(super) fn rows(question: &Question) -> Vec<String> {
                 "round {} of {}, from the model {}",
                 round.number, round.learner, round.model
             );
-            return vec![row("Question", &asked)];
+            return vec![("Question", asked)];
         }
     };
     let mut asked: Vec<_> = query.statistics.iter().map(statistic).collect();
@@ -26,7 +25,7 @@ pub(super) fn rows(question: &Question) -> Vec<String> {
         "Noise",
         query.epsilon.map_or("none".into(), |epsilon| format!("for epsilon {epsilon}")),
     ));
-    rows.iter().map(|(label, line)| row(label, &text::escape(line))).collect()
+    rows.iter().map(|(label, line)| (*label, text::escape(line).into_owned())).collect()
 }
 
 pub fn statistic(statistic: &Statistic) -> String {

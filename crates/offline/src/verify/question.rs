@@ -53,16 +53,16 @@ pub struct RecomputedAnswer {
 #[derive(Debug)]
 pub struct QuestionCheck {
     path: PathBuf,
-    result: Result<ValidQuestion, String>,
+    pub(super) result: Result<ValidQuestion, String>,
 }
 
 #[derive(Debug)]
-struct ValidQuestion {
-    receipt: QuestionReceipt,
-    signers: Signers,
-    names: OwnerNames,
+pub(super) struct ValidQuestion {
+    pub(super) receipt: QuestionReceipt,
+    pub(super) signers: Signers,
+    pub(super) names: OwnerNames,
     pinned_by: Option<String>,
-    answer: RecomputedAnswer,
+    pub(super) answer: RecomputedAnswer,
     /// The file that was found to hold the table.
     table_file: Option<PathBuf>,
 }
@@ -172,7 +172,7 @@ impl ValidQuestion {
         &self.receipt.plan.payload.question
     }
 
-    fn is_checked(&self) -> bool {
+    pub(super) fn is_checked(&self) -> bool {
         matches!(self.question(), Question::Statistics { checked: true, .. })
     }
 
@@ -261,7 +261,8 @@ impl ValidQuestion {
         let name = |node: &PublicKey| self.names.owner(&self.signers.owners[node]);
         let names = |nodes: &[PublicKey]| nodes.iter().map(name).collect::<Vec<_>>().join(", ");
         let mut lines = vec![row("Dataset", &plan.dataset)];
-        lines.extend(query_text::rows(&plan.question));
+        lines
+            .extend(query_text::facts(&plan.question).iter().map(|(label, fact)| row(label, fact)));
         lines.push(row("Asked by", &name(&self.receipt.plan.by)));
         lines.extend(network_lines("Network", self.signers.network, self.pinned_by.as_deref()));
         lines.extend(self.breaks().iter().map(Break::row));

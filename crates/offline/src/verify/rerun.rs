@@ -427,7 +427,7 @@ pub(super) fn receipts(
 }
 
 /// Runs tasks of a receipt again. If this machine has another engine, only the first task.
-fn receipt(
+pub(super) fn receipt(
     valid: &ValidReceipt,
     mut tasks: Vec<TaskIndex>,
     is_drawn: impl Fn(TaskIndex) -> bool,

@@ -67,6 +67,34 @@ fn printed_and_written_outputs_are_collected_in_order() {
 }
 
 #[test]
+fn verify_follows_collected_tables_and_fails_if_one_is_edited() {
+    let world = World::new();
+    // The second run has a known result between two new ones.
+    for names in [&["b"][..], &["a", "c"]] {
+        for name in names {
+            world.write(&format!("study/raw/{name}"), name.as_bytes());
+        }
+        let collect = "--collect @study/out/said --collect @study/all={}";
+        let run = format!("run @program.wasm --each @study/raw/* -o @study/out {collect}");
+        assert_eq!(world.run_polity(&run), Exit::Success);
+    }
+    assert_eq!(
+        world.run_polity("run @program.wasm --input @study/all -o @study/next"),
+        Exit::Success
+    );
+    let verify = |what: &str| world.run_polity(&format!("verify {what} --inputs @program.wasm"));
+    for what in ["@study --rerun", "@study --rerun --sample 2 --json", "@study/out @study/next"] {
+        assert_eq!(verify(what), Exit::Success, "{what}");
+    }
+    assert_eq!(verify("@study --rerun --task a"), Exit::Usage);
+    assert_eq!(world.run_polity("verify @study"), Exit::Unverified, "the program is elsewhere");
+    world.write("study/all", b"edited");
+    assert_eq!((verify("@study"), verify("@study/out")), (Exit::Unverified, Exit::Success));
+    world.write("study/out/said", b"edited");
+    assert_eq!(verify("@study/out"), Exit::Unverified);
+}
+
+#[test]
 fn failed_tasks_are_not_collected_and_the_header_is_kept_once() {
     let world = World::new();
     for name in ["a.csv", "exit3.csv", "lost.csv", "z.csv"] {

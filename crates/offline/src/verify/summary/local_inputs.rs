@@ -18,7 +18,8 @@ use std::{
 const MAX_ENTRIES: usize = 200_000;
 /// The maximum total size of the prompts, options and descriptions that a report quotes from.
 const MAX_TEXT_BYTES: u64 = 8 << 20;
-const PACKAGE_DIRS: [&str; 4] = ["venv", "lib64", "site-packages", "node_modules"];
+pub(in crate::verify) const PACKAGE_DIRS: [&str; 4] =
+    ["venv", "lib64", "site-packages", "node_modules"];
 /// Encodings of Python files that leave ASCII as it is.
 const ENCODING_PREFIXES: [&str; 6] = ["utf-8", "utf8", "ascii", "latin", "iso-8859", "cp125"];
 const LINK: &str = "a symbolic link, which is followed only if you list it too";
@@ -39,6 +40,8 @@ pub(super) struct LocalInputs {
     pub(super) edited: BTreeSet<SignedInput>,
     pub(super) likely_cause: Option<&'static str>,
     pub(super) has_given_paths: bool,
+    /// A study reports absent inputs itself.
+    pub(super) is_of_study: bool,
     /// Names that fit several signed contents, one of which could be a decoy.
     pub(super) ambiguous: BTreeSet<PathBuf>,
     /// Python files that may run something other than their text.

@@ -4,10 +4,13 @@ mod computation;
 mod local_inputs;
 mod overview;
 mod signers;
+mod step;
 mod wording;
 
+pub(super) use local_inputs::PACKAGE_DIRS;
 pub use overview::Overview;
 pub(super) use overview::quoted;
+pub(super) use wording::{abridged, listed};
 
 use super::{Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun::Comparison};
 use crate::{exit::Exit, failure::Failure, text};
@@ -23,7 +26,7 @@ use std::{
 };
 
 /// Files that a desktop adds to folders.
-const DESKTOP_FILES: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
+pub(super) const DESKTOP_FILES: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
 /// The details of this many tasks are in memory at a time.
 const PIECE_TASKS: usize = 16_384;

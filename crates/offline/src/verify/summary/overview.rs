@@ -19,7 +19,7 @@ pub struct Overview {
     /// Labels with their texts. The first says whom the reader has to trust.
     pub facts: Vec<(&'static str, String)>,
     #[serde(skip)]
-    pub(super) is_detailed: bool,
+    pub(in crate::verify) is_detailed: bool,
 }
 
 impl Overview {

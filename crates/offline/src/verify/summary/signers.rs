@@ -8,7 +8,9 @@ use crate::{
     verify::{read, rerun::Comparison},
 };
 use identity::PublicKey;
-use protocol::{CheckedWitnesses, Doubt, ReceiptError, Time, Warning, Witnesses, Witnessing};
+use protocol::{
+    CheckedWitnesses, Doubt, JobId, ReceiptError, TaskIndex, Time, Warning, Witnesses, Witnessing,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -18,6 +20,8 @@ use std::{
 pub(super) struct Signers {
     /// The number of tasks with each verdict.
     pub(super) tasks: BTreeMap<Verdict, usize>,
+    /// The verdict of each task and segment, sorted within its job.
+    pub(super) verdicts: BTreeMap<JobId, Vec<(TaskIndex, Verdict)>>,
     pub(super) names: BTreeMap<PublicKey, String>,
     pub(super) authors: BTreeSet<PublicKey>,
     /// The owners that got the receipt's result for some task.
@@ -83,6 +87,7 @@ impl Signers {
             signers.add_receipt(&part, &witnessing, review);
             signers.add_tasks(&part, &witnessing, &review.owners);
         }
+        signers.verdicts.values_mut().for_each(|verdicts| verdicts.sort_unstable());
         Ok(signers)
     }
 
@@ -174,6 +179,7 @@ impl Signers {
                 Verdict::Agreed
             };
             *self.tasks.entry(verdict).or_default() += 1;
+            self.verdicts.entry(report.job).or_default().push((*task, verdict));
             self.min_others = Some(others.min(self.min_others.unwrap_or(others)));
             self.owners.extend(owners);
             self.witnesses.extend(counted.iter().map(|(_, owner)| *owner));

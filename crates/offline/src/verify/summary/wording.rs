@@ -33,11 +33,70 @@ impl Summary {
     pub fn overview(&self, is_detailed: bool) -> Overview {
         let wording = Wording { summary: self, is_detailed };
         let (mut doubts, facts) = match self.verdict {
-            Verdict::Failed => (wording.abridge(self.failures.iter().cloned()), Vec::new()),
+            Verdict::Failed => (abridged(self.failures.iter().cloned(), is_detailed), Vec::new()),
             _ => (wording.doubts(), wording.facts()),
         };
         doubts.extend(self.likely_causes.iter().copied().map(String::from));
         Overview { verdict: self.verdict, headline: wording.headline(), doubts, facts, is_detailed }
+    }
+
+    /// The doubts that belong in a headline.
+    pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
+        let Self { computation, inputs, .. } = self;
+        let script = computation.with_role(Role::Script).next();
+        let program = script.map_or("the program is unknown", |_| "the script may not have run");
+        let limits = [
+            (!inputs.differing.is_empty()).then_some("files differ from what ran"),
+            computation.known.is_none().then_some(program),
+            computation.has_given_state.then_some("only from a saved state on"),
+            self.may_be_invented().then_some("anybody may have founded this network"),
+        ];
+        limits.into_iter().flatten()
+    }
+
+    /// Whom a reader has to trust for results with this verdict.
+    pub(in crate::verify) fn trust(&self, verdict: Verdict) -> String {
+        let signers = &self.signers;
+        let mut whom: String = match verdict {
+            Verdict::Failed | Verdict::AuthorOnly => {
+                return "the author alone, who could have made these results up.".into();
+            }
+            Verdict::Repeated => "this machine, and the author for the data.".into(),
+            _ if signers.is_vouched_for() => {
+                "the owners whose keys you gave: most of them computed each result.".into()
+            }
+            Verdict::Agreed => format!(
+                "that these owners are honest, and not the author under other names. The author \
+                 and {} could fake a result together.",
+                plural(signers.min_others.unwrap_or(1).max(1), "other owner")
+            ),
+            Verdict::Witnessed => "that fewer than a third of those who run this network lie. A \
+                 majority computed each result, so the author could not just pick friends."
+                .into(),
+        };
+        if verdict == Verdict::Agreed {
+            whom.push_str(" The author can block the network's random audits.");
+        }
+        if verdict < Verdict::Repeated && !signers.is_network_unpinned {
+            whom.push_str(" The network's hash must not come from the author.");
+        }
+        match self.rests_on_author(verdict) {
+            true => {
+                format!("the author until the doubts above are resolved. Then you trust {whom}")
+            }
+            false => whom,
+        }
+    }
+
+    pub(in crate::verify) fn rests_on_author(&self, verdict: Verdict) -> bool {
+        let Self { signers, computation, .. } = self;
+        let has_doubtful_owners =
+            self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for());
+        matches!(computation.known, None | Some((Runtime::Model, _)))
+            || !self.inputs.disguised.is_empty()
+            || computation.lacks_script
+            || computation.has_given_state
+            || (has_doubtful_owners && verdict != Verdict::Repeated)
     }
 
     fn may_be_invented(&self) -> bool {
@@ -47,7 +106,7 @@ impl Summary {
 
 impl Wording<'_> {
     fn headline(&self) -> String {
-        let Summary { verdict, signers, computation, inputs, .. } = self.summary;
+        let Summary { verdict, signers, .. } = self.summary;
         let headline = match verdict {
             Verdict::Failed => return "FAILED: do not rely on these results".into(),
             Verdict::AuthorOnly if signers.tasks.len() > 1 => {
@@ -60,15 +119,7 @@ impl Wording<'_> {
             Verdict::Witnessed => format!("WITNESSED by {}", self.owners(&signers.witnesses)),
             Verdict::Repeated => "REPEATED on this machine".into(),
         };
-        let script = computation.with_role(Role::Script).next();
-        let program = script.map_or("the program is unknown", |_| "the script may not have run");
-        let limits = [
-            (!inputs.differing.is_empty()).then_some("files differ from what ran"),
-            computation.known.is_none().then_some(program),
-            computation.has_given_state.then_some("only from a saved state on"),
-            self.summary.may_be_invented().then_some("anybody may have founded this network"),
-        ];
-        let limits = self.list(limits.into_iter().flatten().map(String::from));
+        let limits = self.list(self.summary.limits().map(String::from));
         if limits.is_empty() { headline } else { format!("{headline}, BUT {limits}") }
     }
 
@@ -83,7 +134,8 @@ impl Wording<'_> {
             None => self.paths([path]),
         });
         let absent = computation.with_role(Role::Script).chain(computation.with_role(Role::Data));
-        let absent = absent.filter(|input| self.state(input) == NOT_COMPARED);
+        let absent =
+            absent.filter(|input| !inputs.is_of_study && self.state(input) == NOT_COMPARED);
         let how =
             if inputs.has_given_paths { "not among these files" } else { "add --inputs PATH" };
         let not_found = format!("These inputs were not compared ({how})");
@@ -208,46 +260,6 @@ impl Wording<'_> {
         sentences.map(String::from).chain(lists.into_iter().filter_map(introduced)).collect()
     }
 
-    fn trust(&self) -> String {
-        let Summary { verdict, signers, computation, .. } = self.summary;
-        let mut whom: String = match verdict {
-            Verdict::Failed | Verdict::AuthorOnly => {
-                return "the author alone, who could have made these results up.".into();
-            }
-            Verdict::Repeated => "this machine, and the author for the data.".into(),
-            _ if signers.is_vouched_for() => {
-                "the owners whose keys you gave: most of them computed each result.".into()
-            }
-            Verdict::Agreed => format!(
-                "that these owners are honest, and not the author under other names. The author \
-                 and {} could fake a result together.",
-                plural(signers.min_others.unwrap_or(1).max(1), "other owner")
-            ),
-            Verdict::Witnessed => "that fewer than a third of those who run this network lie. A \
-                 majority computed each result, so the author could not just pick friends."
-                .into(),
-        };
-        if *verdict == Verdict::Agreed {
-            whom.push_str(" The author can block the network's random audits.");
-        }
-        if *verdict < Verdict::Repeated && !signers.is_network_unpinned {
-            whom.push_str(" The network's hash must not come from the author.");
-        }
-        let has_doubtful_owners = self.summary.may_be_invented()
-            || (signers.doubt.is_some() && !signers.is_vouched_for());
-        let rests_on_author = matches!(computation.known, None | Some((Runtime::Model, _)))
-            || !self.summary.inputs.disguised.is_empty()
-            || computation.lacks_script
-            || computation.has_given_state
-            || (has_doubtful_owners && *verdict != Verdict::Repeated);
-        match rests_on_author {
-            true => {
-                format!("the author until the doubts above are resolved. Then you trust {whom}")
-            }
-            false => whom,
-        }
-    }
-
     fn facts(&self) -> Vec<(&'static str, String)> {
         let Summary { signers, computation, inputs, .. } = self.summary;
         let authors = self.list(
@@ -290,7 +302,7 @@ impl Wording<'_> {
             arguments = format!("{lead}each task's name: {names}");
         }
         let mut facts = vec![
-            ("You trust", self.trust()),
+            ("You trust", self.summary.trust(self.summary.verdict)),
             ("Author", format!("{authors} ran {tasks} on {}", date(signers.recorded))),
             ("Script", script),
             ("Program", program),
@@ -468,22 +480,32 @@ impl Wording<'_> {
         quoted(&text::truncate_middle(chosen, kept))
     }
 
-    /// `a, b and c`.
     fn list(&self, items: impl IntoIterator<Item = String>) -> String {
-        let mut items = self.abridge(items);
-        let last = items.pop().unwrap_or_default();
-        if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+        listed(items, self.is_detailed)
     }
+}
 
-    /// The items, or the first few and the number of the others.
-    fn abridge(&self, items: impl IntoIterator<Item = String>) -> Vec<String> {
-        let mut items: Vec<_> = items.into_iter().collect();
-        if !self.is_detailed && items.len() > MAX_ITEMS {
-            let others = items.split_off(MAX_ITEMS - 2).len();
-            items.push(format!("{} more", text::format_number(others as u64)));
-        }
-        items
+/// `a, b and c`.
+pub(in crate::verify) fn listed(
+    items: impl IntoIterator<Item = String>,
+    is_detailed: bool,
+) -> String {
+    let mut items = abridged(items, is_detailed);
+    let last = items.pop().unwrap_or_default();
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+}
+
+/// The items, or the first few and the number of the others.
+pub(in crate::verify) fn abridged(
+    items: impl IntoIterator<Item = String>,
+    is_detailed: bool,
+) -> Vec<String> {
+    let mut items: Vec<_> = items.into_iter().collect();
+    if !is_detailed && items.len() > MAX_ITEMS {
+        let others = items.split_off(MAX_ITEMS - 2).len();
+        items.push(format!("{} more", text::format_number(others as u64)));
     }
+    items
 }
 
 /// A sentence, unless the list is empty.

@@ -6,7 +6,7 @@ use identity::{Digest, NetworkId, SecretKey, Signed};
 use offline::{
     Exit,
     layout::RECEIPT,
-    verify::{NetworkPins, QuestionCheck},
+    verify::{CheckSum, NetworkPins, QuestionCheck, Review, Verdict, study::Study},
 };
 use protocol::{
     Founder, Genesis, Params, Time,
@@ -114,6 +114,27 @@ fn check(receipt: &QuestionReceipt, table: &str) -> QuestionCheck {
 fn assert_fails(check: &QuestionCheck, expected: &str) {
     assert_eq!(check.exit(), Exit::Unverified, "{expected}");
     assert!(check.json()["reason"].as_str().unwrap().contains(expected), "{}", check.text());
+}
+
+#[test]
+fn a_question_is_a_step_of_a_study() {
+    let dir = tempfile::tempdir().unwrap();
+    let step = dir.path().join("ages");
+    let receipt = count(false);
+    fs::create_dir(&step).unwrap();
+    fs::write(step.join(RECEIPT), receipt.encode()).unwrap();
+    fs::write(step.join(RESULT_FILE), table(&receipt)).unwrap();
+    let pins = NetworkPins::one(genesis().network(), "the test");
+    let study = |sum: Option<CheckSum>| {
+        Study::check(&[dir.path().into()], &pins, &Review::default(), sum).unwrap()
+    };
+    let text = study(Some(check_sum)).text(false);
+    for part in ["ages/result.csv: AGREED", "where: age >= 18", "leaves out 1 site"] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert_eq!(study(None).verdict, Verdict::AuthorOnly);
+    fs::write(step.join(RESULT_FILE), table(&receipt).replacen("600", "601", 1)).unwrap();
+    assert_eq!(study(Some(check_sum)).exit, Exit::Unverified);
 }
 
 #[test]

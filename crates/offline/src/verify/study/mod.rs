@@ -1,0 +1,318 @@
+//! Checks a study: jobs that read each other's results, from the raw data to the final files.
+//!
+//! Two steps are linked if a signed input of one has the content of a signed result of the other.
+//! Names choose among equal contents, and show what has changed. No unsigned file makes a link.
+
+mod folder;
+mod links;
+mod model;
+mod origins;
+mod report;
+mod rerun;
+mod sites;
+mod steps;
+mod trace;
+
+pub use model::{
+    FileKind, FileState, FinalFiles, Link, Signer, Step, StepInput, StepKind, StepTask, StudyFile,
+    Trace,
+};
+
+use super::{
+    CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, statement::StatementCheck,
+    summary::quoted,
+};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    layout::{EVIDENCE, PAGE, RECEIPT},
+    publication::{self, Publication, WithheldReason},
+    text,
+};
+use folder::{Folder, normalized};
+use identity::NetworkId;
+use objects::Cid;
+use protocol::Witnesses;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+#[derive(Debug)]
+pub struct Study {
+    /// The weakest verdict on the way to any final file. Any failure makes it `Failed`.
+    pub verdict: Verdict,
+    pub exit: Exit,
+    pub network: Option<NetworkId>,
+    /// Reports show paths from this directory.
+    pub root: PathBuf,
+    pub steps: Vec<Step>,
+    /// The steps, each after those that it reads.
+    pub order: Vec<usize>,
+    pub files: Vec<StudyFile>,
+    /// The results that a publication names, or else those that no step reads.
+    pub finals: Vec<FinalFiles>,
+    /// Other files with the content of a result.
+    pub copies: Vec<(PathBuf, usize)>,
+    /// Files that no step made or read.
+    pub unrelated: Vec<PathBuf>,
+    pub sample: Option<SampleReport>,
+    /// Failures of no single step.
+    failures: Vec<String>,
+    /// Files that a reader could take for inputs, although steps read others of the same names.
+    lookalikes: BTreeSet<PathBuf>,
+    /// WebAssembly files, which may be programs of steps.
+    programs: BTreeMap<Cid, PathBuf>,
+    claims: Claims,
+    review: Review,
+}
+
+/// What the unsigned indexes of publications say.
+#[derive(Debug, Default)]
+struct Claims {
+    is_published: bool,
+    steps: BTreeSet<PathBuf>,
+    results: Vec<PathBuf>,
+    withheld: BTreeMap<Cid, (PathBuf, WithheldReason)>,
+    own_files: BTreeSet<PathBuf>,
+}
+
+impl Claims {
+    /// Returns the directory with the author's files.
+    fn read(&mut self, root: &Path) -> Result<PathBuf, Failure> {
+        let Some(index) = Publication::read(root)? else { return Ok(root.into()) };
+        let dir = root.join(publication::STUDY_DIR);
+        let place = |path: &String| normalized(&dir.join(path));
+        self.is_published = true;
+        self.steps.extend(index.steps.iter().map(place));
+        self.results.extend(index.results.iter().map(place));
+        self.withheld
+            .extend(index.withheld.iter().map(|file| (file.cid, (place(&file.path), file.reason))));
+        self.own_files.extend(publication::OWN_FILES.map(|name| root.join(name)));
+        Ok(dir)
+    }
+}
+
+impl Study {
+    /// Whether `place` is a publication, or has directories of results without being one itself.
+    pub fn is_at(place: &Path) -> bool {
+        let place = normalized(place);
+        let has_steps = || {
+            let mut folder = Folder::default();
+            // `check` reports why a search failed halfway.
+            let _ = folder.search(&place, true);
+            !folder.step_dirs.is_empty()
+        };
+        folder::is_publication(&place)
+            || (!folder::is_step(&place)
+                && StatementCheck::find(&Path::new(".").join(&place)).is_none()
+                && has_steps())
+    }
+
+    /// Checks all steps at and below `roots`. Without `check_sum`, the table of a question rests on
+    /// the author's word.
+    pub fn check(
+        roots: &[PathBuf],
+        pins: &NetworkPins,
+        review: &Review,
+        check_sum: Option<CheckSum>,
+    ) -> Result<Self, Failure> {
+        let mut study = Self::new(review);
+        let mut folder = study.search(roots)?;
+        let mut tables = Vec::new();
+        for dir in &folder.step_dirs | &study.claims.steps {
+            // A task may have written a file with the name of a receipt.
+            if [RECEIPT, Witnesses::FILE_NAME]
+                .iter()
+                .all(|name| folder.result_at(&dir.join(name)).is_none())
+            {
+                tables.extend(study.add_step(dir, pins, check_sum, &mut folder));
+            }
+        }
+        if study.steps.is_empty() {
+            return Err(Failure::usage("there is no receipt in or below these directories")
+                .next("name the folder that has the study's directories of results"));
+        }
+        study.add_tables(tables, &mut folder);
+        study.compare_networks();
+        origins::resolve(&mut study, &mut folder);
+        study.link_steps();
+        study.sort_other_files(&folder);
+        for path in &study.claims.results {
+            if study.results_at(path).is_empty() {
+                let name = study.name(path);
+                study
+                    .failures
+                    .push(format!("{name} is published as a result, but no step here made it."));
+            }
+        }
+        study.conclude();
+        Ok(study)
+    }
+
+    fn new(review: &Review) -> Self {
+        Self {
+            verdict: Verdict::Failed,
+            exit: Exit::Unverified,
+            network: None,
+            root: PathBuf::new(),
+            steps: Vec::new(),
+            order: Vec::new(),
+            files: Vec::new(),
+            finals: Vec::new(),
+            copies: Vec::new(),
+            unrelated: Vec::new(),
+            sample: None,
+            failures: Vec::new(),
+            lookalikes: BTreeSet::new(),
+            programs: BTreeMap::new(),
+            claims: Claims::default(),
+            review: review.clone(),
+        }
+    }
+
+    fn search(&mut self, roots: &[PathBuf]) -> Result<Folder, Failure> {
+        let roots: BTreeSet<_> = roots.iter().map(|root| normalized(root)).collect();
+        let mut folder = Folder::default();
+        for root in &roots {
+            if root.is_file() {
+                return Err(Failure::usage(format!("{} is not a directory", text::path(root)))
+                    .next(
+                        "verify a receipt by itself, and name scripts and data with --inputs PATH",
+                    ));
+            }
+            let dir = self.claims.read(root)?;
+            if roots.len() == 1 {
+                self.root = dir;
+            }
+            folder.search(root, true)?;
+        }
+        // Scripts and data lie beside a directory of results.
+        let beside = roots.iter().filter(|root| folder::is_step(root) && !self.claims.is_published);
+        for place in beside.map(|root| root.join("..")).chain(self.review.inputs.clone()) {
+            folder.search(&normalized(&place), false)?;
+        }
+        for entry in &folder.entries {
+            if entry.path.extension().is_some_and(|ending| ending == "wasm") {
+                self.programs
+                    .extend(entry.cids().iter().flatten().map(|cid| (*cid, entry.path.clone())));
+            }
+        }
+        Ok(folder)
+    }
+
+    /// The study's network is that of most steps, preferably one that the reader trusts.
+    fn compare_networks(&mut self) {
+        let mut counts = BTreeMap::<NetworkId, (bool, usize)>::new();
+        for step in &self.steps {
+            let Some(network) = step.network else { continue };
+            let (is_pinned, count) = counts.entry(network).or_default();
+            *is_pinned |= step.check.exit == Some(Exit::Success);
+            *count += 1;
+        }
+        self.network =
+            counts.into_iter().max_by_key(|(_, count)| *count).map(|(network, _)| network);
+        for at in 0..self.steps.len() {
+            let step = &self.steps[at];
+            let receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());
+            let other = receipts
+                .map(|valid| valid.report.network)
+                .chain(step.network)
+                .find(|network| Some(*network) != self.network);
+            if let Some(other) = other {
+                let other = text::short_id(other);
+                self.fail(at, &format!("it ran in another network (…{other}), whose owners may be other people with the same names. Run all steps in one network."));
+            }
+        }
+    }
+
+    fn sort_other_files(&mut self, folder: &Folder) {
+        let made = || self.files.iter().enumerate().filter(|(_, file)| file.step.is_some());
+        let by_content: BTreeMap<_, _> = made().map(|(at, file)| (file.cid, at)).collect();
+        let sizes: BTreeSet<_> = made().filter_map(|(_, file)| file.size_bytes).collect();
+        let mut known = self.claims.own_files.clone();
+        for step in &self.steps {
+            known.extend(
+                [RECEIPT, EVIDENCE, PAGE, Witnesses::FILE_NAME].map(|name| step.dir.join(name)),
+            );
+            known.extend(step.program.and_then(|cid| self.programs.get(&cid).cloned()));
+        }
+        for entry in &folder.entries {
+            if !entry.is_inside
+                || entry.is_read
+                || entry.result.is_some()
+                || known.contains(&entry.path)
+            {
+                continue;
+            }
+            let may_be_copy = entry.size_bytes > 0 && sizes.contains(&entry.size_bytes);
+            let original = || entry.cids().iter().flatten().find_map(|cid| by_content.get(cid));
+            match may_be_copy.then(original).flatten() {
+                Some(file) => self.copies.push((entry.path.clone(), *file)),
+                None => self.unrelated.push(entry.path.clone()),
+            }
+        }
+        self.unrelated
+            .extend(folder.unsearched.iter().filter(|path| !folder.tops.contains(path)).cloned());
+    }
+
+    /// Works out all verdicts, again after a rerun.
+    fn conclude(&mut self) {
+        for at in 0..self.steps.len() {
+            let summary = self.summary_of(&self.steps[at]);
+            let name = self.name(&self.steps[at].dir);
+            self.steps[at].conclude(summary, &name);
+        }
+        self.finals = self.find_finals();
+        let has_failed = !self.failures.is_empty()
+            || self.steps.iter().any(|step| step.verdict == Verdict::Failed);
+        let weakest = self.finals.iter().map(|group| group.trace.verdict).min();
+        let weakest = weakest.or(self.steps.iter().map(|step| step.verdict).min());
+        self.verdict = weakest.filter(|_| !has_failed).unwrap_or(Verdict::Failed);
+        let occurs = |exit: &Exit| self.steps.iter().any(|step| step.check.exit == Some(*exit));
+        self.exit = match self.verdict {
+            Verdict::Failed => Exit::Unverified,
+            _ => [Exit::NotComparable, Exit::Unpinned]
+                .into_iter()
+                .find(occurs)
+                .unwrap_or(Exit::Success),
+        };
+    }
+
+    fn summary_of(&self, step: &Step) -> Option<Summary> {
+        let mut found = BTreeMap::new();
+        let mut review = Review { inputs: Vec::new(), ..self.review.clone() };
+        for input in &step.inputs {
+            let Some(path) = self.local_path(input) else { continue };
+            found.insert(input.cid, self.below_root(path).to_path_buf());
+            // The summary reads code and prompts, but need not hash the data again.
+            if input.kind.is_code()
+                || (step.kind == StepKind::Model && input.kind == FileKind::Data)
+            {
+                review.inputs.push(path.clone());
+            }
+        }
+        Summary::of_step(step.checked()?, &review, found, self.has_proven_states(step))
+    }
+
+    /// A file on this machine with the content of an input.
+    fn local_path<'a>(&'a self, input: &'a StepInput) -> Option<&'a PathBuf> {
+        let file = &self.files[input.file];
+        input.copy.as_ref().or((file.state == FileState::Intact).then_some(&file.path))
+    }
+
+    fn fail(&mut self, step: usize, reason: &str) {
+        let name = self.name(&self.steps[step].dir);
+        self.steps[step].check.failures.push(format!("{name}: {reason}"));
+    }
+
+    fn below_root<'a>(&self, path: &'a Path) -> &'a Path {
+        let below = path.strip_prefix(&self.root).unwrap_or(path);
+        if below.as_os_str().is_empty() { Path::new(".") } else { below }
+    }
+
+    /// A path as reports show it.
+    fn name(&self, path: &Path) -> String {
+        quoted(&self.below_root(path).to_string_lossy())
+    }
+}

@@ -1,0 +1,235 @@
+//! The parts of a study. Numbers are positions among the study's steps and files, or among a step's
+//! tasks and inputs.
+
+use crate::{
+    exit::Exit,
+    verify::{Checked, Summary, Verdict},
+};
+use identity::{NetworkId, PublicKey};
+use objects::Cid;
+use protocol::{JobId, TaskIndex, Time};
+use serde::{Serialize, Serializer};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+/// One directory of results.
+#[derive(Debug, Serialize)]
+pub struct Step {
+    #[serde(serialize_with = "lossy")]
+    pub dir: PathBuf,
+    pub kind: StepKind,
+    pub network: Option<NetworkId>,
+    /// That of its weakest task, whatever the steps before it have.
+    pub verdict: Verdict,
+    /// Whether an input of this step, or of one before it, has changed since it ran.
+    pub is_stale: bool,
+    pub is_private: bool,
+    /// The name of the script, or a few words.
+    pub title: String,
+    pub program: Option<Cid>,
+    pub program_name: Option<&'static str>,
+    pub started: Time,
+    pub recorded: Time,
+    pub signers: Vec<Signer>,
+    pub inputs: Vec<StepInput>,
+    pub tasks: Vec<StepTask>,
+    /// The common inputs of each task table.
+    pub shared_inputs: Vec<Vec<usize>>,
+    pub links: Vec<Link>,
+    pub failures: Vec<String>,
+    #[serde(skip)]
+    pub(super) check: StepCheck,
+}
+
+/// What the check of a step keeps for itself.
+#[derive(Debug, Default)]
+pub(super) struct StepCheck {
+    pub(super) checked: Option<Checked>,
+    pub(super) summary: Option<Summary>,
+    pub(super) exit: Option<Exit>,
+    /// These three add to what the summary says.
+    pub(super) failures: Vec<String>,
+    pub(super) doubts: Vec<String>,
+    pub(super) facts: Vec<(&'static str, String)>,
+    /// Whether each task in the receipts succeeded, by its signed name. The manifest hides none.
+    pub(super) signed_tasks: BTreeMap<String, bool>,
+    /// The files of its tasks.
+    pub(super) files: std::ops::Range<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StepKind {
+    Job,
+    Model,
+    Question,
+    Command,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Signer {
+    pub key: PublicKey,
+    pub name: String,
+    pub is_author: bool,
+    pub has_computed: bool,
+    pub is_witness: bool,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct StepInput {
+    pub name: String,
+    /// As the script saw it.
+    pub path: String,
+    pub cid: Cid,
+    pub size_bytes: Option<u64>,
+    pub kind: FileKind,
+    pub file: usize,
+    /// If `file` is a result: the copy of it that has this input's name.
+    #[serde(skip)]
+    pub copy: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct StepTask {
+    pub name: String,
+    pub signed_name: String,
+    pub job: Option<JobId>,
+    pub index: TaskIndex,
+    pub has_succeeded: bool,
+    /// That of its weakest segment.
+    pub verdict: Verdict,
+    pub inputs: Vec<usize>,
+    /// Its list in [`Step::shared_inputs`].
+    pub shared: usize,
+}
+
+/// What a step takes from an earlier one.
+#[derive(Clone, Debug, Serialize)]
+pub struct Link {
+    pub from: usize,
+    /// These three count the tasks in the earlier step's signed tables.
+    pub taken: usize,
+    pub of: usize,
+    pub failed: usize,
+    /// These two count the output files of the tasks that it takes.
+    pub taken_files: usize,
+    pub of_files: usize,
+    /// The signed path of a result, and the one under which it was read.
+    pub renamed: Vec<(String, String)>,
+    /// `5 of 100 results; 3 failed`.
+    pub text: String,
+}
+
+/// A file that a step read or made.
+#[derive(Clone, Debug, Serialize)]
+pub struct StudyFile {
+    #[serde(serialize_with = "lossy")]
+    pub path: PathBuf,
+    /// The signed content.
+    pub cid: Cid,
+    pub size_bytes: Option<u64>,
+    pub kind: FileKind,
+    pub state: FileState,
+    /// The step and the tasks that made it.
+    pub step: Option<usize>,
+    pub tasks: Vec<usize>,
+    /// The files that a table joins.
+    #[serde(skip)]
+    pub parts: Vec<usize>,
+    /// Where it would be, had the manifest not renamed its task.
+    #[serde(skip)]
+    pub(super) signed_path: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FileKind {
+    Data,
+    Script,
+    Code,
+    Model,
+    Program,
+    Result,
+    Printed,
+    /// A part of the last checkpoint of an unfinished task.
+    State,
+    /// Outputs that `--collect` joined.
+    Table,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FileState {
+    Intact,
+    Changed,
+    Missing,
+    Withheld,
+}
+
+/// Everything that some files depend on.
+#[derive(Clone, Debug, Serialize)]
+pub struct Trace {
+    /// The weakest on the way.
+    pub verdict: Verdict,
+    /// By step.
+    #[serde(skip)]
+    pub tasks: BTreeMap<usize, BTreeSet<usize>>,
+    /// Sources first.
+    pub steps: Vec<usize>,
+    /// Raw data and models.
+    pub data: BTreeSet<usize>,
+    /// Scripts, other code, and the author's own programs.
+    pub scripts: BTreeSet<usize>,
+    /// The files that steps made on the way, including those that were traced.
+    #[serde(skip)]
+    pub results: BTreeSet<usize>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct FinalFiles {
+    pub files: Vec<usize>,
+    pub trace: Trace,
+}
+
+impl Step {
+    /// The abridged receipts. `None` for a question.
+    pub fn checked(&self) -> Option<&Checked> {
+        self.check.checked.as_ref()
+    }
+
+    pub(super) fn inputs_of<'a>(
+        &'a self,
+        task: &'a StepTask,
+    ) -> impl Iterator<Item = &'a StepInput> {
+        task.inputs.iter().chain(&self.shared_inputs[task.shared]).map(|at| &self.inputs[*at])
+    }
+}
+
+impl StudyFile {
+    pub(super) fn new(path: PathBuf, cid: Cid, kind: FileKind, state: FileState) -> Self {
+        Self {
+            path,
+            cid,
+            size_bytes: None,
+            kind,
+            state,
+            step: None,
+            tasks: Vec::new(),
+            parts: Vec::new(),
+            signed_path: None,
+        }
+    }
+}
+
+impl FileKind {
+    pub(super) fn is_code(self) -> bool {
+        matches!(self, Self::Script | Self::Code | Self::Program)
+    }
+}
+
+/// JSON has no form for names that are not UTF-8.
+fn lossy<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&path.to_string_lossy())
+}

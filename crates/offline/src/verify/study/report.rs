@@ -1,0 +1,499 @@
+//! Puts a study into words, for a reviewer who knows nothing of Polity.
+
+use super::{FileKind, FileState, FinalFiles, Signer, Step, StepKind, Study};
+use crate::{
+    exit::Exit,
+    text::{self, plural},
+    verify::{
+        Overview, Verdict,
+        summary::{abridged, listed, quoted},
+    },
+};
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+/// The limits of a short report.
+const MAX_RESULTS: usize = 5;
+const MAX_STEPS: usize = 8;
+const MAX_PROBLEMS: usize = 12;
+/// The endings of files that a reader takes for figures and tables.
+const RESULT_ENDINGS: [&str; 13] =
+    ["png", "jpg", "jpeg", "gif", "webp", "svg", "pdf", "eps", "tif", "tiff", "csv", "tsv", "xlsx"];
+/// The facts of a job that decide its results, besides its files.
+const SETTINGS: [&str; 5] = ["Model", "Prompt", "Arguments", "Variables", "Seed"];
+const UNPINNED: &str = "anybody may have founded this network";
+const UNPROVEN: &str = "The raw data is the author's word, and other runs may exist that are not shown here. Polity does not check that the scripts are right.";
+
+type Fact = (&'static str, String);
+
+struct StudyWording<'a> {
+    study: &'a Study,
+    is_detailed: bool,
+}
+
+impl Study {
+    pub fn overview(&self, is_detailed: bool) -> Overview {
+        let wording = StudyWording { study: self, is_detailed };
+        let (mut doubts, facts) = match self.verdict {
+            Verdict::Failed => (wording.failures(), Vec::new()),
+            _ => (wording.doubts(), wording.facts()),
+        };
+        if !is_detailed && doubts.len() > MAX_PROBLEMS {
+            let more = plural(doubts.split_off(MAX_PROBLEMS - 1).len(), "more line");
+            doubts.push(format!("The whole report has {more} like these. Read them too."));
+        }
+        // The lists are short already, so the layout must cut nothing.
+        Overview {
+            verdict: self.verdict,
+            headline: wording.headline(),
+            doubts,
+            facts,
+            is_detailed: true,
+        }
+    }
+
+    /// The detailed text also has the report of each step.
+    pub fn text(&self, is_detailed: bool) -> String {
+        let mut text = self.overview(is_detailed).text();
+        for label in ["Result  ", "Step  ", "Author  "] {
+            text = text.replacen(&format!("\n{label}"), &format!("\n\n{label}"), 1);
+        }
+        if !is_detailed {
+            return text + "For the whole report, add --details.\n";
+        }
+        for step in self.ordered_steps() {
+            text += &format!("\n== {} ==\n{}", self.name(&step.dir), step.overview(true).text());
+        }
+        text
+    }
+
+    pub fn json(&self) -> Value {
+        let step = |step: &Step| {
+            let mut value = json!(step);
+            value["summary"] = json!(step.overview(true));
+            value
+        };
+        let copies = self.copies.iter().map(|(path, file)| (path.to_string_lossy(), file));
+        json!({
+            "kind": "study",
+            "holds": self.verdict != Verdict::Failed,
+            "verdict": self.verdict,
+            "exit": self.exit.code(),
+            "network": self.network,
+            "root": self.root.to_string_lossy(),
+            "summary": self.overview(true),
+            "steps": self.steps.iter().map(step).collect::<Vec<_>>(),
+            "order": self.order,
+            "files": self.files,
+            "finals": self.finals,
+            "copies": copies.collect::<Vec<_>>(),
+            "unrelated": self.unrelated.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>(),
+            "sample": self.sample,
+        })
+    }
+
+    fn ordered_steps(&self) -> impl Iterator<Item = &Step> {
+        self.order.iter().map(|at| &self.steps[*at])
+    }
+}
+
+impl Step {
+    pub fn overview(&self, is_detailed: bool) -> Overview {
+        let verdict = self.verdict;
+        let mut overview = match &self.check.summary {
+            Some(summary) if verdict != Verdict::Failed => summary.overview(is_detailed),
+            _ => Overview {
+                verdict,
+                headline: vouched(verdict, &self.signers, is_detailed),
+                doubts: abridged(self.failures.iter().cloned(), is_detailed),
+                facts: Vec::new(),
+                is_detailed,
+            },
+        };
+        if verdict != Verdict::Failed {
+            overview.doubts.extend(self.check.doubts.iter().cloned());
+            overview.facts.extend(self.check.facts.iter().cloned());
+        }
+        overview
+    }
+}
+
+impl StudyWording<'_> {
+    fn headline(&self) -> String {
+        let study = self.study;
+        if study.verdict == Verdict::Failed {
+            return "FAILED: do not rely on these results".into();
+        }
+        let traced: BTreeSet<_> =
+            study.finals.iter().flat_map(|group| &group.trace.steps).collect();
+        let signers = traced.iter().flat_map(|at| &study.steps[**at].signers);
+        let mut headline = vouched(study.verdict, signers, self.is_detailed);
+        headline += match study.verdict {
+            Verdict::AuthorOnly
+                if study.steps.iter().all(|step| step.verdict == Verdict::AuthorOnly) =>
+            {
+                " computed this"
+            }
+            Verdict::AuthorOnly => " vouches for some of these steps",
+            Verdict::Agreed => ", whom the author could choose",
+            _ => "",
+        };
+        let mut limits = BTreeSet::<&str>::new();
+        for step in &study.steps {
+            match &step.check.summary {
+                Some(summary) => limits.extend(summary.limits()),
+                None => limits.extend(
+                    (study.exit == Exit::Unpinned || study.review.has_genesis_file)
+                        .then_some(UNPINNED),
+                ),
+            }
+        }
+        limits.extend((!study.lookalikes.is_empty()).then_some("files differ from what ran"));
+        limits.extend(
+            study
+                .files
+                .iter()
+                .any(|file| file.state != FileState::Intact)
+                .then_some("some files are not here"),
+        );
+        match self.list(limits.into_iter().map(String::from)) {
+            limits if limits.is_empty() => headline,
+            limits => format!("{headline}, BUT {limits}"),
+        }
+    }
+
+    fn failures(&self) -> Vec<String> {
+        let study = self.study;
+        let own = study.ordered_steps().flat_map(|step| {
+            let mut failures = step.failures.clone();
+            // The last line may give the cause of all others.
+            if !self.is_detailed && failures.len() > 4 {
+                let more = plural(failures.drain(2..failures.len() - 1).count(), "more failure");
+                failures.insert(2, format!("{}: {more}", study.name(&step.dir)));
+            }
+            failures
+        });
+        let mut failures: Vec<_> = own.chain(study.failures.iter().cloned()).collect();
+        let stale = study.ordered_steps().filter(|step| step.is_stale && step.failures.is_empty());
+        let affected = study.finals.iter().filter(|group| group.trace.verdict == Verdict::Failed);
+        failures.extend(sentences([
+            ("These later steps are stale too", self.paths(stale.map(|step| &step.dir))),
+            ("This affects", self.files(affected.flat_map(|group| &group.files))),
+        ]));
+        failures
+    }
+
+    fn doubts(&self) -> Vec<String> {
+        let study = self.study;
+        let mut doubts = self.doubts_about_files();
+        // A doubt about many steps appears once.
+        let mut shared = BTreeMap::<String, Vec<&PathBuf>>::new();
+        for step in study.ordered_steps() {
+            for doubt in step
+                .overview(self.is_detailed)
+                .doubts
+                .into_iter()
+                .chain(self.doubts_about_inputs(step))
+            {
+                shared.entry(doubt).or_default().push(&step.dir);
+            }
+        }
+        for (doubt, dirs) in shared {
+            match dirs.len() == study.steps.len() {
+                true => doubts.insert(0, doubt),
+                false => doubts.push(format!(
+                    "{}: {}",
+                    self.paths(dirs),
+                    doubt.trim_start_matches("Note: ")
+                )),
+            }
+        }
+        doubts
+    }
+
+    fn doubts_about_files(&self) -> Vec<String> {
+        let study = self.study;
+        let with_state = |state| study.files.iter().filter(move |file| file.state == state);
+        let withheld = with_state(FileState::Withheld).map(|file| {
+            let hash = if self.is_detailed {
+                file.cid.to_string()
+            } else {
+                format!("…{}", text::short_id(file.cid))
+            };
+            format!(
+                "{} ({}, hash {hash})",
+                study.name(&file.path),
+                study.claims.withheld[&file.cid].1
+            )
+        });
+        let dirs = self.step_dirs();
+        let planted = with_state(FileState::Intact).filter(|file| {
+            file.kind == FileKind::Data
+                && is_below(&file.path, &dirs)
+                && !file.path.to_string_lossy().contains(".polity/inputs/")
+        });
+        let weaker = study.ordered_steps().filter(|step| step.verdict < study.verdict);
+        sentences([
+            (
+                "These files have the names of inputs, but differ from what ran",
+                self.paths(&study.lookalikes),
+            ),
+            (
+                "No step made or read these files, so nothing vouches for them",
+                self.paths(self.unrelated(true)),
+            ),
+            (
+                "These inputs lie among results, but no step made them, so they count as raw data",
+                self.paths(planted.map(|file| &file.path)),
+            ),
+            ("The author has withheld", self.list(withheld)),
+            (
+                "These files are not here, and were not compared",
+                self.paths(with_state(FileState::Missing).map(|file| &file.path)),
+            ),
+            (
+                "The verdict covers only the results named below. Others have a weaker one, in",
+                self.paths(weaker.map(|step| &step.dir)),
+            ),
+        ])
+        .collect()
+    }
+
+    fn doubts_about_inputs(&self, step: &Step) -> Vec<String> {
+        let study = self.study;
+        let renamed = step.links.iter().flat_map(|link| &link.renamed);
+        let mut renamed: Vec<_> =
+            renamed.map(|(from, to)| format!("{} as {}", quoted(from), quoted(to))).collect();
+        let mut unfinished = BTreeSet::new();
+        for input in &step.inputs {
+            let file = &study.files[input.file];
+            if let Some(maker) = file.step {
+                let has_failed =
+                    file.tasks.iter().any(|task| !study.steps[maker].tasks[*task].has_succeeded);
+                unfinished
+                    .extend((has_failed && file.kind != FileKind::State).then_some(input.file));
+            } else if input.is_renamed(&file.path) {
+                renamed.push(format!("{} as {}", study.name(&file.path), quoted(&input.path)));
+            }
+        }
+        sentences([
+            ("It read files under other names", self.list(renamed)),
+            ("It read files of failed tasks, which may be incomplete", self.files(&unfinished)),
+        ])
+        .collect()
+    }
+
+    fn facts(&self) -> Vec<Fact> {
+        let study = self.study;
+        let shown = |most| if self.is_detailed { usize::MAX } else { most };
+        let mut facts = vec![("You trust", self.trust())];
+        facts.extend(
+            study.finals.iter().take(shown(MAX_RESULTS)).flat_map(|group| self.result(group)),
+        );
+        if let more @ 1.. = study
+            .finals
+            .iter()
+            .skip(shown(MAX_RESULTS))
+            .map(|group| group.files.len())
+            .sum::<usize>()
+        {
+            facts.push(("", format!("and {}, with no weaker verdict", plural(more, "more file"))));
+        }
+        facts.extend(study.ordered_steps().take(shown(MAX_STEPS)).flat_map(|step| self.step(step)));
+        if let more @ 1.. = study.steps.len().saturating_sub(shown(MAX_STEPS)) {
+            facts.push(("", format!("and {}", plural(more, "more step"))));
+        }
+        let authors =
+            study.steps.iter().flat_map(|step| &step.signers).filter(|signer| signer.is_author);
+        let authors: BTreeSet<_> = authors
+            .map(|author| format!("{} (key …{})", quoted(&author.name), author.key.short()))
+            .collect();
+        let programs: BTreeSet<_> =
+            study.steps.iter().filter_map(|step| step.program_name).collect();
+        let copies = study
+            .copies
+            .iter()
+            .map(|(path, file)| format!("{} is {}", study.name(path), self.files([file])));
+        facts.extend([
+            ("Author", self.list(authors)),
+            ("Program", programs.into_iter().collect::<Vec<_>>().join("; ")),
+            ("Rerun", self.rerun()),
+            ("Copies", self.list(copies)),
+            (
+                "Other",
+                sentences([("No step made or read", self.paths(self.unrelated(false)))]).collect(),
+            ),
+            ("Unproven", UNPROVEN.into()),
+        ]);
+        facts.retain(|(_, fact)| !fact.is_empty());
+        facts
+    }
+
+    fn trust(&self) -> String {
+        let Study { steps, verdict, .. } = self.study;
+        let summaries = steps.iter().filter_map(|step| step.check.summary.as_ref());
+        match summaries.min_by_key(|summary| (!summary.rests_on_author(*verdict), summary.verdict))
+        {
+            Some(weakest) => weakest.trust(*verdict),
+            None => "the owners of the data, and those who added it up.".into(),
+        }
+    }
+
+    fn result(&self, FinalFiles { files, trace }: &FinalFiles) -> [Fact; 3] {
+        let study = self.study;
+        let mut scripts = Vec::new();
+        let mut data: Vec<String> = trace.data.iter().map(|file| self.files([file])).collect();
+        // Jobs of earlier versions also read receipts, which must not crowd out the data.
+        data.sort_by_key(|name| name.contains(".polity"));
+        let mut unnamed = trace.scripts.clone();
+        for step in trace.steps.iter().map(|at| &study.steps[*at]) {
+            let own = step.inputs.iter().filter(|input| unnamed.remove(&input.file));
+            scripts.extend(own.map(|input| self.files([&input.file])));
+            scripts.extend((step.kind != StepKind::Job).then(|| step.title.clone()));
+            if matches!(step.kind, StepKind::Question | StepKind::Command) {
+                data.insert(0, format!("what others reported for {}", study.name(&step.dir)));
+            }
+        }
+        let data = if data.is_empty() { "no data files".into() } else { self.list(data) };
+        [
+            ("Result", format!("{}: {}", self.files(files), word(trace.verdict))),
+            ("  made by", self.list(scripts)),
+            ("  from", data),
+        ]
+    }
+
+    fn step(&self, step: &Step) -> Vec<Fact> {
+        let study = self.study;
+        let is_main = |kind| matches!(kind, FileKind::Script | FileKind::Program);
+        let what = match step.inputs.iter().find(|input| is_main(input.kind)) {
+            Some(script) => {
+                format!("{} of {}", plural(step.tasks.len(), "task"), self.files([&script.file]))
+            }
+            None => step.title.clone(),
+        };
+        let verdict = match step.check.summary {
+            Some(_) => word(step.verdict).into(),
+            None => vouched(step.verdict, &step.signers, self.is_detailed),
+        };
+        let raw = step
+            .inputs
+            .iter()
+            .map(|input| &input.file)
+            .filter(|file| study.files[**file].kind == FileKind::Data);
+        let links = step
+            .links
+            .iter()
+            .map(|link| format!("{}: {}", study.name(&study.steps[link.from].dir), link.text));
+        let mut facts = vec![
+            ("Step", format!("{}: {what}, {verdict}", study.name(&step.dir))),
+            ("  reads", self.files(raw)),
+        ];
+        facts.extend(abridged(links, self.is_detailed).into_iter().map(|link| ("  takes", link)));
+        let of_job =
+            step.check.summary.iter().flat_map(|summary| summary.overview(self.is_detailed).facts);
+        let settings = of_job.filter(|(label, fact)| {
+            SETTINGS.contains(label)
+                && fact != "the default"
+                && !fact.starts_with("each task's name")
+        });
+        for (label, fact) in settings.chain(step.check.facts.iter().cloned()) {
+            facts.push(match label {
+                "Variables" => ("  with", fact),
+                "Table" => ("  table", fact),
+                _ => ("  with", format!("{}: {fact}", label.to_lowercase())),
+            });
+        }
+        facts
+    }
+
+    fn rerun(&self) -> String {
+        let Some(sample) = self.study.sample else { return String::new() };
+        let mut tables =
+            self.study.steps.iter().filter_map(Step::checked).flat_map(|checked| checked.tables());
+        let unit = if tables.any(|table| table.has_checkpoints()) { "segment" } else { "task" };
+        let repeated = text::format_number(sample.repeated as u64);
+        let mut words = format!(
+            "{repeated} of {} gave the same result on this machine.",
+            plural(sample.of, unit)
+        );
+        if let percent @ 1.. = sample.miss_percent() {
+            words += &format!(" Such a sample misses one false {unit} {percent}% of the time.");
+        }
+        words
+    }
+
+    /// The files from no step that a reader could take for results, or the others.
+    fn unrelated(&self, like_results: bool) -> Vec<&PathBuf> {
+        let dirs = self.step_dirs();
+        let is_like_result = |path: &Path| {
+            let ending = path.extension().unwrap_or_default();
+            is_below(path, &dirs)
+                || RESULT_ENDINGS.iter().any(|usual| ending.eq_ignore_ascii_case(usual))
+        };
+        let others =
+            self.study.unrelated.iter().filter(|path| !self.study.lookalikes.contains(*path));
+        others.filter(|path| is_like_result(path) == like_results).collect()
+    }
+
+    fn step_dirs(&self) -> BTreeSet<&Path> {
+        self.study.steps.iter().map(|step| step.dir.as_path()).collect()
+    }
+
+    fn files<'f>(&self, files: impl IntoIterator<Item = &'f usize>) -> String {
+        self.paths(files.into_iter().map(|file| &self.study.files[*file].path))
+    }
+
+    fn paths<'p>(&self, paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
+        self.list(paths.into_iter().map(|path| self.study.name(path)))
+    }
+
+    fn list(&self, items: impl IntoIterator<Item = String>) -> String {
+        listed(items, self.is_detailed)
+    }
+}
+
+fn is_below(path: &Path, dirs: &BTreeSet<&Path>) -> bool {
+    path.ancestors().any(|above| dirs.contains(above))
+}
+
+/// A sentence for each list that is not empty.
+fn sentences(lists: impl IntoIterator<Item = Fact>) -> impl Iterator<Item = String> {
+    let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
+    lists.map(|(introduction, list)| format!("{introduction}: {list}."))
+}
+
+fn word(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Failed => "FAILED",
+        Verdict::AuthorOnly => "ONLY ITS AUTHOR",
+        Verdict::Agreed => "AGREED",
+        Verdict::Witnessed => "WITNESSED",
+        Verdict::Repeated => "REPEATED on this machine",
+    }
+}
+
+/// A verdict with the owners behind it.
+fn vouched<'s>(
+    verdict: Verdict,
+    signers: impl IntoIterator<Item = &'s Signer>,
+    is_detailed: bool,
+) -> String {
+    let mut owners = BTreeMap::<_, bool>::new();
+    for signer in signers {
+        if (verdict == Verdict::Agreed && signer.has_computed)
+            || (verdict == Verdict::Witnessed && signer.is_witness)
+        {
+            *owners.entry((&signer.name, signer.key)).or_default() |= signer.is_author;
+        }
+    }
+    let names = owners
+        .into_iter()
+        .map(|((name, _), is_author)| quoted(name) + if is_author { " (the author)" } else { "" });
+    match listed(names, is_detailed) {
+        names if names.is_empty() => word(verdict).into(),
+        names => format!("{} by {names}", word(verdict)),
+    }
+}

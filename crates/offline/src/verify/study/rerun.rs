@@ -1,0 +1,121 @@
+//! Runs the tasks of a study again. Each input is raw data or has the content that an earlier task
+//! must give again, so repeating all tasks repeats the study from its raw data.
+
+use super::{FileState, Step, Study};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    text,
+    verify::{
+        OnProgress, RerunInputs, RunTask, SampleReport,
+        rerun::{self, Comparison},
+    },
+};
+use protocol::{JobId, TaskIndex};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The tasks and segments that can run here, by job.
+type Runnable = BTreeMap<JobId, BTreeSet<TaskIndex>>;
+
+impl Study {
+    /// Repeats all tasks whose inputs are not withheld, or one sample of them all. A study that has
+    /// failed runs nothing. `prepare` completes the inputs of a step, and may return temporary
+    /// files, which live until that step has run.
+    pub fn rerun<T>(
+        &mut self,
+        options: &RerunInputs,
+        prepare: impl Fn(&Step, &mut RerunInputs) -> Result<T, Failure>,
+        run_task: RunTask<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Failure> {
+        if self.exit == Exit::Unverified {
+            return Ok(());
+        }
+        let runnable: Vec<_> = (0..self.steps.len()).map(|at| self.runnable(at)).collect();
+        // A job counts once, or copies of one step could crowd the others out of a sample.
+        let mut numbers = BTreeMap::new();
+        let mut drawn = BTreeSet::new();
+        for (job, tasks) in runnable.iter().flatten() {
+            let next = numbers.len();
+            let number = *numbers.entry(*job).or_insert(next);
+            drawn.extend(tasks.iter().map(|task| (number, *task)));
+        }
+        let candidates = drawn.len();
+        if let Some(sample) = options.sample {
+            drawn = sample.draw(drawn.into_iter().collect());
+        }
+        let mut repeated = BTreeSet::new();
+        for at in self.order.clone().into_iter().filter(|at| !runnable[*at].is_empty()) {
+            let step = &self.steps[at];
+            let name = self.name(&step.dir);
+            let in_step = |failure: Failure| Failure {
+                message: format!("{name}: {}", failure.message),
+                ..failure
+            };
+            let mut inputs = options.clone();
+            inputs
+                .inputs
+                .extend(step.inputs.iter().filter_map(|input| self.local_path(input)).cloned());
+            inputs
+                .interpreters
+                .extend(step.program.and_then(|cid| self.programs.get(&cid)).cloned());
+            let _temporary = prepare(step, &mut inputs).map_err(in_step)?;
+            let Some(checked) = &mut self.steps[at].check.checked else { continue };
+            for valid in checked.valid_receipts_mut() {
+                let Some(wanted) = runnable[at].get(&valid.report.job) else { continue };
+                let number = numbers[&valid.report.job];
+                let mut tasks = rerun::selected(valid, &[])?;
+                tasks.retain(|task| wanted.contains(task));
+                let before = repeated.len();
+                let progress = |done: usize, _: usize| {
+                    on_progress(drawn.len().min(before + done), drawn.len())
+                };
+                let is_drawn = |task| drawn.contains(&(number, task));
+                let ran = rerun::receipt(valid, tasks, is_drawn, &inputs, run_task, &progress)
+                    .map_err(in_step)?;
+                let same = ran.0.iter().filter(|task| task.found == Comparison::Same);
+                repeated.extend(same.map(|task| (number, task.task)));
+                valid.rerun = Some(ran);
+            }
+        }
+        self.sample = Some(SampleReport::new(repeated.len(), candidates));
+        self.conclude();
+        Ok(())
+    }
+
+    /// Also notes how many tasks cannot run.
+    fn runnable(&mut self, at: usize) -> Runnable {
+        let step = &self.steps[at];
+        let is_withheld = |input: &usize| {
+            let input = &step.inputs[*input];
+            input.copy.is_none() && self.files[input.file].state == FileState::Withheld
+        };
+        let lacks_shared: Vec<_> =
+            step.shared_inputs.iter().map(|all| all.iter().any(is_withheld)).collect();
+        let mut runnable = Runnable::new();
+        let mut skipped = BTreeMap::<&str, usize>::new();
+        let tasks = step.checked().map(|checked| checked.tasks_of_run()).unwrap_or_default();
+        for (own, task) in step.tasks.iter().zip(tasks) {
+            let report = &task.valid.report;
+            if !task.valid.receipt.body.order.payload.kind.is_compared() {
+                *skipped.entry("boxes are not deterministic").or_default() += 1;
+            } else if lacks_shared[own.shared] || own.inputs.iter().any(is_withheld) {
+                *skipped.entry("inputs are withheld").or_default() += 1;
+            } else {
+                let settled = report
+                    .segments
+                    .of(task.index)
+                    .filter(|segment| !report.unsettled.contains_key(segment));
+                runnable.entry(report.job).or_default().extend(settled);
+            }
+        }
+        for (why, count) in skipped {
+            let tasks = text::plural(count, "task");
+            self.steps[at]
+                .check
+                .doubts
+                .push(format!("The rerun leaves out {tasks}, because {why}."));
+        }
+        runnable
+    }
+}

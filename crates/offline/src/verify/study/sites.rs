@@ -1,0 +1,151 @@
+//! Reads steps whose data stays with others: statistics over sites, and commands to devices.
+
+use super::{FileKind, FileState, Signer, StepKind, StepTask, Study, StudyFile};
+use crate::{
+    content::Content,
+    devices,
+    failure::Failure,
+    layout::RECEIPT,
+    verify::{
+        CheckSum, CommandCheck, NetworkPins, QuestionCheck, RecomputedAnswer, Verdict, query_text,
+        summary::quoted,
+    },
+};
+use identity::PublicKey;
+use objects::Cid;
+use protocol::{TaskIndex, datasets::receipt::QuestionReceipt};
+use std::{collections::BTreeSet, path::PathBuf};
+
+/// The table of a question, for a verifier that cannot compute it.
+const TABLE_FILE: &str = "result.csv";
+const SITES_WORD: &str =
+    "The sites keep their rows, so their values are their own word, and no rerun can check them.";
+const NOT_ADDED: &str = "This page checks who signed these statistics, but not their table. Use 'polity verify' for that.";
+
+impl Study {
+    pub(super) fn read_question(
+        &mut self,
+        at: usize,
+        pins: &NetworkPins,
+        check_sum: Option<CheckSum>,
+    ) -> Result<(), Failure> {
+        let step = &mut self.steps[at];
+        step.kind = StepKind::Question;
+        step.title = "statistics over sites".into();
+        let question =
+            QuestionCheck::new(&step.dir.join(RECEIPT), None, pins, check_sum.unwrap_or(skip_sum))?;
+        let valid = question.result.as_ref().map_err(Failure::usage)?;
+        let plan = &valid.receipt.plan;
+        let owners = &valid.signers.owners;
+        let author = owners[&plan.by];
+        let sites: BTreeSet<_> = valid.answer.sites.iter().map(|site| owners[site]).collect();
+        for key in owners.values().copied().collect::<BTreeSet<_>>() {
+            let name = valid.names.name(&key).map_or_else(|| key.short(), String::from);
+            step.signers.push(Signer {
+                key,
+                name,
+                is_author: key == author,
+                has_computed: sites.contains(&key),
+                is_witness: false,
+            });
+        }
+        // Any aggregator can shift an unchecked total.
+        let can_shift = !valid.is_checked()
+            && plan.payload.aggregators.iter().any(|node| owners[node] == author);
+        let is_agreed = !can_shift && sites.iter().any(|owner| *owner != author);
+        step.network = Some(valid.signers.network);
+        step.check.exit = Some(question.exit());
+        step.check.facts.push(("Dataset", quoted(&plan.payload.dataset)));
+        step.check.facts.extend(query_text::facts(&plan.payload.question));
+        step.check.doubts.push(SITES_WORD.into());
+        step.check.doubts.extend(check_sum.is_none().then(|| NOT_ADDED.into()));
+        step.check.doubts.extend(can_shift.then(|| "The author was an aggregator, and could shift the total. Ask for a run with --checked.".into()));
+        step.check
+            .doubts
+            .extend(question.caveats().iter().map(|caveat| format!("Note: {caveat}.")));
+
+        let path = step.dir.join(valid.answer.table.as_ref().map_or(TABLE_FILE, |(name, _)| *name));
+        let is_here = path.is_file();
+        let content = match &valid.answer.table {
+            Some((_, table)) if !is_here => Some(Content::Bytes(table.clone().into())),
+            None if !is_here || check_sum.is_some() => None,
+            _ => Some(Content::File(path.clone())),
+        };
+        let found = content.map(|content| content.compute_cids()).transpose();
+        let found = found.map_err(|error| Failure::file(&path, &error))?;
+        let verdict = if is_agreed { Verdict::Agreed } else { Verdict::AuthorOnly };
+        self.add_only_task(at, verdict, found.map(|found| (path, found.root.cid, is_here)));
+        Ok(())
+    }
+
+    pub(super) fn read_command(
+        &mut self,
+        at: usize,
+        command: &CommandCheck,
+    ) -> Result<(), Failure> {
+        let step = &mut self.steps[at];
+        step.kind = StepKind::Command;
+        step.title = "a command to devices".into();
+        let valid = command.result.as_ref().map_err(|error| Failure::usage(error.to_string()))?;
+        step.network = Some(valid.report.network);
+        step.check.doubts.push("What a device reports is its own word.".into());
+        step.check
+            .doubts
+            .extend(command.unsuccessful_devices().map(|note| format!("Note: {note}.")));
+        let dir = step.dir.clone();
+        let files = devices::files_of(&valid.report).into_iter().map(|file| {
+            let path = dir.join(&file.path);
+            let is_intact = valid.files.iter().any(|files| files.intact.contains(&path));
+            (path, file.cid, is_intact)
+        });
+        self.add_only_task(at, Verdict::AuthorOnly, files);
+        Ok(())
+    }
+
+    /// Each file comes with whether it is intact.
+    fn add_only_task(
+        &mut self,
+        at: usize,
+        verdict: Verdict,
+        files: impl IntoIterator<Item = (PathBuf, Cid, bool)>,
+    ) {
+        let step = &mut self.steps[at];
+        step.verdict = verdict;
+        step.check.signed_tasks.insert(step.title.clone(), true);
+        step.tasks.push(StepTask {
+            name: step.title.clone(),
+            signed_name: step.title.clone(),
+            job: None,
+            index: TaskIndex(0),
+            has_succeeded: true,
+            verdict,
+            inputs: Vec::new(),
+            shared: 0,
+        });
+        for (path, cid, is_intact) in files {
+            let state = self.state_of(&path, &cid, is_intact);
+            if matches!(state, FileState::Changed | FileState::Missing) {
+                self.fail(at, &format!("the result {} is changed or missing.", self.name(&path)));
+            }
+            self.files.push(StudyFile {
+                size_bytes: path.metadata().ok().map(|found| found.len()),
+                step: Some(at),
+                tasks: vec![0],
+                ..StudyFile::new(path, cid, FileKind::Result, state)
+            });
+        }
+    }
+}
+
+/// An answer that no site is known to be part of.
+fn skip_sum(
+    _: &QuestionReceipt,
+    _: &dyn Fn(&PublicKey) -> String,
+) -> Result<RecomputedAnswer, String> {
+    Ok(RecomputedAnswer {
+        sites: Vec::new(),
+        left_out: Vec::new(),
+        totals: Vec::new(),
+        table: None,
+    })
+}

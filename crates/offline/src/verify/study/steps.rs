@@ -1,0 +1,417 @@
+//! Reads one step: its tasks, their signed inputs, and the files that they made.
+
+use super::{
+    FileKind, FileState, Step, StepInput, StepKind, StepTask, Study, StudyFile,
+    folder::{Folder, normalized},
+    model::StepCheck,
+};
+use crate::{
+    content::Content,
+    exit::Exit,
+    failure::Failure,
+    layout::{OWN_DIR, RECEIPT, RECEIPTS, ResultFile},
+    segments, text,
+    verify::{
+        self, CheckSum, Checked, Difference, JoinedTable, NetworkPins, QuestionCheck, Summary,
+        Verdict, files, run_tasks::TaskOfRun, summary::quoted,
+    },
+};
+use objects::{Cid, Codec};
+use protocol::{Input, InputPlace, TaskTable, Time};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+/// Explaining a changed result reads it again.
+const MAX_EXPLAINED_FILES: usize = 20;
+
+/// A table of `--collect`, with the step that it belongs to.
+type StepTable = (usize, JoinedTable);
+
+impl Study {
+    pub(super) fn add_step(
+        &mut self,
+        dir: PathBuf,
+        pins: &NetworkPins,
+        check_sum: Option<CheckSum>,
+        folder: &mut Folder,
+    ) -> Vec<StepTable> {
+        let at = self.steps.len();
+        let first_file = self.files.len();
+        self.steps.push(Step::new(dir));
+        let tables = self.read_step(at, pins, check_sum).unwrap_or_else(|failure| {
+            self.fail(at, &text::escape(&failure.message));
+            Vec::new()
+        });
+        self.steps[at].check.files = first_file..self.files.len();
+        for (number, file) in self.files.iter().enumerate().skip(first_file) {
+            folder.add_result(&file.path, number, file.cid);
+        }
+        self.explain_swaps(at);
+        tables.into_iter().map(|table| (at, table)).collect()
+    }
+
+    fn read_step(
+        &mut self,
+        at: usize,
+        pins: &NetworkPins,
+        check_sum: Option<CheckSum>,
+    ) -> Result<Vec<JoinedTable>, Failure> {
+        let dir = self.steps[at].dir.clone();
+        let receipt = dir.join(RECEIPT);
+        if !receipt.is_file() && !dir.join(OWN_DIR).join(RECEIPTS).is_dir() {
+            return Err(Failure::usage(
+                "this step has no receipt. It has not finished, or files were removed.",
+            ));
+        }
+        if QuestionCheck::find(&receipt).is_some() {
+            return self.read_question(at, pins, check_sum).map(|()| Vec::new());
+        }
+        let outputs = Some(dir.as_path()).filter(|dir| dir.is_dir());
+        let mut checked = verify::check_abridged(&receipt, outputs, pins)?;
+        match &checked {
+            Checked::Evidence(_) => {
+                return Err(Failure::usage(format!("{RECEIPT} is not a receipt.")));
+            }
+            Checked::Command(command) => self.read_command(at, command)?,
+            Checked::Receipt(_) | Checked::ReceiptSet(_) => self.read_job(at, &mut checked),
+        }
+        let tables = checked.joined_tables();
+        self.steps[at].check.exit = Some(checked.exit());
+        self.steps[at].check.checked = Some(checked);
+        tables
+    }
+
+    fn read_job(&mut self, at: usize, checked: &mut Checked) {
+        if !self.steps[at].dir.join(OWN_DIR).is_dir() {
+            self.fail(at, files::NO_OWN_DIR);
+        }
+        let first_file = self.files.len();
+        let tasks = checked.tasks_of_run();
+        self.steps[at].read_tasks(checked, &tasks);
+        self.steps[at].read_inputs(checked, &tasks);
+        for (position, task) in tasks.iter().enumerate() {
+            self.add_results(at, position, task);
+        }
+        drop(tasks);
+        let own = self.files[first_file..].iter();
+        let states: BTreeMap<_, _> = own
+            .filter(|file| file.state != FileState::Intact)
+            .map(|file| (&file.path, file.state))
+            .collect();
+        for files in checked.valid_receipts_mut().into_iter().flat_map(|valid| &mut valid.files) {
+            files.wrong.retain(|(path, _)| states.get(path) != Some(&FileState::Withheld));
+        }
+    }
+
+    fn add_results(&mut self, at: usize, position: usize, task: &TaskOfRun<'_>) {
+        let step = &self.steps[at];
+        let valid = task.valid;
+        let files_as = |name: &str| -> Vec<ResultFile> {
+            let earlier =
+                segments::files_of(&valid.receipt.body, &valid.report, task.index, name, false);
+            [task.files_as(name), earlier].concat()
+        };
+        let is_intact =
+            |path: &PathBuf| valid.files.iter().any(|files| files.intact.contains(path));
+        let signed = files_as(&step.tasks[position].signed_name);
+        for (number, (file, signed)) in files_as(&task.name).into_iter().zip(signed).enumerate() {
+            let output = task.outcome().and_then(|outcome| outcome.outputs.get(number));
+            let kind = match output {
+                Some(_) => FileKind::Result,
+                None if state_path(&file.path).is_some() => FileKind::State,
+                None => FileKind::Printed,
+            };
+            let former = file.former_path.map(|former| step.dir.join(former)).filter(is_intact);
+            let path = former.unwrap_or_else(|| step.dir.join(&file.path));
+            let state = self.state_of(&path, &file.cid, is_intact(&path));
+            let size_bytes = output.map(|output| output.size_bytes);
+            self.files.push(StudyFile {
+                size_bytes: size_bytes.or_else(|| Some(path.metadata().ok()?.len())),
+                step: Some(at),
+                tasks: vec![position],
+                signed_path: (signed.path != file.path).then(|| step.dir.join(&signed.path)),
+                ..StudyFile::new(path, file.cid, kind, state)
+            });
+        }
+    }
+
+    pub(super) fn state_of(&self, path: &Path, cid: &Cid, is_intact: bool) -> FileState {
+        if is_intact {
+            FileState::Intact
+        } else if path.exists() {
+            FileState::Changed
+        } else if self.claims.withheld.contains_key(cid) {
+            FileState::Withheld
+        } else {
+            FileState::Missing
+        }
+    }
+
+    /// Finds results that have each other's names, on the disk or in the manifest.
+    fn explain_swaps(&mut self, at: usize) {
+        let step = &self.steps[at];
+        let own = &self.files[step.check.files.clone()];
+        let mut swaps = Vec::new();
+        let changed = own.iter().filter(|file| file.state == FileState::Changed);
+        for file in changed.take(MAX_EXPLAINED_FILES) {
+            let Ok(found) = Content::File(file.path.clone()).compute_cids() else { continue };
+            let other = own.iter().find(|other| other.cid == found.root.cid);
+            swaps.extend(other.map(|other| (self.name(&file.path), self.name(&other.path))));
+        }
+        for task in step.tasks.iter().filter(|task| task.name != task.signed_name) {
+            // Numbers move when a later run has more tasks or fewer.
+            let number = task.name.trim_start_matches("group-").rsplit('~').next();
+            let is_numbered = number.is_some_and(|number| number.parse::<u32>().is_ok());
+            if !is_numbered && step.check.signed_tasks.contains_key(&task.name) {
+                swaps.push((quoted(&task.name), quoted(&task.signed_name)));
+            }
+        }
+        for (name, signed) in swaps {
+            self.fail(
+                at,
+                &format!("{name} holds what was signed as {signed}. The names were swapped."),
+            );
+        }
+    }
+
+    /// Several runs may have collected into one file. It belongs to the run that it matches.
+    pub(super) fn add_tables(&mut self, mut tables: Vec<StepTable>, folder: &mut Folder) {
+        tables.sort_by_key(|(_, table)| table.difference.is_some());
+        for (at, table) in tables {
+            let Some((path, state)) = self.locate_table(&table, folder) else { continue };
+            if folder.result_at(&path).is_some() {
+                continue;
+            }
+            let name = self.name(&path);
+            if let Some(fault) = table.fault(&name).filter(|_| state == FileState::Changed) {
+                let cause =
+                    files::line_ends(&path, &table.cid).unwrap_or("It was edited or replaced.");
+                self.fail(at, &format!("{fault}. {cause}"));
+            }
+            let step = &mut self.steps[at];
+            let tasks = step.checked().map(Checked::tasks_of_run).unwrap_or_default();
+            let pieces = table
+                .tasks
+                .iter()
+                .filter_map(|task| tasks[*task].pieces(table.output.as_deref(), &step.dir));
+            let parts = pieces.flatten().filter_map(|piece| folder.result_at(&piece)).collect();
+            drop(tasks);
+            let output = table.output.as_deref().map_or("the printed output".into(), quoted);
+            let count = text::plural(table.tasks.len(), "task");
+            step.check.facts.push(("Table", format!("{name} joins {output} of {count}")));
+            step.check.doubts.extend(table.caveat(&name).map(|caveat| format!("Note: {caveat}.")));
+            folder.add_result(&path, self.files.len(), table.cid);
+            self.files.push(StudyFile {
+                size_bytes: Some(table.size_bytes),
+                step: Some(at),
+                tasks: table.tasks,
+                parts,
+                ..StudyFile::new(path, table.cid, FileKind::Table, state)
+            });
+        }
+    }
+
+    fn locate_table(
+        &self,
+        table: &JoinedTable,
+        folder: &mut Folder,
+    ) -> Option<(PathBuf, FileState)> {
+        let recorded = table.path.as_deref().map(normalized).filter(|path| folder.covers(path));
+        match (recorded, &table.difference) {
+            (Some(path), Some(Difference::Changed | Difference::Unreadable(_))) => {
+                Some((path, FileState::Changed))
+            }
+            _ if table.tasks.is_empty() => None,
+            (Some(path), None) => Some((path, FileState::Intact)),
+            _ if table.size_bytes == 0 => None,
+            // The user moved the table, or redirected stdout.
+            _ => match folder.with_content(&table.cid, Some(table.size_bytes)) {
+                Some(entry) => Some((folder.entries[entry].path.clone(), FileState::Intact)),
+                None => {
+                    Some((self.claims.withheld.get(&table.cid)?.0.clone(), FileState::Withheld))
+                }
+            },
+        }
+    }
+}
+
+/// `PATH` of `.polity/segments/TASK/N/state/PATH`.
+pub(super) fn state_path(below_step: &Path) -> Option<&Path> {
+    let mut parts = below_step.strip_prefix(segments::dir_in(Path::new(""))).ok()?.iter();
+    (parts.nth(2)? == "state").then_some(parts.as_path())
+}
+
+impl Step {
+    fn new(dir: PathBuf) -> Self {
+        Self {
+            dir,
+            kind: StepKind::Job,
+            network: None,
+            verdict: Verdict::Failed,
+            is_stale: false,
+            is_private: false,
+            title: "a program".into(),
+            program: None,
+            program_name: None,
+            started: Time(0),
+            recorded: Time(0),
+            signers: Vec::new(),
+            inputs: Vec::new(),
+            tasks: Vec::new(),
+            shared_inputs: vec![Vec::new()],
+            links: Vec::new(),
+            failures: Vec::new(),
+            check: StepCheck::default(),
+        }
+    }
+
+    fn read_tasks(&mut self, checked: &Checked, tasks: &[TaskOfRun<'_>]) {
+        let mut names = BTreeMap::new();
+        for valid in checked.valid_receipts() {
+            let body = &valid.receipt.body;
+            let job = &body.order.payload;
+            self.network = Some(valid.report.network);
+            self.is_private |= job.kind.is_private();
+            self.started = if names.is_empty() { job.issued } else { self.started.min(job.issued) };
+            self.recorded =
+                body.parts.iter().map(|part| part.header.time).fold(self.recorded, Time::max);
+            let mut of_job = Vec::new();
+            for task in valid.signed_tasks() {
+                *self.check.signed_tasks.entry(task.name.to_string()).or_default() |=
+                    task.has_succeeded();
+                of_job.push(task.name);
+            }
+            names.insert(valid.report.job, of_job);
+        }
+        for task in tasks {
+            let job = task.valid.report.job;
+            let signed_name =
+                names[&job].get(task.index.0 as usize).unwrap_or(&task.name).to_string();
+            self.check.signed_tasks.insert(signed_name.clone(), task.has_succeeded());
+            self.tasks.push(StepTask {
+                name: task.name.to_string(),
+                signed_name,
+                job: Some(job),
+                index: task.index,
+                has_succeeded: task.has_succeeded(),
+                verdict: Verdict::Failed,
+                inputs: Vec::new(),
+                shared: 0,
+            });
+        }
+    }
+
+    fn read_inputs(&mut self, checked: &Checked, tasks: &[TaskOfRun<'_>]) {
+        let mut list = InputList { kinds: self.read_computation(checked), ..InputList::default() };
+        // An interpreter is no file of the study, and neither is the image of a box.
+        let has_own_program = self.program_name.is_none()
+            && !list.kinds.values().any(|kind| *kind == FileKind::Script)
+            && tasks.iter().all(|task| task.valid.receipt.body.order.payload.kind.is_compared());
+        let program = self.program.filter(|_| has_own_program);
+        let program = program.map(|cid| list.add_unnamed("the program", cid, FileKind::Program));
+        let mut own_tasks = self.tasks.iter_mut();
+        for of_receipt in tasks.chunk_by(|one, next| std::ptr::eq(one.valid, next.valid)) {
+            let tables = of_receipt[0].valid.receipt.body.tables();
+            let mut current: Option<&TaskTable> = None;
+            for (task, own) in of_receipt.iter().zip(own_tasks.by_ref()) {
+                let Some((table, index)) = tables.find(task.index) else { continue };
+                let Some(row) = table.row_of(index.0 as usize) else { continue };
+                if current.replace(table).is_none_or(|previous| !std::ptr::eq(previous, table)) {
+                    list.places = table
+                        .common()
+                        .places
+                        .iter()
+                        .map(|place| (place.name.as_str(), place))
+                        .collect();
+                    let mut shared = list.add_all(&table.common().inputs);
+                    shared.extend(program);
+                    self.shared_inputs.push(shared);
+                }
+                own.shared = self.shared_inputs.len() - 1;
+                own.inputs = list.add_all(&row.inputs);
+                let stdin = row.stdin.filter(|cid| *cid != Cid::of(Codec::Raw, b""));
+                own.inputs.extend(
+                    stdin.map(|cid| list.add_unnamed("standard input", cid, FileKind::Data)),
+                );
+            }
+        }
+        self.inputs = list.inputs;
+    }
+
+    pub(super) fn conclude(&mut self, summary: Option<Summary>, name: &str) {
+        self.failures.clone_from(&self.check.failures);
+        if let (Some(summary), Some(checked)) = (&summary, &self.check.checked) {
+            let failures = summary.failures.iter().map(|failure| format!("{name}: {failure}"));
+            self.failures.extend(failures.filter(|failure| !self.check.failures.contains(failure)));
+            self.verdict = summary.verdict;
+            self.signers = summary.signers();
+            self.check.exit = Some(summary.exit);
+            for (own, task) in self.tasks.iter_mut().zip(checked.tasks_of_run()) {
+                let report = &task.valid.report;
+                let segments = report.segments.of(task.index);
+                let weakest =
+                    segments.filter_map(|segment| summary.verdict_of(&report.job, segment)).min();
+                own.verdict = weakest.unwrap_or(Verdict::AuthorOnly);
+            }
+        }
+        if !self.failures.is_empty() {
+            self.verdict = Verdict::Failed;
+        }
+        self.check.summary = summary;
+    }
+}
+
+/// The inputs of a step, each once.
+#[derive(Default)]
+struct InputList<'a> {
+    inputs: Vec<StepInput>,
+    positions: BTreeMap<(String, String, Cid), usize>,
+    kinds: BTreeMap<String, FileKind>,
+    /// Those of the current table.
+    places: BTreeMap<&'a str, &'a InputPlace>,
+}
+
+impl InputList<'_> {
+    fn add_all(&mut self, inputs: &[Input]) -> Vec<usize> {
+        let mut positions = Vec::new();
+        for Input { name, cid, size_bytes } in inputs {
+            if name == segments::PYTHON_MODULE && segments::is_python_module(cid) {
+                continue;
+            }
+            let path = InputPlace::path_of(name, |above| self.places.get(above).copied());
+            positions.push(self.add(StepInput {
+                name: name.clone(),
+                path: path.unwrap_or_else(|| name.clone()),
+                cid: *cid,
+                size_bytes: Some(*size_bytes),
+                kind: self.kinds.get(name).copied().unwrap_or(FileKind::Code),
+                file: 0,
+                copy: None,
+            }));
+        }
+        positions
+    }
+
+    /// Tables give neither a name nor a size for the program and for stdin.
+    fn add_unnamed(&mut self, what: &str, cid: Cid, kind: FileKind) -> usize {
+        self.add(StepInput {
+            name: what.into(),
+            path: what.into(),
+            cid,
+            size_bytes: None,
+            kind,
+            file: 0,
+            copy: None,
+        })
+    }
+
+    fn add(&mut self, input: StepInput) -> usize {
+        let key = (input.name.clone(), input.path.clone(), input.cid);
+        *self.positions.entry(key).or_insert_with(|| {
+            self.inputs.push(input);
+            self.inputs.len() - 1
+        })
+    }
+}

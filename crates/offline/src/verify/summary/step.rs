@@ -1,0 +1,86 @@
+//! What a study takes from the summary of one of its steps.
+
+use super::{
+    Review, Summary, Verdict,
+    computation::{Computation, Role, Runtime},
+    parts_of,
+};
+use crate::verify::{
+    Checked,
+    study::{FileKind, Signer, Step, StepKind},
+};
+use identity::PublicKey;
+use objects::Cid;
+use protocol::{JobId, TaskIndex};
+use std::{collections::BTreeMap, path::PathBuf};
+
+impl Step {
+    /// Notes which program ran. Returns the kind of each input by its name.
+    pub(in crate::verify) fn read_computation(
+        &mut self,
+        checked: &Checked,
+    ) -> BTreeMap<String, FileKind> {
+        let computation = Computation::of(&parts_of(checked));
+        self.program = computation.program;
+        self.program_name = computation.known.map(|(_, name)| name);
+        if let Some(script) = computation.with_role(Role::Script).next() {
+            self.title.clone_from(&script.name);
+        } else if matches!(computation.known, Some((Runtime::Model, _))) {
+            self.kind = StepKind::Model;
+            self.title = "a model".into();
+        }
+        let mut kinds = BTreeMap::new();
+        for input in computation.inputs {
+            kinds.entry(input.name).or_insert(match input.role {
+                Role::Script => FileKind::Script,
+                Role::Code => FileKind::Code,
+                Role::Model => FileKind::Model,
+                Role::Data => FileKind::Data,
+            });
+        }
+        kinds
+    }
+}
+
+impl Summary {
+    /// The study has `found` the inputs, and itself judges tables and unsigned files.
+    pub(in crate::verify) fn of_step(
+        checked: &Checked,
+        review: &Review,
+        found: BTreeMap<Cid, PathBuf>,
+        has_proven_states: bool,
+    ) -> Option<Self> {
+        let mut summary = Self::with_tables(checked, review, Ok(Vec::new()))?;
+        summary.computation.has_given_state &= !has_proven_states;
+        summary.unsigned.clear();
+        summary.inputs.differing.clear();
+        summary.inputs.edited.clear();
+        summary.inputs.found = found;
+        summary.inputs.is_of_study = true;
+        summary.failures.extend(
+            summary
+                .likely_causes
+                .iter()
+                .filter(|_| summary.verdict == Verdict::Failed)
+                .map(|cause| cause.to_string()),
+        );
+        Some(summary)
+    }
+
+    pub(in crate::verify) fn verdict_of(&self, job: &JobId, segment: TaskIndex) -> Option<Verdict> {
+        let verdicts = self.signers.verdicts.get(job)?;
+        Some(verdicts[verdicts.binary_search_by_key(&segment, |(task, _)| *task).ok()?].1)
+    }
+
+    pub(in crate::verify) fn signers(&self) -> Vec<Signer> {
+        let all = &self.signers;
+        let signer = |key: &PublicKey| Signer {
+            key: *key,
+            name: all.names.get(key).cloned().unwrap_or_else(|| key.short()),
+            is_author: all.authors.contains(key),
+            has_computed: all.owners.contains(key),
+            is_witness: all.witnesses.contains(key),
+        };
+        all.owners.union(&all.authors).map(signer).collect()
+    }
+}
