@@ -17,11 +17,13 @@ use client::{
     embargo,
     exit::Exit,
     failure::Failure,
-    job::{interpreter, script::notebook, segments},
+    job::interpreter,
     text,
     verify::{
-        self, Checked, Expectation, NetworkPins, ProofCheck, QuestionCheck, RerunInputs,
-        RerunOrder, Review, Sample, Summary, Verdict, statement::StatementCheck,
+        self, Checked, Expectation, NetworkPins, OnProgress, Overview, ProofCheck, QuestionCheck,
+        RerunInputs, RerunOrder, Review, RunTask, Sample, Summary, Verdict,
+        statement::StatementCheck,
+        study::{Step, Study},
     },
 };
 use identity::{NetworkId, PublicKey};
@@ -55,6 +57,11 @@ If some results come from earlier runs, the directory has several receipts. The
 command checks all of them, shows every level of agreement, and fails if they
 come from different programs.
 
+A directory with several directories of results is a study. The command links
+its steps by their contents, and gives each final file's scripts, raw data and
+weakest verdict. A changed or missing input fails: the report names the stale
+step. It also names the files that came from no step.
+
 For the answer of 'polity dataset stats' it checks who signed, computes the
 table again, and compares it with result.csv. If the question had --checked, it
 also proves that the total is the sum of what the sites signed, plus noise.
@@ -81,6 +88,7 @@ Exit codes:
 
 Examples:
   polity verify out/receipt.polity
+  polity verify . --rerun --sample 20
   polity verify receipt.polity --outputs results/ --details
   polity verify out/ --genesis HASH --inputs .
   polity verify out/ --rerun --program sweep.wasm --inputs data/ --task 17.csv
@@ -91,9 +99,12 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A receipt, a directory of results with its receipt, an evidence file, a statement or a proof
+    /// A receipt, a directory of results, a study, an evidence file, a statement or a proof
     #[arg(value_name = "RECEIPT|EVIDENCE")]
     file: PathBuf,
+    /// More directories, which are checked with the first one as the steps of one study
+    #[arg(value_name = "DIR", conflicts_with_all = ["outputs", "challenge", "commitment", "released"])]
+    more: Vec<PathBuf>,
     /// Directory of the results. Default: the receipt's directory
     #[arg(long, value_name = "DIR")]
     outputs: Option<PathBuf>,
@@ -148,6 +159,15 @@ impl Args {
         })
     }
 
+    fn rerun_options(&self) -> Result<RerunInputs, Failure> {
+        let seed = client::machine::nonce()?;
+        Ok(RerunInputs {
+            sample: self.sample.map(|size| Sample { size: size.get(), seed }),
+            interpreters: interpreter::all_installed(),
+            ..RerunInputs::default()
+        })
+    }
+
     /// Other files must not seem to pass the checks that only the results of jobs have.
     fn refuse_review(&self) -> Result<(), Failure> {
         if self.owners.is_empty() && (self.inputs.is_empty() || self.rerun) {
@@ -163,6 +183,10 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     // With one of these options, a genuine receipt must not pass in place of a proof.
     let expects_proof =
         args.challenge.is_some() || args.commitment.is_some() || args.released.is_some();
+    let may_be_study = !expects_proof && args.outputs.is_none();
+    if !args.more.is_empty() || (may_be_study && Study::is_at(&args.file)) {
+        return verify_study(&args, &pins, context);
+    }
     if expects_proof || ProofCheck::is_proof(&args.file) {
         args.refuse_review()?;
         return verify_proof(&args, &pins, context.out);
@@ -181,49 +205,18 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
     if args.rerun {
-        let scripts = notebook::scripts_below(&args.inputs)?;
-        let seed = client::machine::nonce()?;
-        let has_states = checked.tables().iter().any(|table| table.has_checkpoints());
-        let state_dir = has_states.then(rerun_files::temp_dir).transpose()?;
-        let mut rerun_inputs = RerunInputs {
-            sample: args.sample.map(|size| Sample { size: size.get(), seed }),
-            state_dir: state_dir.as_ref().map(|dir| dir.path().into()),
+        let mut inputs = RerunInputs {
             program: args.program.clone(),
-            inputs: args
-                .inputs
-                .iter()
-                .cloned()
-                .chain(scripts.iter().map(|dir| dir.path().into()))
-                .collect(),
+            inputs: args.inputs.clone(),
             tasks: args.tasks.clone(),
-            spill_dir: rerun_files::spill_dir(&checked),
-            interpreters: interpreter::all_installed(),
+            ..args.rerun_options()?
         };
-        let saved = rerun_files::saved_in(args.outputs.as_deref().unwrap_or(directory));
-        rerun_inputs.inputs.extend(saved.is_dir().then_some(saved));
-        let states = segments::dir_in(args.outputs.as_deref().unwrap_or(directory));
-        rerun_inputs.inputs.extend((args.sample.is_some() && states.is_dir()).then_some(states));
-        let _copies = rerun_files::complete(&checked, &mut rerun_inputs, context)?;
-        let bar = Bar::of_tasks(context.out);
-        let on_progress = |done: usize, all: usize| {
-            if done == 0 {
-                let tasks = text::plural(all, if has_states { "segment" } else { "task" });
-                context.out.print_message(format!("running {tasks} again on this machine"));
-            }
-            bar.set(done as u64, Some(all as u64));
-        };
-        let run_task = |order: RerunOrder| {
-            let compiled = bar.hide_during(|| {
-                let display = StepDisplay::new(context.out);
-                let on_progress = |permille| display.show("compiling the program", Some(permille));
-                context.launch.compile_for_rerun(&order, &on_progress)
-            });
-            compiled.map_err(|error| format!("{error:#}"))?;
-            rerun(context.launch, order)
-        };
-        let result = checked.rerun(&rerun_inputs, &run_task, &on_progress);
-        bar.close();
-        result.map_err(interpreter::with_install_advice)?;
+        let results = args.outputs.as_deref().unwrap_or(directory);
+        let _temporary = rerun_files::prepare(&checked, results, &mut inputs, context)?;
+        let unit = if inputs.state_dir.is_some() { "segment" } else { "task" };
+        with_engine(unit, context, |run_task, on_progress| {
+            checked.rerun(&inputs, run_task, on_progress)
+        })?;
     }
     let out = context.out;
     let summary = Summary::of(&checked, &args.review()?);
@@ -242,28 +235,98 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
             true => format!("{}\n{}", overview.text(), checked.text()),
             false => overview.text(),
         })?;
-        if summary.verdict == Verdict::AuthorOnly {
-            caveats.push("this rests on its author's word".into());
-        } else if caveats.is_empty() && !overview.doubts.is_empty() {
-            caveats.push("read the lines marked BUT before you rely on this".into());
-        } else if summary.verdict == Verdict::Agreed {
-            caveats.push("the author could choose who confirmed this".into());
-        }
+        add_caveat(&overview, &mut caveats);
     } else {
         out.lazy_data(report, || checked.text())?;
     }
     if args.with_page {
-        match write_page(directory, out) {
-            // A failed check is the more important error.
-            Err(failure) if exit == Exit::Unverified => out.fail(&failure),
-            written => written?,
-        }
+        add_page(directory, exit, out)?;
     }
     if args.file.is_dir() && checked.compared_files().is_empty() {
         caveats.push("the receipt covers no file in this directory".into());
     }
     print_headline(exit, &caveats, out);
     Ok(exit)
+}
+
+fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Result<Exit, Failure> {
+    if !args.tasks.is_empty() {
+        return Err(Failure::usage("--task is for one directory of results, not for a study")
+            .next("name that step's directory and add --inputs, or use --sample N"));
+    }
+    let out = context.out;
+    let roots = [std::slice::from_ref(&args.file), args.more.as_slice()].concat();
+    let mut review = args.review()?;
+    review.inputs.extend(args.program.clone());
+    let mut study = Study::check(&roots, pins, &review, Some(statistics::check_sum))?;
+    if args.rerun {
+        let mut options = args.rerun_options()?;
+        options.interpreters.extend(args.program.clone());
+        let prepare = |step: &Step, inputs: &mut RerunInputs| {
+            step.checked()
+                .map(|checked| rerun_files::prepare(checked, &step.dir, inputs, context))
+                .transpose()
+        };
+        with_engine("task", context, |run_task, on_progress| {
+            study.rerun(&options, prepare, run_task, on_progress)
+        })?;
+    }
+    out.data(&out.json.then(|| study.json()), || study.text(args.details))?;
+    if args.with_page {
+        add_page(&args.file, study.exit, out)?;
+    }
+    let mut caveats = Vec::new();
+    add_caveat(&study.overview(false), &mut caveats);
+    print_headline(study.exit, &caveats, out);
+    Ok(study.exit)
+}
+
+/// Lets `repeat` run tasks on this machine, with a progress bar.
+fn with_engine(
+    unit: &str,
+    context: &Context<'_>,
+    repeat: impl FnOnce(RunTask<'_>, OnProgress<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let bar = Bar::of_tasks(context.out);
+    let on_progress = |done: usize, all: usize| {
+        if done == 0 {
+            let tasks = text::plural(all, unit);
+            context.out.print_message(format!("running {tasks} again on this machine"));
+        }
+        bar.set(done as u64, Some(all as u64));
+    };
+    let run_task = |order: RerunOrder| {
+        let compiled = bar.hide_during(|| {
+            let display = StepDisplay::new(context.out);
+            let on_progress = |permille| display.show("compiling the program", Some(permille));
+            context.launch.compile_for_rerun(&order, &on_progress)
+        });
+        compiled.map_err(|error| format!("{error:#}"))?;
+        rerun(context.launch, order)
+    };
+    let result = repeat(&run_task, &on_progress);
+    bar.close();
+    result.map_err(interpreter::with_install_advice)
+}
+
+/// Adds what the last line has to say about a verdict.
+fn add_caveat(overview: &Overview, caveats: &mut Vec<String>) {
+    if overview.verdict == Verdict::AuthorOnly {
+        caveats.push("this rests on its author's word".into());
+    } else if caveats.is_empty() && !overview.doubts.is_empty() {
+        caveats.push("read the lines marked BUT before you rely on this".into());
+    } else if overview.verdict == Verdict::Agreed {
+        caveats.push("the author could choose who confirmed this".into());
+    }
+}
+
+fn add_page(directory: &Path, exit: Exit, out: Out) -> Result<(), Failure> {
+    match write_page(directory, out) {
+        // A failed check is the more important error.
+        Err(failure) if exit == Exit::Unverified => out.fail(&failure),
+        written => written?,
+    }
+    Ok(())
 }
 
 fn verify_proof(args: &Args, pins: &NetworkPins, out: Out) -> Result<Exit, Failure> {

@@ -1,4 +1,4 @@
-//! Provides the inputs of a model's job that the user has no files for, so that it can run again.
+//! Provides what a rerun needs besides the user's files: scripts of notebooks, states and models.
 
 use crate::{
     context::{Context, block_on},
@@ -7,7 +7,7 @@ use crate::{
 use client::{
     exit::Exit,
     failure::Failure,
-    job::fetch,
+    job::{fetch, script::notebook, segments},
     machine,
     model::saved_inputs::{manifest_of, saved_files},
     verify::{Checked, RerunInputs},
@@ -56,8 +56,28 @@ pub(crate) async fn save(
     Ok(())
 }
 
+/// Completes `inputs` for the run in `results`. The returned directories must outlive the rerun.
+pub(crate) fn prepare(
+    checked: &Checked,
+    results: &Path,
+    inputs: &mut RerunInputs,
+    context: &Context<'_>,
+) -> Result<[Option<TempDir>; 3], Failure> {
+    let scripts = notebook::scripts_below(&inputs.inputs)?;
+    inputs.inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
+    let has_states = checked.tables().iter().any(|table| table.has_checkpoints());
+    let state_dir = has_states.then(temp_dir).transpose()?;
+    inputs.state_dir = state_dir.as_ref().map(|dir| dir.path().into());
+    inputs.spill_dir = spill_dir(checked);
+    let saved = saved_in(results);
+    inputs.inputs.extend(saved.is_dir().then_some(saved));
+    let states = segments::dir_in(results);
+    inputs.inputs.extend((inputs.sample.is_some() && states.is_dir()).then_some(states));
+    Ok([scripts, state_dir, complete(checked, inputs, context)?])
+}
+
 /// `None` for a model, whose weights are loaded before its wall time begins.
-pub(crate) fn spill_dir(checked: &Checked) -> Option<PathBuf> {
+fn spill_dir(checked: &Checked) -> Option<PathBuf> {
     checked.tables().into_iter().all(|table| manifest_of(table).is_none()).then(large_temp_dir)
 }
 
@@ -75,7 +95,7 @@ pub(crate) fn temp_dir() -> Result<TempDir, Failure> {
 
 /// Adds the files of a model's job that `inputs` lacks, as temporary copies from the user's node.
 /// If that fails, the rerun lists the missing files.
-pub(crate) fn complete(
+fn complete(
     checked: &Checked,
     inputs: &mut RerunInputs,
     context: &Context<'_>,
