@@ -62,7 +62,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let scripts = notebook::scripts_below(&inputs)?;
     inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
     inputs.extend(Some(rerun_files::saved_in(&results)).filter(|dir| dir.is_dir()));
-    let options = WitnessOptions { inputs, price, budget, timeout };
+    let options = WitnessOptions { inputs, price, budget, timeout, tasks: None };
     let summary = witnesses::ask(&results, options, &context.data()?, context.out).await?;
     context.out.data(&summary, || table(&summary))?;
     Ok(summary.exit)

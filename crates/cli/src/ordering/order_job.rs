@@ -124,6 +124,7 @@ pub(crate) async fn order_with_dir(
         price: request.options.scheduling.price,
         budget: request.options.scheduling.budget,
         timeout: request.options.timeout,
+        tasks: None,
     });
     let draft = RunDraft::prepare(&session, request, reuse, &mut out).await?;
     if dry_run {

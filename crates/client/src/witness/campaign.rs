@@ -4,7 +4,7 @@
 //! a later call collects their results.
 
 use super::{
-    Trouble, WitnessObserver, WitnessOptions, WitnessSummary, add_recent_job,
+    Trouble, WitnessCost, WitnessObserver, WitnessOptions, WitnessSummary, add_recent_job,
     files::TaskFiles,
     original::{OriginalJob, tables_for},
     preconditions,
@@ -103,7 +103,7 @@ pub async fn witness<N: NodeApi>(
     preconditions::refuse_guest(data)?;
     let main = if place.is_dir() { place.join(layout::RECEIPT) } else { place.to_path_buf() };
     let dir = disk::parent_dir(&main);
-    let originals = OriginalJob::read_all(dir, &main, session.home.status.network)?;
+    let originals = OriginalJob::read_all(dir, &main, session.home.status.network, &options)?;
     let jobs: Vec<_> = originals.iter().map(|original| original.report.job).collect();
     let name = Digest::of("polity witnessed jobs", &[&canonical::encode(&jobs)]);
     let timeout = options.timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -179,22 +179,14 @@ impl<N: NodeApi> Campaign<'_, N> {
     }
 
     fn recount(&mut self) -> Result<(), ReceiptError> {
-        let checked = self.witnesses.verify(self.session.home.status.network)?;
-        let states = self.originals.iter().map(|OriginalJob { receipt, report, fuel }| {
-            Witnessing::of(receipt, report, &checked, |task| fuel.contains_key(&task))
-        });
-        self.states = states.collect::<Result<_, _>>()?;
+        let network = self.session.home.status.network;
+        self.states = OriginalJob::count_witnesses(&self.originals, &self.witnesses, network)?;
         Ok(())
     }
 
     /// Counts the receipts against the present validators, and saves the proof of who they are.
     async fn update_validators(&mut self) -> Result<(), Failure> {
-        let proof = call_if_supported(&self.session.node, ProveValidators {}).await?;
-        let proof = proof.ok_or_else(|| {
-            Failure::new(Exit::Refused, "your node is too old for witnesses")
-                .next("stop it with 'polity down', and start it with this version")
-        })?;
-        self.witnesses.members = Witnesses::decode(&proof).map_err(unverified)?.members;
+        self.witnesses.members = prove_validators(&self.session.node).await?.members;
         self.recount().map_err(unverified)?;
         self.save()
     }
@@ -202,17 +194,8 @@ impl<N: NodeApi> Campaign<'_, N> {
     /// The budget must cover all owners, or a liar could use up the share of its substitute.
     fn check_is_possible(&self) -> Result<(), Failure> {
         let me = self.session.home.owner();
-        let mut needed = Amount::ZERO;
-        for (original, state) in self.originals.iter().zip(&self.states) {
-            preconditions::check(original.job(), original.report.submitter, me, &state.validators)?;
-            let owners = state.validators.seats.keys();
-            for owner in owners.filter(|owner| **owner != me && original.is_open_to(owner)) {
-                let open =
-                    state.short_of_majority().filter(|(_, task)| !task.is_computed_by(owner));
-                let fuel = open.map(|(task, _)| &original.fuel[task]);
-                needed = needed.saturating_add(cost(self.options.price, fuel));
-            }
-        }
+        let needed =
+            WitnessCost::of(&self.originals, &self.states, me, self.options.price)?.max_amount;
         if self.options.budget.is_some_and(|budget| budget < needed) {
             return Err(Failure::usage("the budget may not cover the witnesses").next(format!(
                 "run 'polity witness' with the same --price and --budget {needed}"
@@ -536,6 +519,16 @@ impl WitnessOwner<'_> {
     }
 }
 
+/// The proof of who the validators are now, without receipts.
+pub(super) async fn prove_validators(node: &impl NodeApi) -> Result<Witnesses, Failure> {
+    let proof = call_if_supported(node, ProveValidators {}).await?;
+    let proof = proof.ok_or_else(|| {
+        Failure::new(Exit::Refused, "your node is too old for witnesses")
+            .next("stop it with 'polity down', and start it with this version")
+    })?;
+    Witnesses::decode(&proof).map_err(unverified)
+}
+
 fn limit_deadline(due: Time, now: Time, last_due: Time) -> Time {
     due.min(last_due).max(now.after_ms(PATIENCE_MS))
 }
@@ -569,12 +562,12 @@ fn cost<'a>(price: Option<Amount>, fuel: impl Iterator<Item = &'a u64>) -> Amoun
     fuel.filter_map(|fuel| Some(price?.for_fuel(*fuel))).fold(Amount::ZERO, Amount::saturating_add)
 }
 
-fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
+pub(super) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
     let read = whole_file::read_bounded(path, limits::RECEIPT_BYTES as u64);
     disk::if_present(read).map_err(|error| Failure::file(path, &error))
 }
 
-fn unverified(error: impl ToString) -> Failure {
+pub(super) fn unverified(error: impl ToString) -> Failure {
     Failure::new(Exit::Unverified, error.to_string())
 }
 

@@ -1,18 +1,20 @@
 //! Has the owners of most validators repeat the tasks of a directory of results (decision 83).
 
 mod campaign;
+mod cost;
 mod files;
 mod original;
 mod preconditions;
 mod summary;
 
 pub use campaign::witness;
+pub use cost::WitnessCost;
 pub use preconditions::check_before_job;
 pub use summary::{Dissent, Trouble, WitnessOwner, WitnessSummary};
 
 use crate::{DataDir, Failure, job::follow::Observer, whole_file};
-use protocol::{JobId, accounts::Amount};
-use std::{fs, path::PathBuf, time::Duration};
+use protocol::{JobId, TaskIndex, accounts::Amount};
+use std::{collections::BTreeSet, fs, path::PathBuf, time::Duration};
 
 /// A file in the data directory, with one id in each line. The Python package reads it too.
 const RECENT_JOBS: &str = "witness-jobs";
@@ -29,6 +31,8 @@ pub struct WitnessOptions {
     pub budget: Option<Amount>,
     /// How long to wait. The jobs continue afterwards.
     pub timeout: Option<Duration>,
+    /// Only these tasks, with all their segments.
+    pub tasks: Option<BTreeSet<(JobId, TaskIndex)>>,
 }
 
 pub trait WitnessObserver: Observer {

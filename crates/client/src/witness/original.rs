@@ -1,6 +1,6 @@
 //! A job whose results are to be witnessed, and the task tables that repeat it.
 
-use super::preconditions::may_read;
+use super::{WitnessOptions, preconditions::may_read};
 use crate::{
     Exit, Failure,
     job::{layout, manifest::Manifest},
@@ -10,7 +10,8 @@ use crate::{
 };
 use identity::{NetworkId, PublicKey, canonical};
 use protocol::{
-    Class, Common, Job, JobTables, NodeRequirements, Receipt, Report, TaskIndex, TaskTable, limits,
+    Class, Common, Job, JobTables, NodeRequirements, Receipt, ReceiptError, Report, TaskIndex,
+    TaskTable, Witnesses, Witnessing, limits,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,6 +31,7 @@ impl OriginalJob {
         dir: &Path,
         main: &Path,
         network: NetworkId,
+        options: &WitnessOptions,
     ) -> Result<Vec<Self>, Failure> {
         let manifest = Manifest::read(dir)?.filter(|_| main.ends_with(layout::RECEIPT));
         let mut all = Vec::new();
@@ -46,6 +48,13 @@ impl OriginalJob {
         }
         if all.is_empty() || manifest.is_some_and(|manifest| known_tasks < manifest.tasks) {
             all.push(Self::read(main, network)?);
+        }
+        if let Some(tasks) = &options.tasks {
+            for Self { report, fuel, .. } in &mut all {
+                fuel.retain(|task, _| {
+                    tasks.contains(&(report.job, report.segments.task_of(*task)))
+                });
+            }
         }
         all.retain(|original| !original.fuel.is_empty());
         if all.is_empty() {
@@ -66,6 +75,19 @@ impl OriginalJob {
         let fuel =
             receipt.body.all_outcomes().map(|outcome| (outcome.task, outcome.fuel)).collect();
         Ok(Self { receipt, report, fuel })
+    }
+
+    /// Who has computed the tasks of each job.
+    pub(super) fn count_witnesses(
+        all: &[Self],
+        witnesses: &Witnesses,
+        network: NetworkId,
+    ) -> Result<Vec<Witnessing>, ReceiptError> {
+        let checked = witnesses.verify(network)?;
+        let states = all.iter().map(|Self { receipt, report, fuel }| {
+            Witnessing::of(receipt, report, &checked, |task| fuel.contains_key(&task))
+        });
+        states.collect()
     }
 
     pub(super) fn job(&self) -> &Job {
