@@ -42,6 +42,7 @@ pub mod owner_key;
 pub mod page;
 pub mod period;
 pub mod pins;
+pub mod publish;
 pub mod request_body;
 pub mod run;
 pub mod service;

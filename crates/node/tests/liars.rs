@@ -449,6 +449,11 @@ fn witnesses_repeat_known_results_and_keep_to_the_circle_of_a_private_job() {
     let dir = dir.path();
     let nodes = start_unaudited(dir, &[]);
     run_on(&nodes[0], &[1, 2], "-o first").ok();
+    let refused = nodes[0].run("publish first -o paper --price 1000 --budget 0.000001 --yes");
+    assert!(
+        refused.err.contains("give --budget") && !refused.err.contains("Asking"),
+        "{refused:?}"
+    );
     let refused = nodes[0].run("witness first --price 1000 --budget 0.000001");
     assert!(refused.code == Some(125) && !refused.err.contains("Asking"), "{refused:?}");
     let needed = refused.err.split_whitespace().next_back().unwrap();
@@ -466,4 +471,27 @@ fn witnesses_repeat_known_results_and_keep_to_the_circle_of_a_private_job() {
     // Another run replaces the results together with their witnesses.
     run_on(&nodes[0], &[2, 3], "--private --seed a -o out --witness").ok();
     assert_eq!(verdict_on(dir, "out"), "witnessed");
+    publishing_asks_only_for_the_needed_witnesses(&nodes[0], dir);
+}
+
+fn publishing_asks_only_for_the_needed_witnesses(home: &Node, dir: &Path) {
+    // Equal outputs of other runs would count as earlier steps.
+    for earlier in ["first", "out"] {
+        fs::remove_dir_all(dir.join(earlier)).unwrap();
+    }
+    run_on(home, &[1, 2, 3], "--private --seed b -o late").ok();
+    let publish = "publish late/1.txt -o paper --price 1000 --yes --json";
+    let closed = home.run(publish);
+    assert!(closed.code == Some(125) && closed.err.contains("--disclose"), "{closed:?}");
+    let publish = format!("{publish} --disclose late/1.txt");
+    let listed = home.run(&format!("{publish} --dry-run")).ok().json();
+    assert_eq!(listed["witnesses"]["tasks"], 1, "{listed}");
+    assert!(!dir.join("late/witnesses.polity").exists());
+
+    let published = home.run(&publish).ok().json();
+    assert_eq!(published["files"]["in/2.txt"]["withheld"], "private", "{published}");
+    let has = |path: &str| dir.join("paper/study").join(path).exists();
+    assert!(has("late/1.txt") && !has("late/2.txt") && !has("in/2.txt"));
+    assert_eq!(verdict_on(dir, "paper"), "witnessed");
+    assert_eq!(verdict_on(dir, "late"), "agreed");
 }

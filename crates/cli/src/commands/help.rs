@@ -5,15 +5,15 @@ use clap::Subcommand;
 
 /// Each heading with its commands.
 const GROUPS: [(&str, &str); 9] = [
-    ("Jobs", "run, rerun, job, verify, witness, notebook, model, slurm"),
+    ("Jobs", "run, rerun, job, verify, witness, publish, model"),
     ("Streams and services", "stream, service, secret, edge"),
     ("Files", "put, get, ls, stat, name, pin, unpin, export, import"),
     ("Storage", "storage, snapshot, s3, kv, proof"),
     ("Private data", "dataset, anonymize"),
-    ("Your machines", "up, down, status, doctor, top, web, cluster, grpc"),
+    ("Your machines", "up, down, status, doctor, top, web, cluster, grpc, slurm"),
     ("The network", "found, invite, vouch, node, validator, ledger, network"),
     ("Keys and trust", "key, grant, trust, account"),
-    ("Getting started", "demo, install, completions, man"),
+    ("Getting started", "demo, install, notebook, completions, man"),
 ];
 
 pub(super) const EXAMPLES: &str = "\

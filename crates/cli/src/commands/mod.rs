@@ -30,6 +30,7 @@ mod node;
 mod notebook;
 mod pin;
 mod proof;
+mod publish;
 mod put;
 mod rerun;
 mod run;
@@ -151,6 +152,8 @@ enum Command {
     Verify(verify::Args),
     /// Have other owners repeat a job, to confirm it to reviewers
     Witness(witness::Args),
+    /// Pack results, data, scripts and receipts for reviewers
+    Publish(publish::Args),
     /// Prove a name, your cluster's log, or that you still have data
     #[command(subcommand)]
     Proof(proof::Command),
@@ -253,6 +256,7 @@ impl Command {
                 | Self::Rerun(_)
                 | Self::Job(_)
                 | Self::Verify(_)
+                | Self::Publish(_)
                 | Self::Web(_)
                 | Self::Top(_)
                 | Self::Status(_)
@@ -500,6 +504,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Anonymize(args) => anonymize::run(args, context),
         Command::Secret(command) => secret::run(command, context),
         Command::Verify(args) => verify::run(args, context),
+        Command::Publish(args) => block_on(publish::run(args, context)),
         Command::Witness(args) => block_on(witness::run(args, context)),
         Command::Proof(command) => block_on(proof::run(command, context)),
         Command::Put(args) => block_on(put::run(args, context)),

@@ -30,6 +30,7 @@ const ABOUT_NODE: &[&str] = &[
     "node",
     "pin",
     "proof",
+    "publish",
     "put",
     "rerun",
     "run",

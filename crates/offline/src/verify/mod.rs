@@ -263,7 +263,7 @@ impl Checked {
         }
     }
 
-    fn valid_receipts(&self) -> Vec<&ValidReceipt> {
+    pub fn valid_receipts(&self) -> Vec<&ValidReceipt> {
         match self {
             Self::Command(_) | Self::Evidence(_) => Vec::new(),
             Self::Receipt(check) => check.result.iter().collect(),

@@ -13,6 +13,7 @@ mod limits;
 mod manual;
 mod parsing;
 pub(super) mod polity;
+mod publishing;
 mod receipts;
 mod reference;
 mod released;

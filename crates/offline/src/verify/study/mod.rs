@@ -296,7 +296,7 @@ impl Study {
     }
 
     /// A file on this machine with the content of an input.
-    fn local_path<'a>(&'a self, input: &'a StepInput) -> Option<&'a PathBuf> {
+    pub fn local_path<'a>(&'a self, input: &'a StepInput) -> Option<&'a PathBuf> {
         let file = &self.files[input.file];
         input.copy.as_ref().or((file.state == FileState::Intact).then_some(&file.path))
     }

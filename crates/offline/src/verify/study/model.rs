@@ -7,7 +7,7 @@ use crate::{
 };
 use identity::{NetworkId, PublicKey};
 use objects::Cid;
-use protocol::{JobId, TaskIndex, Time};
+use protocol::{Genesis, JobId, TaskIndex, Time};
 use serde::{Serialize, Serializer};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,6 +48,7 @@ pub struct Step {
 pub(super) struct StepCheck {
     pub(super) checked: Option<Checked>,
     pub(super) summary: Option<Summary>,
+    pub(super) genesis: Option<Genesis>,
     pub(super) exit: Option<Exit>,
     /// These three add to what the summary says.
     pub(super) failures: Vec<String>,
@@ -197,6 +198,10 @@ impl Step {
     /// The abridged receipts. `None` for a question.
     pub fn checked(&self) -> Option<&Checked> {
         self.check.checked.as_ref()
+    }
+
+    pub fn genesis(&self) -> Option<&Genesis> {
+        self.check.genesis.as_ref()
     }
 
     pub(super) fn inputs_of<'a>(

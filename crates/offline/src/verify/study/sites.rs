@@ -54,6 +54,7 @@ impl Study {
             && plan.payload.aggregators.iter().any(|node| owners[node] == author);
         let is_agreed = !can_shift && sites.iter().any(|owner| *owner != author);
         step.network = Some(valid.signers.network);
+        step.check.genesis = Some(valid.receipt.genesis.clone());
         step.check.exit = Some(question.exit());
         step.check.facts.push(("Dataset", quoted(&plan.payload.dataset)));
         step.check.facts.extend(query_text::facts(&plan.payload.question));
@@ -88,6 +89,7 @@ impl Study {
         step.title = "a command to devices".into();
         let valid = command.result.as_ref().map_err(|error| Failure::usage(error.to_string()))?;
         step.network = Some(valid.report.network);
+        step.check.genesis = Some(valid.receipt.genesis.clone());
         step.check.doubts.push("What a device reports is its own word.".into());
         step.check
             .doubts

@@ -273,6 +273,7 @@ impl Step {
             let body = &valid.receipt.body;
             let job = &body.order.payload;
             self.network = Some(valid.report.network);
+            self.check.genesis = Some(body.genesis.clone());
             self.is_private |= job.kind.is_private();
             self.started = if names.is_empty() { job.issued } else { self.started.min(job.issued) };
             self.recorded =

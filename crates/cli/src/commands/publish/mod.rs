@@ -1,0 +1,157 @@
+//! `polity publish`: writes results, with everything that a reviewer needs, into a directory or a
+//! zip file.
+
+mod listing;
+mod witnessing;
+
+use crate::{
+    content::bar::Bar,
+    context::Context,
+    local_node::connect,
+    terminal::{confirm::confirmed, interruption::Interruption},
+};
+use client::{
+    Exit, Failure,
+    publish::{self, Destination, PublishOptions, PublishPlan},
+    text,
+};
+use serde_json::json;
+use std::path::PathBuf;
+use witnessing::{WitnessArgs, WitnessPlan};
+
+const AFTER: &str = "\
+The command traces the results back to their raw data, and verifies each step.
+It lists what it would disclose and what witnesses would cost, and asks you.
+Then it has the tasks witnessed, if your network allows that, and writes data,
+scripts, results and receipts, with a README and verify.html. The output is a
+Process Run Crate with a TRACE declaration. It is uploaded nowhere.
+
+The data and results of private jobs stay out, and so do files that are too
+large. The publication names them by their hashes.
+
+Exit codes:
+  0    the publication is complete and verifies; otherwise nothing is written
+  120  too few witnesses computed the tasks
+  123  a step is stale or does not verify, or witnesses got different results
+  124  --timeout expired
+  125  the output exists, an option is wrong, or you did not agree
+
+Examples:
+  polity publish figure -o paper --dry-run
+  polity publish figure table.csv -o paper.zip --attach Makefile
+  polity publish figure -o paper --withhold raw cleaned --no-witness";
+
+/// `polity publish`
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(super) struct Args {
+    /// Directories of results, or files that steps made
+    #[arg(value_name = "RESULTS", required = true)]
+    results: Vec<PathBuf>,
+    /// A new directory, or a new file whose name ends with .zip
+    #[arg(short, long, value_name = "PATH")]
+    output: PathBuf,
+    /// The directory that contains all steps
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    from: PathBuf,
+    /// Scripts and data that lie elsewhere
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    inputs: Vec<PathBuf>,
+    /// Add files that no step used, such as a Makefile
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    attach: Vec<PathBuf>,
+    /// Leave out these inputs or results, and name them by their hashes
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    withhold: Vec<PathBuf>,
+    /// Include these files although they are private or too large
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    disclose: Vec<PathBuf>,
+    /// Leave out larger data and results
+    #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = text::parse_size)]
+    max_file_size: u64,
+    /// Include the interpreter, so that reviewers need not install it
+    #[arg(long)]
+    with_interpreter: bool,
+    /// The study's title. Default: the name of the output
+    #[arg(long, value_name = "TEXT")]
+    title: Option<String>,
+    /// An author's name; repeat it for each
+    #[arg(long = "author", value_name = "NAME")]
+    authors: Vec<String>,
+    /// The licence, such as CC-BY-4.0
+    #[arg(long, alias = "license", value_name = "NAME|URL")]
+    licence: Option<String>,
+    #[command(flatten)]
+    witnesses: WitnessArgs,
+    /// List every file by itself
+    #[arg(long)]
+    details: bool,
+    /// Only list the files and the cost
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let out = context.out;
+    let destination = Destination::new(&args.output)?;
+    let options = PublishOptions {
+        results: args.results,
+        root: args.from,
+        inputs: args.inputs,
+        attach: args.attach,
+        withhold: args.withhold,
+        disclose: args.disclose,
+        max_file_bytes: args.max_file_size,
+        with_interpreter: args.with_interpreter,
+        title: args.title.unwrap_or_else(|| destination.name.clone()),
+        authors: args.authors,
+        licence: args.licence,
+        check_sum: statistics::check_sum,
+    };
+    let mut plan = PublishPlan::new(&options)?;
+    let witnesses = WitnessPlan::new(&plan, args.witnesses, context).await?;
+    let listing = listing::text(&plan, args.details) + &witnesses.text();
+    let output = text::path(&destination.path);
+    let report = |plan: &PublishPlan| {
+        let mut report = if out.json { json!(plan) } else { json!({}) };
+        report["output"] = json!(output);
+        report["witnesses"] = json!(witnesses);
+        report
+    };
+    match args.dry_run {
+        true => out.data(&report(&plan), || listing)?,
+        false => out.print_lines(&listing),
+    }
+    destination.check_room(plan.included_bytes())?;
+    witnesses.check_budget()?;
+    if args.dry_run {
+        return Ok(Exit::Success);
+    }
+    if !confirmed(args.yes, &format!("Write this to {output}?"), out)? {
+        return Err(Failure::usage("nothing was published"));
+    }
+    witnesses.ask(&mut plan, context).await?;
+
+    let mut interruption = Interruption::listen()?;
+    let bar = Bar::new(out, Some(plan.included_bytes()));
+    let on_copied = |bytes| bar.add(bytes);
+    let connect = || connect::node(&context.data()?);
+    let written = tokio::select! {
+        biased;
+        () = interruption.wait() => Err(Failure::new(Exit::Interrupted, "nothing was published")),
+        written = publish::write(&mut plan, &options, &destination, connect, &on_copied) => written,
+    };
+    bar.close();
+    let overview = written?;
+    let mut report = report(&plan);
+    report["verdict"] = json!(overview.verdict);
+    report["summary"] = json!(overview);
+    out.data(&report, || text::wrap_sentences(&overview.headline))?;
+    out.print_message(format!(
+        "Wrote and verified {output}. Its README.md has a paragraph for your methods."
+    ));
+    Ok(Exit::Success)
+}

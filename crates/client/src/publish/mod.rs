@@ -1,0 +1,39 @@
+//! Publishes results with everything that a reviewer needs to check them (decision 98).
+//!
+//! A [`PublishPlan`] lists every file before any is copied, and [`write()`] copies only those.
+
+mod description;
+mod destination;
+mod disclosure;
+mod plan;
+mod readme;
+mod ro_crate;
+mod tro;
+mod writer;
+
+pub use destination::Destination;
+pub use plan::{FileRole, PlannedFile, PlannedStep, PublishPlan};
+pub use writer::write;
+
+use crate::verify::CheckSum;
+use std::path::PathBuf;
+
+#[derive(Clone, Debug)]
+pub struct PublishOptions {
+    /// Directories of results, or files that steps made.
+    pub results: Vec<PathBuf>,
+    /// The directory that contains all steps. Files keep their paths below it.
+    pub root: PathBuf,
+    /// Other places with scripts and data.
+    pub inputs: Vec<PathBuf>,
+    pub attach: Vec<PathBuf>,
+    pub withhold: Vec<PathBuf>,
+    /// Files to include although they are private or too large.
+    pub disclose: Vec<PathBuf>,
+    pub max_file_bytes: u64,
+    pub with_interpreter: bool,
+    pub title: String,
+    pub authors: Vec<String>,
+    pub licence: Option<String>,
+    pub check_sum: CheckSum,
+}

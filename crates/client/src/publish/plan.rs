@@ -1,0 +1,415 @@
+//! Finds the steps and files that a publication needs, and gives each file its path.
+
+use super::{PublishOptions, disclosure};
+use crate::{
+    Exit, Failure,
+    job::{
+        content::{Content, FileStamp, open_file},
+        interpreter,
+        layout::{self, OWN_DIR, RECEIPT},
+        manifest::{self, Manifest},
+    },
+    text,
+    verify::{
+        NetworkPins, Review, Verdict,
+        study::{FileKind, FileState, Step, Study, Trace},
+    },
+};
+use objects::Cid;
+use offline::{joined::CollectRecord, publication::WithheldReason};
+use protocol::{Genesis, JobId, TaskIndex, Witnesses};
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+const MAX_LISTED_FAILURES: usize = 10;
+
+/// Paths in strings are relative to the publication's directory `study`.
+#[derive(Debug, Serialize)]
+pub struct PublishPlan {
+    pub results: Vec<String>,
+    /// Sources first.
+    pub steps: Vec<PlannedStep>,
+    pub files: BTreeMap<String, PlannedFile>,
+    /// What the author should know before agreeing.
+    pub notes: Vec<String>,
+    #[serde(skip)]
+    pub(super) genesis: Genesis,
+    #[serde(skip)]
+    pub(super) root: PathBuf,
+}
+
+#[derive(Debug, Serialize)]
+pub struct PlannedStep {
+    pub path: String,
+    /// The variables and arguments that its receipts show.
+    pub commands: BTreeSet<String>,
+    #[serde(skip)]
+    pub dir: PathBuf,
+    /// The tasks that the named results depend on, and that lack witnesses.
+    #[serde(skip)]
+    pub unwitnessed: BTreeSet<(JobId, TaskIndex)>,
+    #[serde(skip)]
+    pub local_inputs: BTreeSet<PathBuf>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct PlannedFile {
+    pub role: FileRole,
+    /// The signed content. For a notebook, that is the script that ran in its place.
+    pub cid: Option<Cid>,
+    pub size_bytes: Option<u64>,
+    pub is_private: bool,
+    pub withheld: Option<WithheldReason>,
+    /// `None` if only a node has the file.
+    #[serde(skip)]
+    pub(super) source: Option<PathBuf>,
+    #[serde(skip)]
+    pub(super) stamp: Option<FileStamp>,
+    /// Known once the file is written.
+    #[serde(skip)]
+    pub(super) sha256: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FileRole {
+    Data,
+    Model,
+    Script,
+    Code,
+    Program,
+    Result,
+    Printed,
+    Checkpoint,
+    Receipt,
+    Attachment,
+}
+
+impl PublishPlan {
+    /// Verifies the steps behind the named results. Needs no node, and changes nothing.
+    pub fn new(options: &PublishOptions) -> Result<Self, Failure> {
+        let root =
+            options.root.canonicalize().map_err(|error| Failure::file(&options.root, &error))?;
+        let (study, named) = find_results(&root, options)?;
+        let trace = study.trace(&named);
+        let steps = with_sources(&study, &trace);
+        let failures = steps.iter().flat_map(|at| &study.steps[*at].failures);
+        refuse_failures("these results do not verify", failures)?;
+        let genesis = steps.iter().find_map(|at| study.steps[*at].genesis());
+        let mut plan = Self {
+            results: Vec::new(),
+            steps: Vec::new(),
+            files: BTreeMap::new(),
+            notes: Vec::new(),
+            genesis: genesis.expect("a step that verifies has a receipt").clone(),
+            root,
+        };
+        for at in study.order.iter().filter(|at| steps.contains(at)) {
+            plan.add_step(&study, &study.steps[*at], trace.tasks.get(at))?;
+        }
+        for file in study.files.iter().filter(|file| file.state == FileState::Intact) {
+            if file.step.is_some_and(|at| steps.contains(&at)) && file.path.starts_with(&plan.root)
+            {
+                plan.add_in_place(&file.path, file.kind.into(), Some(file.cid))?;
+            }
+        }
+        for path in &options.results {
+            let path = resolve(path)?;
+            plan.results.push(plan.path_of(&path)?);
+            for (copy, file) in study.copies.iter().filter(|(copy, _)| copy.starts_with(&path)) {
+                plan.add_in_place(copy, FileRole::Result, Some(study.files[*file].cid))?;
+            }
+        }
+        if options.with_interpreter {
+            plan.add_interpreters(steps.iter().filter_map(|at| interpreter_of(&study.steps[*at])))?;
+        }
+        options.attach.iter().try_for_each(|path| plan.attach(path))?;
+        disclosure::decide(&mut plan, &study, &steps, options)?;
+        Ok(plan)
+    }
+
+    pub fn included(&self) -> impl Iterator<Item = (&String, &PlannedFile)> {
+        self.files.iter().filter(|(_, file)| file.withheld.is_none())
+    }
+
+    pub fn included_bytes(&self) -> u64 {
+        self.included().filter_map(|(_, file)| file.size_bytes).fold(0, u64::saturating_add)
+    }
+
+    /// Adds the receipts that witnesses have signed since the plan was made.
+    pub fn add_witnesses(&mut self, step_dir: &Path) -> Result<(), Failure> {
+        let source = step_dir.join(Witnesses::FILE_NAME);
+        if source.is_file() {
+            let file = PlannedFile::new(FileRole::Receipt, None, Some(&source))?;
+            self.files.insert(self.path_of(&source)?, file);
+        }
+        Ok(())
+    }
+
+    fn add_step(
+        &mut self,
+        study: &Study,
+        step: &Step,
+        traced: Option<&BTreeSet<usize>>,
+    ) -> Result<(), Failure> {
+        let dir = &step.dir;
+        let mut records = vec![
+            dir.join(RECEIPT),
+            dir.join(Witnesses::FILE_NAME),
+            dir.join(OWN_DIR).join("job"),
+            manifest::path(dir),
+            CollectRecord::path_in(dir),
+        ];
+        let known = Manifest::read(dir)?.into_iter().flat_map(|manifest| manifest.known);
+        records.extend(known.map(|known| layout::known_receipt(dir, &known.job)));
+        for record in records.iter().filter(|record| record.is_file()) {
+            self.add_in_place(record, FileRole::Receipt, None)?;
+        }
+        for file in step.checked().iter().flat_map(|checked| checked.segment_files(true)) {
+            let source = dir.join(&file.path);
+            if source.is_file() {
+                self.add_in_place(&source, FileRole::Checkpoint, Some(file.cid))?;
+            }
+        }
+        let tasks = traced.into_iter().flatten().map(|at| &step.tasks[*at]);
+        let unwitnessed = tasks.filter(|task| task.verdict < Verdict::Witnessed);
+        let local_inputs = self.add_inputs(study, step)?;
+        self.steps.push(PlannedStep {
+            path: self.path_of(dir)?,
+            commands: commands_of(step),
+            dir: dir.clone(),
+            unwitnessed: unwitnessed.filter_map(|task| Some((task.job?, task.index))).collect(),
+            local_inputs,
+        });
+        Ok(())
+    }
+
+    /// Returns the files of this machine among them.
+    fn add_inputs(&mut self, study: &Study, step: &Step) -> Result<BTreeSet<PathBuf>, Failure> {
+        let mut local = BTreeSet::new();
+        for input in &step.inputs {
+            let file = &study.files[input.file];
+            let cid = input.cid;
+            let source = study.local_path(input).map(PathBuf::as_path);
+            local.extend(source.map(Path::to_path_buf));
+            let kind = if input.kind == FileKind::Script { input.kind } else { file.kind };
+            if let Some(source) = source.filter(|source| self.path_of(source).is_ok()) {
+                self.add_in_place(source, kind.into(), Some(cid))?;
+                continue;
+            }
+            // Steps that share a file share its copy.
+            let usual = format!("inputs/{}", input.path);
+            let is_taken = self.root.join(&usual).exists()
+                || self.files.get(&usual).is_some_and(|other| other.cid != Some(cid));
+            let path = match kind {
+                FileKind::Program => program_path(cid),
+                _ if is_taken => format!("inputs/{cid}/{}", input.path),
+                _ => usual,
+            };
+            let mut planned = PlannedFile::new(kind.into(), Some(cid), source)?;
+            planned.size_bytes = planned.size_bytes.or(input.size_bytes);
+            self.files.entry(path).or_insert(planned);
+        }
+        Ok(local)
+    }
+
+    fn add_interpreters(&mut self, programs: impl Iterator<Item = Cid>) -> Result<(), Failure> {
+        for cid in programs.collect::<BTreeSet<_>>() {
+            let installed = interpreter::all_installed().into_iter().find(|path| {
+                Content::File(path.clone()).compute_cids().is_ok_and(|found| found.root.cid == cid)
+            });
+            let file = PlannedFile::new(FileRole::Program, Some(cid), installed.as_deref())?;
+            self.files.insert(program_path(cid), file);
+        }
+        Ok(())
+    }
+
+    fn attach(&mut self, given: &Path) -> Result<(), Failure> {
+        let source = resolve(given)?;
+        let refused = |why: &str| Failure::usage(format!("--attach {}: {why}", text::path(given)));
+        let Some(name) = source.file_name().filter(|_| source.is_file()) else {
+            return Err(refused("this is not a regular file").next("name each file"));
+        };
+        let path = self.path_of(&source).or_else(|_| self.path_of(&self.root.join(name)))?;
+        let file = PlannedFile::new(FileRole::Attachment, None, Some(&source))?;
+        if self.files.entry(path).or_insert(file).source != Some(source) {
+            return Err(refused("the study has another file of this name").next("rename it"));
+        }
+        Ok(())
+    }
+
+    fn add_in_place(
+        &mut self,
+        source: &Path,
+        role: FileRole,
+        cid: Option<Cid>,
+    ) -> Result<(), Failure> {
+        let file = PlannedFile::new(role, cid, Some(source))?;
+        self.files.entry(self.path_of(source)?).or_insert(file);
+        Ok(())
+    }
+
+    fn path_of(&self, source: &Path) -> Result<String, Failure> {
+        let below = source.strip_prefix(&self.root).ok().and_then(Path::to_str);
+        let below = below.filter(|path| path.split('/').all(|part| part != ".."));
+        below.map(String::from).ok_or_else(|| {
+            Failure::usage(format!(
+                "{} is outside the study, or its name is not UTF-8",
+                text::path(source)
+            ))
+            .next("rename it, or name the directory that has all steps with --from DIR")
+        })
+    }
+}
+
+impl PlannedFile {
+    fn new(role: FileRole, cid: Option<Cid>, source: Option<&Path>) -> Result<Self, Failure> {
+        let mut size_bytes = None;
+        let mut stamp = None;
+        if let Some(path) = source {
+            let failed = |error| Failure::file(path, &error);
+            let file = open_file(path).map_err(failed)?;
+            size_bytes = Some(file.metadata().map_err(failed)?.len());
+            stamp = FileStamp::of(&file).map_err(failed)?;
+        }
+        let source = source.map(Path::to_path_buf);
+        Ok(Self {
+            role,
+            cid,
+            size_bytes,
+            is_private: false,
+            withheld: None,
+            source,
+            stamp,
+            sha256: None,
+        })
+    }
+}
+
+impl From<FileKind> for FileRole {
+    fn from(kind: FileKind) -> Self {
+        match kind {
+            FileKind::Data => Self::Data,
+            FileKind::Model => Self::Model,
+            FileKind::Script => Self::Script,
+            FileKind::Code => Self::Code,
+            FileKind::Program => Self::Program,
+            FileKind::Result | FileKind::Table => Self::Result,
+            FileKind::Printed => Self::Printed,
+            FileKind::State => Self::Checkpoint,
+        }
+    }
+}
+
+impl FileRole {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Data => "raw data",
+            Self::Model => "model",
+            Self::Script => "script",
+            Self::Code => "code",
+            Self::Program => "program",
+            Self::Result => "result",
+            Self::Printed => "printed text",
+            Self::Checkpoint => "checkpoint",
+            Self::Receipt => "receipt",
+            Self::Attachment => "attachment",
+        }
+    }
+}
+
+/// The study below `root`, and the files in it that the user named.
+fn find_results(root: &Path, options: &PublishOptions) -> Result<(Study, Vec<usize>), Failure> {
+    let inputs = options.inputs.iter().map(|path| resolve(path)).collect::<Result<_, _>>()?;
+    let review = Review { inputs, ..Review::default() };
+    let check = |pins: NetworkPins| {
+        let study = Study::check(&[root.into()], &pins, &review, Some(options.check_sum))?;
+        let mut named = Vec::new();
+        for given in &options.results {
+            let path = resolve(given)?;
+            // A step with a damaged receipt has no results to find.
+            let broken = study
+                .steps
+                .iter()
+                .filter(|step| path.starts_with(&step.dir) || step.dir.starts_with(&path));
+            let broken = broken.filter(|step| step.tasks.is_empty());
+            refuse_failures("these results do not verify", broken.flat_map(|step| &step.failures))?;
+            let found = study.results_at(&path);
+            if found.is_empty() {
+                let [given, root] = [given.as_path(), root].map(text::path);
+                return Err(Failure::usage(format!("no step in {root} made {given}")).next(
+                    "name results of 'polity run', and their study's directory with --from DIR",
+                ));
+            }
+            named.extend(found);
+        }
+        Ok((study, named))
+    };
+    let (study, named) = check(NetworkPins { pins: Vec::new(), refuse_others: false })?;
+    let first = named.first().ok_or_else(|| Failure::usage("name the results to publish"))?;
+    match study.files[*first].step.and_then(|at| study.steps[at].network) {
+        // Trial runs in another network may outnumber the steps of these results.
+        Some(network) if study.network != Some(network) => {
+            check(NetworkPins { refuse_others: false, ..NetworkPins::one(network, "the result") })
+        }
+        _ => Ok((study, named)),
+    }
+}
+
+/// Steps are published whole, so their other tasks need their sources too.
+fn with_sources(study: &Study, trace: &Trace) -> BTreeSet<usize> {
+    let mut steps = BTreeSet::new();
+    let mut next = trace.steps.clone();
+    while let Some(at) = next.pop() {
+        if steps.insert(at) {
+            next.extend(study.steps[at].links.iter().map(|link| link.from));
+        }
+    }
+    steps
+}
+
+pub(super) fn refuse_failures<'a>(
+    heading: &str,
+    failures: impl Iterator<Item = &'a String>,
+) -> Result<(), Failure> {
+    let lines: Vec<_> = failures.take(MAX_LISTED_FAILURES).map(String::as_str).collect();
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let message = format!("nothing was published, because {heading}:\n  {}", lines.join("\n  "));
+    Err(Failure::new(Exit::Unverified, message).next("repeat these steps, or restore their files"))
+}
+
+/// The absolute path of an existing file. A link keeps its own name, as it does in a study.
+pub(super) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
+    let resolved = path.metadata().and_then(|_| match path.file_name() {
+        Some(name) => Ok(disk::parent_dir(path).canonicalize()?.join(name)),
+        None => path.canonicalize(),
+    });
+    resolved.map_err(|error| Failure::file(path, &error))
+}
+
+/// The program that runs a step's script or model.
+pub(super) fn interpreter_of(step: &Step) -> Option<Cid> {
+    let has_script = step.inputs.iter().any(|input| input.kind == FileKind::Script);
+    step.program.filter(|_| has_script || step.program_name.is_some())
+}
+
+pub(super) fn program_path(cid: Cid) -> String {
+    format!("programs/{cid}.wasm")
+}
+
+pub(super) fn commands_of(step: &Step) -> BTreeSet<String> {
+    let receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());
+    let bodies = receipts.map(|valid| &valid.receipt.body);
+    let tables = bodies.flat_map(|body| body.added.iter().chain([&body.table]));
+    let commands = tables.map(|table| {
+        let variables = table.common().env.iter().map(|(name, value)| format!("{name}={value}"));
+        let words: Vec<_> = variables.chain(table.args.iter().cloned()).collect();
+        text::shell_args(&words).trim_start().to_string()
+    });
+    commands.filter(|command| !command.is_empty()).collect()
+}
