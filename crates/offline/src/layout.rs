@@ -29,6 +29,8 @@ pub const PAGE: &str = "verify.html";
 /// The beginning of the page in every version.
 pub const PAGE_BEGINNING: &[u8] =
     b"<!doctype html>\n<html lang=\"en\" data-page=\"polity-verify\">";
+/// The empty file that Snakemake puts into a directory that is the output of a rule.
+pub const SNAKEMAKE_MARKER: &str = ".snakemake_timestamp";
 /// The directory for everything that is neither a result nor the receipt.
 pub const OWN_DIR: &str = ".polity";
 
@@ -68,6 +70,10 @@ pub fn is_page(path: &Path) -> bool {
     let mut beginning = [0; PAGE_BEGINNING.len()];
     let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
     read.is_ok() && beginning == PAGE_BEGINNING
+}
+
+pub fn is_snakemake_marker(path: &Path) -> bool {
+    path.ends_with(SNAKEMAKE_MARKER) && path.metadata().is_ok_and(|found| found.len() == 0)
 }
 
 /// Whether a name at the top of the output directory is reserved.

@@ -215,6 +215,7 @@ pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() => dirs.push(path),
                 _ if at == receipts && path.extension().is_some_and(|end| end == "polity") => {}
+                _ if layout::is_snakemake_marker(&path) => {}
                 _ if path == page && layout::is_page(&path) => {}
                 _ if !known.contains(&path) && !own.contains(&path) => found.push(path),
                 _ => {}

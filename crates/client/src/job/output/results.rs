@@ -117,7 +117,10 @@ pub fn check_continued(dir: &Path, run: &Digest) -> Result<(), Failure> {
 fn check_empty(dir: &Path) -> Result<(), Failure> {
     match fs::read_dir(dir) {
         Ok(mut entries) => {
-            if entries.any(|entry| !entry.is_ok_and(|entry| is_leftover(&entry))) {
+            let is_free = |entry: fs::DirEntry| {
+                is_leftover(&entry) || written_files::has_no_files(&entry.path())
+            };
+            if entries.any(|entry| !entry.is_ok_and(is_free)) {
                 let shown = text::path(dir);
                 return Err(Failure::usage(format!("the directory {shown} has other files in it"))
                     .next("name another directory with -o DIR, or empty this one"));

@@ -117,7 +117,11 @@ impl DirContent {
                 || below == Path::new(Witnesses::FILE_NAME) && read_witnesses(&path).is_some();
             let is_result =
                 || intact.contains(&path) || recorded.get(below).is_some_and(has_content);
-            is_about_results(below) || is_page() || is_witnesses() || is_result()
+            is_about_results(below)
+                || is_page()
+                || is_witnesses()
+                || layout::is_snakemake_marker(&path)
+                || is_result()
         };
         let pool: &dyn Parallel = &ThreadPool::of_this_machine();
         let decided = pool.map(&files, is_written);
@@ -202,6 +206,13 @@ fn is_about_results(below: &Path) -> bool {
         }
         _ => below == Path::new(RECEIPT),
     }
+}
+
+/// Whether a directory has only empty directories, as Snakemake creates them for a rule's outputs.
+pub(super) fn has_no_files(dir: &Path) -> bool {
+    let is_empty =
+        |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| has_no_files(&entry.path()));
+    !dir.is_symlink() && fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_empty))
 }
 
 /// All files and directories at and below `dir`. Links are not followed.
