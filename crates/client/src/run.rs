@@ -13,6 +13,7 @@ use crate::{
         order::{JobOptions, Plan},
         private::unsalted,
         results::{self, ResultsDir, TaskResult},
+        stored_run::StoredRun,
     },
     session::Session,
     text,
@@ -23,7 +24,10 @@ use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
 use protocol::{Job, JobId, Limits, Placement, TaskKey, TaskTable};
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 /// All tasks of a run, and how to order those that have no result yet.
 #[derive(Debug)]
@@ -73,6 +77,9 @@ pub struct Run {
     /// Whether some results are still to come from [`Self::job`].
     pub waits: bool,
     digest: Digest,
+    /// The job for all tasks.
+    whole: Job,
+    stored: Option<StoredRun>,
 }
 
 /// The tasks of a run that have no known result.
@@ -147,6 +154,7 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         let digest = plan.run();
         let table = plan.table.clone();
         let limits = plan.limits;
+        let whole = self.whole.clone();
         let (known, work) = self.divide(observer).await?;
         let job = match &work {
             Remainder::Nothing => known.parts.first().map(|part| part.job),
@@ -158,7 +166,10 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         if let Some(original) = rerun_of.filter(|_| waits) {
             session.reruns.remember(&job, &original)?;
         }
-        Ok((Run { job, table, limits, known, waits, digest }, RemainingWork(work)))
+        Ok((
+            Run { job, table, limits, known, waits, digest, whole, stored: None },
+            RemainingWork(work),
+        ))
     }
 
     /// Divides the tasks into known ones and the rest. A running job for all tasks is preferred to
@@ -223,8 +234,21 @@ impl Run {
         }
     }
 
+    /// If all results are known and `dir` has this run already, uses the manifest and the receipts
+    /// from there, so that no byte in it changes.
+    pub fn keep_receipts_in(&mut self, dir: &Path) {
+        if !self.waits {
+            self.stored =
+                StoredRun::adopt(dir, &self.digest, &self.whole, &self.table, &mut self.known);
+            self.job = self.known.parts.first().map_or(self.job, |part| part.job);
+        }
+    }
+
     /// The manifest of the output directory.
     pub fn manifest(&self) -> Manifest {
+        if let Some(stored) = &self.stored {
+            return stored.manifest.clone();
+        }
         let known = self.known.manifest_entries(|index| self.task_name(index));
         Manifest { run: self.digest, tasks: self.table.len(), known }
     }
@@ -242,13 +266,19 @@ impl Run {
         }
     }
 
-    /// Stores the receipts of the known results, except for [`Self::only_receipt`], which takes the
-    /// place of the run's own.
+    /// The receipt of known results that takes the place of the run's own.
+    pub fn main_receipt(&self) -> Option<&Bytes> {
+        let own_job = self.stored.as_ref().and_then(|stored| stored.own_job);
+        let own = self.known.parts.iter().find(|part| Some(part.job) == own_job);
+        own.map(|part| &part.bytes).or(self.only_receipt())
+    }
+
+    /// Stores the receipts of the known results, except for [`Self::main_receipt`].
     ///
     /// # Errors
     /// If they cannot be written.
     pub fn write_known_receipts(&self, results: &ResultsDir) -> Result<(), Failure> {
-        let parts = self.known.parts.iter().filter(|_| self.only_receipt().is_none());
+        let parts = self.known.parts.iter().filter(|part| Some(&part.bytes) != self.main_receipt());
         results.write_known_receipts(parts.map(|part| (&part.job, &part.bytes)))
     }
 

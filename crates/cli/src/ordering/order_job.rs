@@ -136,8 +136,8 @@ pub(crate) async fn order_with_dir(
         return Ok((describe(draft.request(), draft.known(), out)?, None));
     }
     program_names::send(program_name, &session.node, data).await;
-    let (run, remaining) = draft.decide(&mut out).await?;
-    let results = open_results(&run, &result_options, &name_base, out)?;
+    let (mut run, remaining) = draft.decide(&mut out).await?;
+    let results = open_results(&mut run, &result_options, &name_base, out)?;
     let followed = match remaining.start(&session, results.as_ref(), &mut out).await {
         Ok(followed) => followed,
         Err(failure) => {
@@ -155,7 +155,7 @@ pub(crate) async fn order_with_dir(
         table: &run.table,
         limits: run.limits,
         known: run.known_results(),
-        receipt: run.only_receipt().cloned(),
+        receipt: run.main_receipt().cloned(),
         shows: run.known.parts.iter().find_map(|part| part.shows.clone()),
         results: &mut results,
         collect: &result_options.collect,
@@ -188,7 +188,7 @@ pub(crate) async fn order_with_dir(
 /// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job
 /// get`.
 fn open_results(
-    run: &Run,
+    run: &mut Run,
     options: &ResultOptions,
     name_base: &str,
     out: Out,
@@ -199,6 +199,7 @@ fn open_results(
         return Ok(None);
     }
     let dir = options.output.clone().unwrap_or_else(|| run.default_dir(name_base));
+    run.keep_receipts_in(&dir);
     let results = ResultsDir::open_or_replace(dir, run.manifest(), run.limits.output_bytes)?;
     announce(&results, out);
     run.write_known_receipts(&results)?;

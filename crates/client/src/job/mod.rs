@@ -17,7 +17,7 @@ pub use offline::{content, joined, layout, manifest};
 pub use output::{fetch, results};
 pub use parameters::{grid, param_warnings};
 pub use progress::{compilation, downloads, follow, job_progress, names, receipt, runs};
-pub(crate) use reuse::{duplicate_order, used_limits};
+pub(crate) use reuse::{duplicate_order, stored_run, used_limits};
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{caps, deadline, eligibility, order, private, program, standing, upload};

@@ -397,7 +397,10 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
                     format!("{} of them known from earlier runs", text::format_number(known as u64))
                 }
             };
-            let receipts = if run.receipt.is_some() { "receipt" } else { "receipts" };
+            let has_one_job =
+                run.known.windows(2).all(|pair| pair[0].outcome.job == pair[1].outcome.job);
+            let receipts =
+                if run.receipt.is_some() && has_one_job { "receipt" } else { "receipts" };
             out.print_message(format!(
                 "{of} final, {before}{failed}; results and {receipts} are in {dir}\n\
                  Check them {ON_ANOTHER_MACHINE}:\n  {}",

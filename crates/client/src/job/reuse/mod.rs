@@ -4,4 +4,5 @@ pub(crate) mod duplicate_order;
 pub mod known;
 pub mod reruns;
 pub mod run_history;
+pub(crate) mod stored_run;
 pub(crate) mod used_limits;
