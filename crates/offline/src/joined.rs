@@ -2,6 +2,7 @@
 //! that record, so a verifier uses it only to join the signed outputs again.
 
 use crate::{failure::Failure, layout::OWN_DIR, read, text};
+use objects::Cid;
 use protocol::{TaskSpec, TaskTable};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -26,6 +27,8 @@ pub struct CollectRecord {
     pub header: bool,
     /// The names of the joined tasks, in order.
     pub tasks: Vec<String>,
+    /// The file as it was written, so that the next step notices an edit.
+    pub content: Option<Cid>,
 }
 
 impl CollectRecord {

@@ -37,6 +37,7 @@ mod run;
 mod s3;
 mod samples;
 mod secret;
+mod select_inputs;
 mod service;
 mod slurm;
 mod snapshot;
@@ -232,6 +233,9 @@ enum JobCommand {
     /// The same as 'polity rerun'
     #[command(hide = true)]
     Rerun(Box<rerun::Args>),
+    /// Check the inputs of a job for the Python package
+    #[command(hide = true)]
+    SelectInputs(crate::ordering::input_options::InputOptions),
 }
 
 impl Cli {
@@ -286,6 +290,7 @@ impl Command {
                 | Self::Found(_)
                 | Self::Install(_)
                 | Self::Notebook(_)
+                | Self::Job(JobCommand::SelectInputs(_))
                 | Self::Samples(_)
                 | Self::Network(_)
                 | Self::Anonymize(_)
@@ -522,6 +527,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Dataset(command) => block_on(dataset::run(command, context)),
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::S3(args) => block_on_several(s3::run(args, context)),
+        Command::Job(JobCommand::SelectInputs(options)) => select_inputs::run(options, context),
         Command::Job(JobCommand::Manage(command)) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
         Command::Account(command) => block_on(account::run(command, context)),

@@ -1,10 +1,10 @@
 //! `polity samples`: prints the tasks of a sample sheet, for the Python package.
 
-use crate::context::Context;
+use crate::{context::Context, ordering::input_options::InputOptions};
 use client::{
     exit::Exit,
     failure::Failure,
-    job::{inputs::TaskDraft, samples},
+    job::{earlier_results::EarlierResults, inputs::TaskDraft, samples},
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,14 @@ pub(super) struct Args {
     /// A sheet as for 'polity run --samples'
     #[arg(value_name = "FILE.csv")]
     file: PathBuf,
+    #[command(flatten)]
+    earlier: InputOptions,
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let inputs = samples::read(&args.file, Path::new(""))?;
+    let mut earlier = EarlierResults::new(args.earlier.policy(None));
+    let mut inputs = samples::read(&args.file, Path::new(""), &mut earlier)?;
+    inputs.notes.extend(earlier.into_notes());
     let task = |task: &TaskDraft| {
         let path = |at: usize| inputs.contents[at].path().map(Path::to_string_lossy);
         let files: Vec<_> = task.inputs.iter().map(|(name, at)| (name, path(*at))).collect();

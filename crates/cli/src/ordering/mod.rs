@@ -1,6 +1,7 @@
 //! Takes a job from the options of `polity run` to its results: plans, orders and follows it.
 
 pub(crate) mod conclude;
+pub(crate) mod input_options;
 pub(crate) mod job;
 pub(crate) mod job_plan;
 pub(crate) mod named_files;

@@ -1,6 +1,7 @@
 //! The options that describe a job, in groups. `run`, `rerun` and job files share them.
 
 use super::{
+    input_options::{InputOptions, ResultFiles},
     job::{
         collect::{self, Collect},
         job_file::{file_path_text, path_text},
@@ -14,7 +15,9 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use client::{
     failure::Failure,
     job::{
-        argument, files,
+        argument,
+        earlier_results::{EarlierResults, Selection},
+        files,
         grid::{self, Grid},
         inputs::{self, Inputs},
         job_progress::Wait,
@@ -65,9 +68,15 @@ pub(crate) struct TaskOptions {
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     /// Files, directories, names or s3://BUCKET/PATH that every task can read; - is the program's
-    /// stdin
+    /// stdin. A directory of results gives its results, checked against the receipt
     #[arg(long, value_name = "PATH", num_args = 1..)]
     pub(crate) input: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) earlier: InputOptions,
+    /// What a directory of results gives: only the results, or all files, with the receipt and
+    /// .polity. Default: only
+    #[arg(long, value_name = "only|all", hide_possible_values = true)]
+    pub(crate) result_files: Option<ResultFiles>,
     /// Run one task for each combination of values. Ranges include both ends, and a step can
     /// follow: 1..10, 0..100:5, 0.1..0.5:0.1. The program reads x from its environment; {x} in
     /// --arg stands for its value; in a notebook, it overrides x in the cell tagged 'parameters'
@@ -208,14 +217,19 @@ impl TaskOptions {
     pub(crate) fn inputs(&mut self) -> Result<Inputs, Failure> {
         let grid = Grid::of(&self.param, self.param_file.as_deref(), self.array.as_deref())?;
         grid.check(1)?;
+        let mut earlier = EarlierResults::new(self.earlier.policy(self.result_files));
+        for table in self.tables() {
+            earlier.select(&Selection::Named, vec![table])?;
+        }
         let mut inputs = if let Some(sheet) = &self.samples {
             let dir = match &self.lists {
                 ListBase::Here => Path::new(""),
                 ListBase::In(dir) | ListBase::HereOrIn(dir) => dir.as_path(),
             };
-            samples::read(sheet, dir)?.with_common(&self.input)?
+            let own = samples::read(sheet, dir, &mut earlier)?;
+            own.with_files_of(inputs::single_checked(&self.input, &mut earlier)?)
         } else if self.each.is_empty() {
-            inputs::single(&self.input)?
+            inputs::single_checked(&self.input, &mut earlier)?
         } else {
             let stdin = Path::new("-");
             let input_reads_stdin = self.input.iter().any(|path| path == stdin);
@@ -225,10 +239,12 @@ impl TaskOptions {
             }
             let mut local = self.each.clone();
             local.retain(|pattern| !self.names.contains(&pattern.into()));
-            let mut own = inputs::sweep(&local, &self.pattern_options(self.lists.clone()))?;
+            let from = self.pattern_options(self.lists.clone());
+            let mut own = inputs::sweep_checked(&local, &from, &mut earlier)?;
             self.stored.add_tasks_to(&mut own)?;
-            own.with_common(&self.input)?
+            own.with_files_of(inputs::single_checked(&self.input, &mut earlier)?)
         };
+        inputs.notes.extend(earlier.into_notes());
         let given =
             self.input.iter().map(|path| (&**path, &**self.written.get(path).unwrap_or(path)));
         inputs.record_paths(&given.collect());

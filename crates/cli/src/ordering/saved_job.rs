@@ -4,6 +4,7 @@
 //! that hold paths or depend on each other.
 
 use super::{
+    input_options::ResultFiles,
     job::job_file::{self, JobFile, file_path_text, only_utf8, path_text},
     program_args::{LITERAL, TEMPLATE},
     run_options::{RunOptions, TypedArgs, merge_params},
@@ -145,7 +146,7 @@ impl RunOptions {
         }
         let path = self.program.clone();
         let wrong = |reason| Failure::usage(format!("{}: {reason}", text::path(&path)));
-        let JobFile { words, lists } = job_file::read(&path, &keys())?;
+        let JobFile { words, lists, is_saved } = job_file::read(&path, &keys())?;
         let file = parse(words.into_iter().map(Into::into)).map_err(wrong)?;
         if job_file::is_job_file(&file.program) {
             return Err(wrong(format!(
@@ -175,6 +176,10 @@ impl RunOptions {
                 if written != *path {
                     tasks.written.insert(path.clone(), written);
                 }
+            }
+            // Versions before 0.3 saved no such key, and their jobs got all files.
+            if is_saved && tasks.input.iter().any(|path| path.is_dir()) {
+                tasks.result_files.get_or_insert(ResultFiles::All);
             }
         }
         let line_names_tasks = line.has("each")
@@ -236,6 +241,10 @@ impl RunOptions {
                 lines.push((key.into(), value));
             }
         }
+        if !given.has("result-files") && self.tasks.input.iter().any(|path| path.is_dir()) {
+            let is_all = self.tasks.result_files == Some(ResultFiles::All);
+            lines.push(("result-files".into(), Value::from(if is_all { "all" } else { "only" })));
+        }
         // A script finds its inputs under their paths from here, wherever the job file is.
         let has_paths = Interpreter::of(&self.program).is_some()
             && self.tasks.input.iter().any(|path| path.is_relative());
@@ -247,7 +256,10 @@ impl RunOptions {
         }
         job_file::write(path, &lines, &keys(), |older, new| {
             let options = |words: &[String]| parse(words.iter().map(Into::into)).ok();
-            options(older).zip(options(new)).is_some_and(|(older, new)| older.is_same(&new))
+            options(older).zip(options(new)).is_some_and(|(mut older, new)| {
+                older.tasks.result_files = older.tasks.result_files.or(new.tasks.result_files);
+                older.is_same(&new)
+            })
         })
     }
 

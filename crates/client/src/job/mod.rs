@@ -21,4 +21,4 @@ pub(crate) use reuse::{duplicate_order, stored_run, used_limits};
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{caps, deadline, eligibility, order, private, program, standing, upload};
-pub use tasks::{argument, files, inputs, path_list, pattern, samples, stored};
+pub use tasks::{argument, earlier_results, files, inputs, path_list, pattern, samples, stored};

@@ -54,6 +54,7 @@ impl Project {
             file: Some("../all.csv".into()),
             output: Some("fit".into()),
             header: false,
+            content: None,
             tasks,
         };
         record.save(&self.path("fits")).unwrap();

@@ -8,18 +8,20 @@ use crate::{
     local_node::connect,
     options::local_path,
     ordering::{
+        input_options::InputOptions,
         job::{limit_options, origin::RunOrigin},
         job_plan::stem,
         order_job::{OrderRequest, order_with_dir},
         private_job,
         run_options::{ExecutionOptions, ResultOptions},
     },
+    terminal::out::Out,
 };
 use client::{
     Session,
     exit::Exit,
     failure::Failure,
-    job::{content::Content, files, order::Plan, results},
+    job::{content::Content, earlier_results::EarlierResults, files, order::Plan, results},
     model::{Model, program::ModelProgram},
     run::Reuse,
 };
@@ -61,6 +63,8 @@ pub(in crate::commands) struct Args {
     /// - for a list of paths on stdin, or @LIST for a file with such a list
     #[arg(long, value_name = "GLOB|-|@LIST", num_args = 1.., conflicts_with = "prompt")]
     each: Vec<String>,
+    #[command(flatten)]
+    earlier: InputOptions,
     /// For embeddings: put this before every text, such as 'query: '. Default: the model's prefix
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<String>,
@@ -101,9 +105,12 @@ fn describe_computed_limit(arg: clap::Arg) -> clap::Arg {
 }
 
 impl Args {
-    fn items(&self) -> Result<Vec<Item>, Failure> {
+    fn items(&self, out: Out) -> Result<Vec<Item>, Failure> {
         if self.prompt.is_empty() {
-            let paths = files::all(&self.each, &files::PatternOptions::default())?;
+            let mut earlier = EarlierResults::new(self.earlier.policy(None));
+            let paths =
+                files::all_checked(&self.each, &files::PatternOptions::default(), &mut earlier)?;
+            earlier.into_notes().iter().for_each(|note| out.print_message(note));
             if let Some(dir) = &self.output {
                 results::check_inputs_are_elsewhere(dir, paths.iter().map(PathBuf::as_path))?;
             }
@@ -124,7 +131,7 @@ impl Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (data, out, items) = (context.data()?, context.out, args.items()?);
+    let (data, out, items) = (context.data()?, context.out, args.items(context.out)?);
     let Session { node, home, .. } = Session::open(connect::node(&data)?, &data).await?;
     let node = Arc::new(node);
     let model = Model::find(node.clone(), &args.model).await?;

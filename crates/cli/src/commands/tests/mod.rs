@@ -4,6 +4,7 @@ mod clusters;
 mod columns;
 mod content;
 mod doctor;
+mod earlier_results;
 mod founding;
 mod jobs;
 mod known;

@@ -5,6 +5,7 @@ use crate::options::local_path;
 use client::{
     failure::Failure,
     job::{
+        content::Content,
         joined::{CollectRecord, Joiner, expand_placeholders},
         layout,
         results::{ResultsDir, TaskResult},
@@ -214,7 +215,12 @@ impl Collect {
             path.extend(file.iter().skip(shared));
             path.to_string_lossy().into_owned()
         });
-        CollectRecord { file, output: self.output.clone(), header, tasks }.save(results)
+        let hash = |file: &Path| {
+            Content::File(file.into()).compute_cids().map_err(|error| Failure::file(file, &error))
+        };
+        let written = self.file().filter(|_| file.is_some()).map(hash).transpose()?;
+        let content = written.map(|cids| cids.root.cid);
+        CollectRecord { file, output: self.output.clone(), header, tasks, content }.save(results)
     }
 
     fn write(

@@ -21,6 +21,7 @@ pub(crate) const DIRECTORY: &str = "directory";
 /// `--arg=a --arg-raw={}`.
 pub(crate) const RAW: &str = "raw";
 
+const HEADER: &str = "# A job for 'polity run'. Paths are as seen from this file.";
 /// The comment above that directory, which is the last line.
 const NOTE: &str = "# Those in its lists and its script begin in this directory:\n";
 
@@ -30,6 +31,8 @@ pub(crate) struct JobFile {
     pub(crate) words: Vec<String>,
     /// Where relative paths in the job's lists start.
     pub(crate) lists: ListBase,
+    /// Whether `--save` wrote the file.
+    pub(crate) is_saved: bool,
 }
 
 /// Whether the program argument of a command is a job file.
@@ -98,7 +101,7 @@ fn parse(text: &str, path: &Path, keys: &[String]) -> Result<JobFile, Failure> {
                 .extend(to_option(key, value).map_err(|reason| wrong(format!("{key}: {reason}")))?);
         }
     }
-    Ok(JobFile { words, lists })
+    Ok(JobFile { words, lists, is_saved: text.contains(HEADER) })
 }
 
 fn to_option(key: &str, value: &Value) -> Result<Option<String>, String> {
@@ -134,7 +137,7 @@ pub(crate) fn write(
     keys: &[String],
     is_same: impl Fn(&[String], &[String]) -> bool,
 ) -> Result<(), Failure> {
-    let mut text = String::from("# A job for 'polity run'. Paths are as seen from this file.\n");
+    let mut text = format!("{HEADER}\n");
     for (key, value) in lines {
         if key == DIRECTORY {
             text.push_str(NOTE);

@@ -8,6 +8,7 @@ use crate::{
     job::{
         argument::Argument,
         content::{Content, ContentCids, compute_all_cids},
+        earlier_results::{EarlierResults, InputPolicy},
         engine::EngineNeed,
         files::PatternOptions,
         inputs::{self, Inputs, TaskDraft},
@@ -88,7 +89,8 @@ impl Plan {
     /// # Errors
     /// What cannot be read, or is too large for one job.
     pub fn sweep(program: &Path, args: &[&str], files: &[String]) -> Result<Self, Failure> {
-        let inputs = inputs::sweep(files, &PatternOptions::default())?;
+        let mut earlier = EarlierResults::new(InputPolicy::default());
+        let inputs = inputs::sweep_checked(files, &PatternOptions::default(), &mut earlier)?;
         Self::with_defaults(program, args, inputs)
     }
 
@@ -97,7 +99,8 @@ impl Plan {
     /// # Errors
     /// What cannot be read.
     pub fn single(program: &Path, args: &[&str], files: &[PathBuf]) -> Result<Self, Failure> {
-        Self::with_defaults(program, args, inputs::single(files)?)
+        let mut earlier = EarlierResults::new(InputPolicy::default());
+        Self::with_defaults(program, args, inputs::single_checked(files, &mut earlier)?)
     }
 
     fn with_defaults(program: &Path, args: &[&str], inputs: Inputs) -> Result<Self, Failure> {

@@ -25,6 +25,14 @@ pub(in crate::job) fn files(
     directory: &Path,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<(String, PathBuf)>, Failure> {
+    files_where(directory, |_, name| is_wanted(name))
+}
+
+/// As [`files`], but `is_wanted` also gets the directory that a name is in.
+pub(super) fn files_where(
+    directory: &Path,
+    is_wanted: impl Fn(&Path, &str) -> bool,
+) -> Result<Vec<(String, PathBuf)>, Failure> {
     let failed = |error: std::io::Error| Failure::file(directory, &error);
     let name = match directory.file_name() {
         Some(name) => name.to_owned(),
@@ -49,7 +57,7 @@ pub(in crate::job) fn files(
             let own = entry.file_name().and_then(|own| own.to_str());
             let own = own.filter(|own| !own.chars().any(char::is_control));
             let own = own.ok_or_else(|| invalid_name(&entry))?;
-            if !is_wanted(own) {
+            if !is_wanted(&path, own) {
                 continue;
             }
             let name = format!("{name}/{own}");

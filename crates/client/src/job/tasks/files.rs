@@ -2,6 +2,7 @@
 //! name.
 
 use super::{
+    earlier_results::{EarlierResults, Selection},
     path_list::{self, ListBase},
     pattern,
 };
@@ -33,7 +34,16 @@ pub struct PatternOptions<'a> {
 /// be a plain path, so it does not matter if the shell has expanded patterns already. `-` reads a
 /// list of paths from stdin, `@FILE` reads one from a file.
 pub fn all(patterns: &[String], from: &PatternOptions<'_>) -> Result<Vec<PathBuf>, Failure> {
-    let paths = all_with_notes(patterns, from, &mut Vec::new())?;
+    all_checked(patterns, from, &mut EarlierResults::default())
+}
+
+/// As [`all`], with checks of the files that are results.
+pub fn all_checked(
+    patterns: &[String],
+    from: &PatternOptions<'_>,
+    earlier: &mut EarlierResults,
+) -> Result<Vec<PathBuf>, Failure> {
+    let paths = all_with_notes(patterns, from, earlier, &mut Vec::new())?;
     let Some(directory) = paths.iter().find(|path| path.is_dir()) else { return Ok(paths) };
     let all = text::path(&directory.join("*"));
     Err(Failure::usage(format!("{} is a directory", text::path(directory)))
@@ -44,9 +54,11 @@ pub fn all(patterns: &[String], from: &PatternOptions<'_>) -> Result<Vec<PathBuf
 pub(super) fn all_with_notes(
     patterns: &[String],
     from: &PatternOptions<'_>,
+    earlier: &mut EarlierResults,
     notes: &mut Vec<String>,
 ) -> Result<Vec<PathBuf>, Failure> {
-    let mut files = Vec::new();
+    let mut files: Vec<PathBuf> = Vec::new();
+    let mut matched = HashSet::new();
     let mut read = false;
     for pattern in patterns {
         match pattern.strip_prefix('@') {
@@ -65,9 +77,21 @@ pub(super) fn all_with_notes(
                 let name = text::path(&path);
                 files.extend(path_list::paths(&name, bytes, from.null, &from.lists)?);
             }
-            None => files.extend(matches(pattern, from.dir, notes)?),
+            None => {
+                let literal = from.dir.map_or_else(|| pattern.into(), |dir| dir.join(pattern));
+                if literal.is_file() || literal.is_dir() {
+                    files.push(literal);
+                    continue;
+                }
+                let found = matches(pattern, from.dir, earlier, notes)?;
+                matched.extend(found.iter().cloned());
+                files.extend(found);
+            }
         }
     }
+    let named = files.iter().filter(|path| !matched.contains(*path)).cloned().collect();
+    let named: HashSet<_> = earlier.select(&Selection::Named, named)?.into_iter().collect();
+    files.retain(|path| matched.contains(path) || named.contains(path));
     Ok(files)
 }
 
@@ -85,14 +109,13 @@ fn stdin() -> Result<Vec<u8>, Failure> {
 fn matches(
     pattern: &str,
     dir: Option<&Path>,
+    earlier: &mut EarlierResults,
     notes: &mut Vec<String>,
 ) -> Result<Vec<PathBuf>, Failure> {
     let literal = dir.map_or_else(|| pattern.into(), |dir| dir.join(pattern));
-    if literal.is_file() || literal.is_dir() {
-        return Ok(vec![literal]);
-    }
+    let found = earlier.select(&Selection::Pattern, pattern::matches(pattern, dir)?)?;
     let (directories, mut files): (Vec<_>, Vec<_>) =
-        pattern::matches(pattern, dir)?.into_iter().partition(|path| path.is_dir());
+        found.into_iter().partition(|path| path.is_dir());
     if files.is_empty() {
         files = directories;
     } else if !directories.is_empty() && !pattern.contains("**") {
@@ -279,7 +302,9 @@ pub mod tests {
     fn found(dir: &tempfile::TempDir, rest: &[&str]) -> Result<Vec<String>, Failure> {
         let patterns: Vec<_> = rest.iter().map(|rest| (*rest).to_string()).collect();
         let from = PatternOptions { dir: Some(dir.path()), ..PatternOptions::default() };
-        let named = with_distinct_names(all_with_notes(&patterns, &from, &mut Vec::new())?)?;
+        let paths =
+            all_with_notes(&patterns, &from, &mut EarlierResults::default(), &mut Vec::new())?;
+        let named = with_distinct_names(paths)?;
         Ok(named.into_iter().map(|(name, _)| name).collect())
     }
 

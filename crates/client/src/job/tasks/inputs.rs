@@ -1,6 +1,10 @@
 //! Collects the tasks of a job with their input files and parameters.
 
-use super::{argument::Argument, directory, files};
+use super::{
+    argument::Argument,
+    earlier_results::{EarlierResults, Selection},
+    files,
+};
 use crate::{
     failure::Failure,
     job::{
@@ -65,8 +69,17 @@ pub struct Inputs {
 
 /// Creates one task for each file or for each directory, in their order.
 pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<Inputs, Failure> {
+    sweep_checked(patterns, from, &mut EarlierResults::default())
+}
+
+/// As [`sweep`], with checks of the files that are results.
+pub fn sweep_checked(
+    patterns: &[String],
+    from: &files::PatternOptions<'_>,
+    earlier: &mut EarlierResults,
+) -> Result<Inputs, Failure> {
     let mut inputs = Inputs { each: true, ..Inputs::default() };
-    let paths = files::all_with_notes(patterns, from, &mut inputs.notes)?;
+    let paths = files::all_with_notes(patterns, from, earlier, &mut inputs.notes)?;
     let (directories, plain): (Vec<&PathBuf>, Vec<&PathBuf>) =
         paths.iter().partition(|path| path.is_dir());
     if let (Some(directory), Some(file)) = (directories.first(), plain.first()) {
@@ -88,8 +101,11 @@ pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<In
     let named = files::with_distinct_names(paths)?;
     check_count(named.len())?;
     for (name, path) in named {
-        let own =
-            if has_directories { files_below(&name, &path)? } else { vec![(name.clone(), path)] };
+        let own = if has_directories {
+            files_below(&name, &path, earlier)?
+        } else {
+            vec![(name.clone(), path)]
+        };
         let mut task = TaskDraft {
             name,
             inputs: Vec::with_capacity(own.len()),
@@ -106,16 +122,20 @@ pub fn sweep(patterns: &[String], from: &files::PatternOptions<'_>) -> Result<In
 }
 
 /// The files of a directory that a task finds under `name`.
-pub(super) fn files_below(name: &str, path: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
-    let mut files = files_in(path)?;
+pub(super) fn files_below(
+    name: &str,
+    path: &Path,
+    earlier: &mut EarlierResults,
+) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let mut files = files_in(path, earlier)?;
     for (own, _) in &mut files {
         own.replace_range(..own.find('/').unwrap_or(0), name);
     }
     Ok(files)
 }
 
-fn files_in(path: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
-    let files = directory::files(path, directory::is_input)?;
+fn files_in(path: &Path, earlier: &mut EarlierResults) -> Result<Vec<(String, PathBuf)>, Failure> {
+    let files = earlier.files_in(path)?;
     if files.is_empty() {
         let message = format!("{}: this directory has no files", text::path(path));
         return Err(Failure::usage(message).next("programs see only files, not empty directories"));
@@ -126,8 +146,14 @@ fn files_in(path: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
 /// Creates one task with all these files, and those in these directories. `-` is the stdin of this
 /// command, and becomes that of the program.
 pub fn single(paths: &[PathBuf]) -> Result<Inputs, Failure> {
+    single_checked(paths, &mut EarlierResults::default())
+}
+
+/// As [`single`], with checks of the files that are results.
+pub fn single_checked(paths: &[PathBuf], earlier: &mut EarlierResults) -> Result<Inputs, Failure> {
+    let named = paths.iter().filter(|path| !is_stdin(path)).cloned().collect();
     let (directories, files): (Vec<_>, Vec<_>) =
-        paths.iter().filter(|path| !is_stdin(path)).cloned().partition(|path| path.is_dir());
+        earlier.select(&Selection::Named, named)?.into_iter().partition(|path| path.is_dir());
     let mut files = files::with_own_names(files)?;
     files.sort();
     if files.len() > limits::INPUTS {
@@ -153,7 +179,11 @@ pub fn single(paths: &[PathBuf]) -> Result<Inputs, Failure> {
     }
     let task = TaskDraft { name, inputs, stdin, params: Case::new() };
     let mut inputs = Inputs { contents, tasks: vec![task], ..Inputs::default() };
-    inputs.add_directories(&directories)?;
+    for directory in &directories {
+        for (name, path) in files_in(directory, earlier)? {
+            inputs.add_common(name, Content::File(path));
+        }
+    }
     Ok(inputs)
 }
 
@@ -164,8 +194,13 @@ fn is_stdin(path: &Path) -> bool {
 impl Inputs {
     /// Gives these files and directories to every task besides its own file. `-` is the stdin of
     /// this command, and becomes that of every task.
-    pub fn with_common(mut self, paths: &[PathBuf]) -> Result<Self, Failure> {
-        let Self { mut contents, common, tasks, .. } = single(paths)?;
+    pub fn with_common(self, paths: &[PathBuf]) -> Result<Self, Failure> {
+        Ok(self.with_files_of(single(paths)?))
+    }
+
+    /// Gives every task the files and the stdin of a single task.
+    pub fn with_files_of(mut self, single: Self) -> Self {
+        let Self { mut contents, common, tasks, .. } = single;
         let first = self.contents.len();
         self.contents.append(&mut contents);
         for task in tasks {
@@ -174,7 +209,7 @@ impl Inputs {
             self.common.extend(task.inputs.into_iter().map(|(name, at)| (name, first + at)));
         }
         self.common.extend(common.into_iter().map(|(name, at)| (name, first + at)));
-        Ok(self)
+        self
     }
 
     /// Files that have other names in the job, because several of `--each` have the same one.
@@ -187,15 +222,6 @@ impl Inputs {
         // Every parameter combination repeats the file.
         renamed.dedup();
         renamed
-    }
-
-    fn add_directories(&mut self, directories: &[PathBuf]) -> Result<(), Failure> {
-        for path in directories {
-            files_in(path)?
-                .into_iter()
-                .for_each(|(name, path)| self.add_common(name, Content::File(path)));
-        }
-        Ok(())
     }
 
     /// The names of the parameters, which all tasks have alike.

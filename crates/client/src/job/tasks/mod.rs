@@ -2,6 +2,7 @@
 
 pub mod argument;
 pub(super) mod directory;
+pub mod earlier_results;
 pub mod files;
 pub mod inputs;
 pub mod path_list;

@@ -202,7 +202,7 @@ mod tests {
             let reads: Vec<_> = reads.map(|(_, path)| path.replace("_001.fastq.gz", "")).collect();
             format!("{}: {}", task.name, reads.join(","))
         };
-        match samples::read(&path, dir.path()) {
+        match samples::read(&path, dir.path(), &mut Default::default()) {
             Ok(inputs) => inputs.tasks.iter().map(line).collect::<Vec<_>>().join("; "),
             Err(failure) => failure.message,
         }

@@ -5,6 +5,7 @@ mod fastq;
 mod table;
 
 use super::{
+    earlier_results::{EarlierResults, Selection},
     files,
     inputs::{self, Inputs, TaskDraft},
     places::{READ_ONLY, first_name, plain},
@@ -38,7 +39,7 @@ struct Sheet<'a> {
 ///
 /// # Errors
 /// What is wrong with the sheet or missing on the disk, with its line.
-pub fn read(path: &Path, dir: &Path) -> Result<Inputs, Failure> {
+pub fn read(path: &Path, dir: &Path, earlier: &mut EarlierResults) -> Result<Inputs, Failure> {
     let shown = text::path(path);
     let bases = [path.parent().unwrap_or(dir), dir];
     let mut notes = Vec::new();
@@ -71,7 +72,7 @@ pub fn read(path: &Path, dir: &Path) -> Result<Inputs, Failure> {
     sheet.inputs.notes.push(format!("Each task gets its files from: {}", with_files.join(", ")));
     let name_column = layout::sample_column(names.iter().map(String::as_str)).unwrap_or(0);
     for (line, row) in &rows {
-        sheet.add_task(row, name_column).map_err(|failure| Failure {
+        sheet.add_task(row, name_column, earlier).map_err(|failure| Failure {
             message: format!("{shown}: line {line}: {}", failure.message),
             ..failure
         })?;
@@ -88,7 +89,12 @@ impl Sheet<'_> {
         paths.any(|path| path.is_file() || (may_be_directory && path.is_dir()))
     }
 
-    fn add_task(&mut self, row: &[String], name_column: usize) -> Result<(), Failure> {
+    fn add_task(
+        &mut self,
+        row: &[String],
+        name_column: usize,
+        earlier: &mut EarlierResults,
+    ) -> Result<(), Failure> {
         // Both are sorted, so that the order of the columns changes no result.
         let mut params = BTreeMap::new();
         let mut own = BTreeMap::new();
@@ -101,8 +107,13 @@ impl Sheet<'_> {
             let name = name_in_task(column, &written)?;
             let path = self.locate(&written)?;
             let found = match path.is_dir() {
-                true => inputs::files_below(&name, &path)?,
-                false => vec![(name.clone(), path)],
+                true => inputs::files_below(&name, &path, earlier)?,
+                false => {
+                    if !self.indexes.contains_key(&path) {
+                        earlier.select(&Selection::Named, vec![path.clone()])?;
+                    }
+                    vec![(name.clone(), path)]
+                }
             };
             for (name, path) in found {
                 if own.insert(name.clone(), path.clone()).is_some_and(|other| other != path) {
@@ -207,7 +218,7 @@ mod tests {
         let dir = dir_with(&["run/fq/a1", "run/fq/a2", "run/A/x", "ref.fa", "both", "run/both"]);
         let path = dir.path().join("run/sheet.csv");
         std::fs::write(&path, text).unwrap();
-        read(&path, dir.path())
+        read(&path, dir.path(), &mut EarlierResults::default())
     }
 
     fn tasks(text: &str) -> Vec<String> {
