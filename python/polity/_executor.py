@@ -20,9 +20,10 @@ from . import _call, _files, _functions, _limits, _packages
 from ._answers import AnswerReader
 from ._call_task import Call
 from ._dispatch import Dispatcher
+from ._earlier import InputPolicy
 from ._environment import Environment
 from ._errors import UsageError
-from ._files import FilePath
+from ._files import FilePath, Inputs
 from ._job import Job
 from ._node import Node
 from ._order import PYTHON, Amount, execution_fields
@@ -56,7 +57,9 @@ class Executor(futures.Executor):
         *,
         max_tasks_per_child: int | None = None,
         verify: str | None = None,
-        inputs: FilePath | Iterable[FilePath] | None = None,
+        inputs: Inputs | None = None,
+        skip_failed: bool = False,
+        allow_unverified: bool = False,
         env: Mapping[str, object] | None = None,
         requirements: Requirements | None = None,
         memory: Size | None = None,
@@ -98,7 +101,8 @@ class Executor(futures.Executor):
         if directory is not None and directory.exists() and not directory.is_dir():
             raise UsageError(f"{output} is a file", "name a directory for the files of calls")
         variables = _variables(env)
-        files = {} if inputs is None else _files.shared(inputs)
+        policy = InputPolicy(skip_failed, allow_unverified)
+        files = {} if inputs is None else _files.shared(inputs, policy)
         wheels = [] if requirements is None else _packages.fetch(requirements)
         self._environment = Environment(_packages.modules(wheels), variables, files)
         files |= {f"{_call.PACKAGES_DIR}/{wheel.name}": wheel for wheel in wheels}

@@ -10,35 +10,45 @@ from pathlib import Path
 from typing import Any, cast
 
 from . import _buckets, _script
+from ._earlier import STRICT, InputPolicy
 from ._errors import UsageError
+from ._job import Job
 from ._node import Node
 
 FilePath = str | os.PathLike[str]
+Inputs = FilePath | Job | Iterable[FilePath | Job]
 # The number of concurrent uploads. The node writes each to its disk before it answers.
 _UPLOADS = 8
 # Names that results need for themselves.
 _RESERVED = ("receipt.polity", ".polity")
 
 
-def listed(option: str, given: FilePath | Iterable[FilePath]) -> list[FilePath]:
-    """The paths of an option that takes one or several."""
-    # Iterating over a job would wait for its results.
-    is_several = isinstance(given, Iterable) and not hasattr(given, "results")
+def listed(option: str, given: Inputs) -> list[FilePath]:
+    """The paths of an option that takes one or several. A job stands for its results."""
+    is_several = isinstance(given, Iterable) and not isinstance(given, Job)
     paths: list[Any] = (
         [*cast("Any", given)] if is_several and not isinstance(given, str) else [given]
     )
     for path in paths:
-        if not isinstance(path, str | os.PathLike):
-            raise UsageError(
-                f"{option}= takes paths, not a {type(path).__name__}",
-                f"for the results of a job, call job.save('step1'), and pass {option}='step1'",
-            )
-    return paths
+        if not isinstance(path, str | os.PathLike | Job):
+            raise UsageError(f"{option}= takes paths and jobs, not a {type(path).__name__}")
+    saved = {job: job._as_input() for job in paths if isinstance(job, Job)}
+    if option == "each":
+        return [
+            f"{glob.escape(str(saved[path]))}/*" if isinstance(path, Job) else path
+            for path in paths
+        ]
+    if len({directory.name for directory in saved.values()}) < len(saved):
+        raise UsageError(
+            "the results of two jobs would have the same name in a task",
+            "pass directories with different names: inputs=[one.save('a'), other.save('b')]",
+        )
+    return [saved[path] if isinstance(path, Job) else path for path in paths]
 
 
-def of_each(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
+def of_each(patterns: Inputs, policy: InputPolicy = STRICT) -> list[Path]:
     """The files, or the directories, that get a task each."""
-    found = matching(listed("each", patterns), or_directories=True)
+    found = matching(listed("each", patterns), policy, or_directories=True)
     examples = {path.is_dir(): path for path in found}
     if len(examples) > 1:
         raise UsageError(
@@ -48,22 +58,43 @@ def of_each(patterns: FilePath | Iterable[FilePath]) -> list[Path]:
     return [path.resolve() if path.name in ("", "..") else path for path in found]
 
 
-def at(name: str, path: Path) -> dict[str, Path]:
-    """The files of a task that finds a file or a directory under this name."""
-    if not path.is_dir():
-        return {name: path}
-    files = _script.tree(path)
-    if not files:
-        raise UsageError(f"the directory {path} has no files")
-    return {f"{name}/{below.partition('/')[2]}": file for below, file in files.items()}
+def of_tasks(paths: dict[str, Path], policy: InputPolicy) -> dict[str, dict[str, Path]]:
+    """The files of each task, which finds a file or a directory under its name."""
+    trees = _trees([path for path in paths.values() if path.is_dir()], policy)
+    return {
+        name: {f"{name}/{below.partition('/')[2]}": file for below, file in trees[path].items()}
+        if path in trees
+        else {name: path}
+        for name, path in paths.items()
+    }
 
 
-def matching(patterns: Iterable[FilePath], *, or_directories: bool = False) -> list[Path]:
+def _trees(directories: list[Path], policy: InputPolicy) -> dict[Path, dict[str, Path]]:
+    """The inputs in each directory, by their paths from the one above."""
+    trees = {directory: _script.tree(directory.resolve()) for directory in directories}
+    # A manifest may be the only sign of an unfinished job.
+    selected = policy.select(
+        [
+            ({"directory": directory}, [*files.values(), *directory.rglob(".polity/run")])
+            for directory, files in trees.items()
+        ]
+    )
+    for directory, kept in zip(trees, map(set, selected), strict=True):
+        trees[directory] = {name: file for name, file in trees[directory].items() if file in kept}
+        if not trees[directory]:
+            raise UsageError(f"the directory {directory} has no files")
+    return trees
+
+
+def matching(
+    patterns: Iterable[FilePath], policy: InputPolicy = STRICT, *, or_directories: bool = False
+) -> list[Path]:
     """The files that match, in the order of the patterns; those of one pattern sorted by name.
 
     With `or_directories`, a pattern gives directories if it ends with a slash or matches no file.
     """
     files: dict[Path, Path] = {}
+    literal: list[Path] = []
     for pattern in patterns:
         text = os.fspath(pattern)
         if _buckets.is_address(text):
@@ -73,16 +104,20 @@ def matching(patterns: Iterable[FilePath], *, or_directories: bool = False) -> l
         if path.is_dir() and not or_directories:
             raise UsageError(f"{text} is a directory", f"for each file in it, write '{text}/*'")
         found = [path]
-        if not (path.is_file() or path.is_dir()):
+        if path.is_file() or path.is_dir():
+            literal.append(path)
+        else:
             names = glob.glob(str(path), recursive=True)  # noqa: PTH207 (paths can be absolute)
-            found = [Path(name) for name in sorted(names) if Path(name).is_file()]
+            [matches] = policy.select([("pattern", [*map(Path, sorted(names))])])
+            found = [match for match in matches if match.is_file()]
             if or_directories and (text.endswith("/") or not found):
-                found = [Path(name) for name in sorted(names) if Path(name).is_dir()] or found
+                found = [match for match in matches if match.is_dir()] or found
         if not found:
             raise UsageError(f"no file matches '{text}'", f"the working directory is {Path.cwd()}")
         for file in found:
             files.setdefault(file.resolve(), file)
-    return list(files.values())
+    left_out = {*literal} - {*policy.select([("named", literal)])[0]}
+    return [file for file in files.values() if file not in left_out]
 
 
 def named(files: Iterable[Path]) -> dict[str, Path]:
@@ -108,17 +143,14 @@ def named(files: Iterable[Path]) -> dict[str, Path]:
     return dict(sorted(result.items(), key=lambda item: places[item[1]]))
 
 
-def shared(patterns: FilePath | Iterable[FilePath]) -> dict[str, Path]:
+def shared(patterns: Inputs, policy: InputPolicy = STRICT) -> dict[str, Path]:
     """Files that every task has, by path. A directory keeps its tree."""
-    patterns = listed("inputs", patterns)
-    addresses = [str(pattern) for pattern in patterns if _buckets.is_address(pattern)]
-    patterns = [pattern for pattern in patterns if not _buckets.is_address(pattern)]
-    directories = [path for path in map(Path, patterns) if path.is_dir()]
-    found = named(matching([path for path in patterns if not Path(path).is_dir()]))
-    for directory in directories:
-        files = _script.tree(directory.resolve())
-        if not files:
-            raise UsageError(f"the directory {directory} has no files")
+    given = listed("inputs", patterns)
+    addresses = [str(pattern) for pattern in given if _buckets.is_address(pattern)]
+    local = [pattern for pattern in given if not _buckets.is_address(pattern)]
+    directories = [path for path in map(Path, local) if path.is_dir()]
+    found = named(matching([path for path in local if not Path(path).is_dir()], policy))
+    for files in _trees(directories, policy).values():
         found |= files
     for address in addresses:
         for name, file in _buckets.find(address, is_input=True):

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
 import io
 import json
 import os
+import shutil
 import tempfile
 import time
 import warnings
@@ -70,6 +72,7 @@ class Job:
         self._names = names
         self._label = label or f"job …{id[-8:]}"
         self._output = output
+        self._copy: Path | None = None
         self._witness = witness
         self._witness_error: PolityError | None = None
         self._progress = progress
@@ -155,10 +158,28 @@ class Job:
         options = ["--keep-states"] if keep_states else []
         done = self._node.command("job", "get", self.id, "--output", os.fspath(directory), *options)
         # The exit code also says how the tasks ended, and the directory can have older results.
-        about, receipt = (Path(directory) / name for name in (".polity/job", "receipt.polity"))
-        if not receipt.is_file() or not about.is_file() or about.read_text().strip() != self.id:
+        if not self._is_saved_in(Path(directory)):
             raise PolityError(failure(done))
         return Path(directory)
+
+    def _is_saved_in(self, directory: Path) -> bool:
+        about, receipt = (directory / name for name in (".polity/job", "receipt.polity"))
+        return receipt.is_file() and about.is_file() and about.read_text().strip() == self.id
+
+    def _as_input(self) -> Path:
+        """Waits for the results, and returns a directory from which another job can take them."""
+        self.wait()
+        if self._output is not None:
+            if not self._is_saved_in(self._output):
+                message = f"{self._output} no longer has the results of {self._label}"
+                raise UsageError(message, "pass a new copy: job.save(DIRECTORY)")
+            return self._output
+        if self._copy is None:
+            # An executor may read its inputs after this object is gone.
+            temporary = tempfile.mkdtemp(prefix="polity-")
+            atexit.register(shutil.rmtree, temporary, ignore_errors=True)
+            self._copy = self.save(Path(temporary) / "results")
+        return self._copy
 
     def verify(self) -> Verification:
         """Checks the receipt and all results as a stranger would, without the node.

@@ -54,18 +54,20 @@ def program() -> str:
     return found
 
 
-def command(*args: str) -> subprocess.CompletedProcess[str]:
+def command(*args: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
     """Runs the program `polity` to its end."""
     path = program()
     try:
-        return subprocess.run([path, *args], capture_output=True, text=True, errors="replace")
+        return subprocess.run(
+            [path, *args], input=stdin, capture_output=True, text=True, errors="replace"
+        )
     except OSError as error:
         raise UsageError(f"{path} cannot be run: {error.strerror}", "check $POLITY") from error
 
 
-def report(name: str, *args: str) -> Any:
+def report(name: str, *args: str, stdin: str | None = None) -> Any:
     """The JSON of a command that only reads local files."""
-    done = command(name, "--json", *args)
+    done = command(name, "--json", *args, stdin=stdin)
     if done.returncode:
         try:
             error = json.loads(done.stderr)["error"]

@@ -12,8 +12,9 @@ from typing import Any
 from . import _files, _limits, _notebook, _packages, _places, _samples, _script
 from ._advice import Origin
 from ._buckets import StoredFile
+from ._earlier import InputPolicy
 from ._errors import NodeError, UsageError
-from ._files import FilePath
+from ._files import FilePath, Inputs
 from ._job import Job
 from ._node import Node, data_directory
 from ._order import (
@@ -38,9 +39,11 @@ _NO_TASKS = 2**32 - 1
 def run(
     program: FilePath,
     *,
-    each: FilePath | Iterable[FilePath] | None = None,
+    each: Inputs | None = None,
     samples: FilePath | None = None,
-    inputs: FilePath | Iterable[FilePath] | None = None,
+    inputs: Inputs | None = None,
+    skip_failed: bool = False,
+    allow_unverified: bool = False,
     args: Sequence[object] | None = None,
     params: Mapping[str, object] | None = None,
     env: Mapping[str, object] | None = None,
@@ -79,11 +82,14 @@ def run(
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
         it imports travel with it. A notebook's code cells run.
     each: files or directories, or patterns such as 'data/*.csv', 'samples/*/' or
-        's3://BUCKET/raw/*.csv'.
+        's3://BUCKET/raw/*.csv'. A job gives the results of each of its tasks.
     samples: a sample sheet, instead of `each`. A row's task gets the files that the row names, and
         the columns as parameters.
     inputs: files and directories that every task has. A script finds them under these paths, if
-        they are relative.
+        they are relative. A job gives its results: under its `output`, or else in `results/`.
+        The call then waits for that job.
+    skip_failed: leaves out the failed tasks of an earlier job, which otherwise stop this one.
+    allow_unverified: takes earlier results even if they are changed, incomplete or failed.
     args: arguments of the program; '{}' stands for the name of the task's file, and '{x}' for its
         parameter x. Default: the name of the file.
     params: values by name, such as {'x': range(10)}. A task has one value of each, in its
@@ -132,14 +138,15 @@ def run(
     if upload:
         node.upload_path = f"/v1/uploads/{upload}"
     given = _files.listed("inputs", [] if inputs is None else inputs)
-    shared = _files.shared(given)
-    files = _files.named(_files.of_each(each)) if each is not None else {}
-    own_files = {name: _files.at(name, path) for name, path in files.items()}
+    policy = InputPolicy(skip_failed, allow_unverified)
+    shared = _files.shared(given, policy)
+    files = _files.named(_files.of_each(each, policy)) if each is not None else {}
+    own_files = _files.of_tasks(files, policy)
     columns: dict[str, dict[str, str]] = {}
     if samples is not None:
         if each is not None:
             raise UsageError("samples= and each= both list the tasks", "use one of them")
-        own_files, columns = _samples.read(samples, show_notes=progress)
+        own_files, columns = _samples.read(samples, policy, show_notes=progress)
     all_own = {name: file for own in own_files.values() for name, file in own.items()}
     if each is not None and not files:
         raise UsageError("each names no files", "leave it out to run the program once")

@@ -6,18 +6,18 @@ import os
 import sys
 from pathlib import Path
 
+from ._earlier import InputPolicy
 from ._errors import UsageError
-from ._node import report
 
 
 def read(
-    sheet: object, *, show_notes: bool
+    sheet: object, policy: InputPolicy, *, show_notes: bool
 ) -> tuple[dict[str, dict[str, Path]], dict[str, dict[str, str]]]:
     """The files and the columns of each row, by the name of its task."""
     if not isinstance(sheet, str | os.PathLike):
         message = f"samples= takes a path, not a {type(sheet).__name__}"
         raise UsageError(message, "save a table with to_csv('sheet.csv', index=False)")
-    found = report("samples", "--", str(Path(sheet).expanduser()))
+    found = policy.report("samples", "--", str(Path(sheet).expanduser()))
     if show_notes:
         sys.stderr.writelines(f"{note}\n" for note in found["notes"])
     files, columns = {}, {}

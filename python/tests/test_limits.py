@@ -26,7 +26,7 @@ def test_own_machines_have_only_the_limits_that_are_set_as_on_the_command_line(t
     plan = json.loads(subprocess.check_output(command + (["--time", time] if time else [])))
     assert order["limits"] == plan["limits"]
     assert (order["expires"] - order["issued"]) / 3_600_000 == (24 + 9 if time else 7 * 24)
-    with pytest.raises(polity.UsageError, match=r"job\.save"):
+    with pytest.raises(polity.UsageError, match="no successful task wrote"):
         polity.run("fit.py", inputs=job)
 
 
