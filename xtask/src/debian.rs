@@ -54,6 +54,7 @@ pub(crate) const SERVERS: &[Package] = &[
     ("xz-utils", "type xz"),
 ];
 pub(crate) const VENV: &[Package] = &[("python3-venv", "python3 -c 'import ensurepip, venv'")];
+pub(crate) const MAKE: &[Package] = &[("make", "type make")];
 pub(crate) const NODE: &[Package] = &[("nodejs", "type node"), ("npm", "type npm")];
 pub(crate) const CHROMIUM: &[Package] = &[("chromium", "type chromium")];
 

@@ -19,7 +19,7 @@ const PYTHON: (u32, u32) = (3, 10);
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
-const SCRIPTS: [&str; 17] = [
+const SCRIPTS: [&str; 18] = [
     "../bench/large",
     "../bench/models",
     "../bench/programs",
@@ -37,6 +37,7 @@ const SCRIPTS: [&str; 17] = [
     "../examples/streams/blocks",
     "../examples/streams/flights",
     "../examples/streams/learning",
+    "../examples/study",
 ];
 /// Libraries that every Linux with glibc has (PEP 600).
 const LIBRARIES: [&str; 8] = [

@@ -56,7 +56,8 @@ impl Tool {
             Self::S3Server | Self::Grpcio | Self::PythonTools => &[debian::VENV],
             Self::Guests | Self::Helia => &[debian::NODE],
             Self::Browser => &[debian::NODE, debian::CHROMIUM],
-            Self::SmallInterpreters | Self::Grpcurl | Self::UsersInterpreter | Self::Models => &[],
+            Self::UsersInterpreter => &[debian::MAKE],
+            Self::SmallInterpreters | Self::Grpcurl | Self::Models => &[],
         }
     }
 
