@@ -238,15 +238,76 @@ with zipfile.ZipFile(sys.stdout.buffer, "w", zipfile.ZIP_DEFLATED) as packed:
     return drop(page, zip);
   };
   for (const separator of ["/", "\\"]) {
-    assert.match(await dropZip(separator), /^ONLY ITS AUTHOR(?![^]*says nothing)/);
-    assert.match(await page.locator(".overview").innerText(), /paper\/fit.py\): unchanged/);
+    assert.match(await dropZip(separator), /^ONLY ITS AUTHOR(?![^]*No step made)/);
+    assert.equal(await page.locator(".panel pre").innerText(), "print(3)");
   }
   writeFileSync(join(world.dir, "paper/fit.py"), "print(4)");
-  assert.match(await dropZip("/"), /differ from what ran: paper\/fit.py/);
+  assert.match(await dropZip("/"), /^FAILED[^]*fit.py/);
   assert.match(await dropZip("/", "../x"), /forbidden path/);
   assert.match(await dropZip("/", "paper/fit.py"), /two files named/);
   truncateSync(zip, 100);
   assert.match(await drop(page, zip), /paper.zip is damaged/);
+});
+
+test("it shows where each figure of a study comes from, and runs none of its files", async (context) => {
+  const write = (path, content) => writeFileSync(join(world.dir, "study", path), content);
+  const script = "<script>console.error('it ran')</script>";
+  mkdirSync(join(world.dir, "study"));
+  write("raw.txt", "21");
+  write("double.py", 'open("/out/n.txt", "w").write(str(2 * int(open("/in/raw.txt").read())))');
+  write(
+    "draw.py",
+    `n = open("/in/doubled/n.txt").read()
+open("/out/bar.svg", "w").write(f"<svg xmlns='http://www.w3.org/2000/svg' width='{n}' height='9'>${script}</svg>")
+open("/out/<b>.html", "w").write("${script}\\u202e")
+open("/out/table.csv", "w").write(f'name;n\\n"<i>;";{n}')`,
+  );
+  for (const line of [
+    "run study/double.py --input study/raw.txt -o study/doubled",
+    "run study/draw.py --input study/doubled -o study/figure",
+  ]) {
+    const ran = world.polity(...line.split(" "));
+    assert.equal(ran.status, 0, ran.stderr);
+  }
+  const own = JSON.parse(world.polity("status", "--json").stdout).network;
+  const page = await trusting(context);
+  await page.getByLabel("Its hash").fill(own);
+  const verifyInBoth = async () => {
+    execFileSync("python3", ["-m", "zipfile", "-c", "study.zip", "study"], { cwd: world.dir });
+    const verdict = await drop(page, join(world.dir, "study.zip"));
+    await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+    await page.getByText("The whole report", { exact: true }).press("Enter");
+    const printed = world.polity("verify", "study.zip", "--genesis", own, "--details").stdout;
+    assert.equal(words(await page.locator("details > pre").textContent()), words(printed));
+    return verdict;
+  };
+  assert.match(await verifyInBoth(), /^ONLY ITS AUTHOR/);
+  assert.equal(
+    await page.getByAltText("figure/bar.svg").evaluate((image) => image.naturalWidth),
+    42,
+  );
+  assert.deepEqual(await page.getByRole("cell").allInnerTexts(), ["<i>;", "42"]);
+  assert.equal(await page.locator(".cards pre").innerText(), `${script}\\u{202e}`);
+  assert.equal(await page.locator("#result").locator("script, b, i").count(), 0);
+  await inspect(page, "study");
+
+  const panel = page.getByRole("region", { name: "Selection" });
+  await page.getByRole("button", { name: "figure/table.csv" }).press("Enter");
+  assert.match(
+    words(await panel.innerText()),
+    /^figure\/table.csv.* raw.txt .*double.py → doubled.*\(the author\).*draw.py → figure.*1 of 1/,
+  );
+  await panel.getByRole("button", { name: "raw.txt" }).press("Enter");
+  assert.equal(await page.locator("dialog pre").innerText(), "21");
+  for (const key of ["Escape", "Escape", "Shift+Tab", "Shift+Tab", "ArrowLeft", "Enter"])
+    await page.keyboard.press(key);
+  assert.match(await panel.locator("pre").innerText(), /2 \* int/);
+
+  write("figure/bar.svg", "<svg xmlns='http://www.w3.org/2000/svg'/>");
+  write("raw.txt", "22");
+  assert.match(await verifyInBoth(), /^FAILED[^]*raw.txt[^]*bar.svg/);
+  assert.equal(await page.locator("img").count(), 0);
+  assert.match(words(await page.locator(".graph").innerText()), /1 changed double.py.*stale/i);
 });
 
 test("it verifies evidence", async (context) => {
@@ -258,10 +319,9 @@ test("it verifies evidence", async (context) => {
 test("it says what to drop if there is no receipt, or several", async (context) => {
   const page = await trusting(context);
   assert.match(await drop(page, genesis), /^No receipt/);
-  assert.match(
-    await drop(page, copyOfResults("one")[0], copyOfResults("two")[0]),
-    /have 2 receipts/,
-  );
+  const both = ["one.polity", "two.polity"].map((name) => join(world.dir, name));
+  for (const path of both) cpSync(join(out, "receipt.polity"), path);
+  assert.match(await drop(page, ...both), /have 2 receipts/);
 });
 
 test("it names the command that checks a proof", async (context) => {

@@ -4,10 +4,12 @@
 
 const RECEIPT = "receipt.polity";
 const MANIFEST = ".polity/run";
+const PUBLICATION = "publication.json";
 const PROOF_MAGIC = "POLITYP";
 /** The maximum number of files that are opened to look for a proof. */
 const PROBED_FILES = 16;
 const DESKTOP_FILES = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
+const STEP_FILES = /^([^./][^/]*\/)+(receipt\.polity|\.polity\/receipts\/.*)$/;
 const COMPANIONS = /(^|\/)(witnesses\.polity|verify\.html)$/;
 
 const isGenesis = (/** @type {string} */ path) => `/${path}`.endsWith("/genesis.polity");
@@ -115,6 +117,51 @@ export function verifiable(chosen) {
     chosen,
     (path) => path.endsWith(".polity") && !isGenesis(path) && !COMPANIONS.test(path),
   ).map(withOutputs);
+}
+
+/**
+ * The folder with all the files, if it is a study: it has no receipt itself, but visible folders in it have.
+ * @param {Chosen} chosen
+ */
+export function studyFolder(chosen) {
+  const paths = [...chosen.keys()];
+  let prefix = "";
+  for (const name of paths[0]?.split("/").slice(0, -1) ?? []) {
+    if (name.startsWith(".") || !paths.every((path) => path.startsWith(`${prefix}${name}/`))) break;
+    prefix += `${name}/`;
+  }
+  const has = (/** @type {string} */ name) => chosen.has(prefix + name);
+  const isPublication =
+    has(PUBLICATION) && paths.some((path) => path.startsWith(`${prefix}study/`));
+  const hasSteps =
+    !has(RECEIPT) &&
+    !has(MANIFEST) &&
+    paths.some((path) => STEP_FILES.test(path.slice(prefix.length)));
+  return isPublication || hasSteps ? prefix.slice(0, -1) || "." : undefined;
+}
+
+/**
+ * A publication below `folder` that has all the receipts. The verifier does not search those.
+ * @param {Chosen} chosen
+ * @param {string} folder
+ */
+export function innerPublication(chosen, folder) {
+  const [index] = topmost(chosen, (path) => path.endsWith(`/${PUBLICATION}`));
+  const inner = index?.slice(0, -PUBLICATION.length - 1);
+  const isOutside = (/** @type {string} */ path) =>
+    STEP_FILES.test(path) && !path.startsWith(`${inner}/study/`);
+  return inner === folder || [...chosen.keys()].some(isOutside) ? undefined : inner;
+}
+
+/**
+ * The file that the verifier read at a path. macOS may have decomposed its accents.
+ * @param {Chosen} chosen
+ * @param {string} path
+ */
+export function chosenAt(chosen, path) {
+  if (chosen.has(path)) return chosen.get(path);
+  const alike = [...chosen.keys()].filter((other) => other.normalize() === path.normalize());
+  return alike.length === 1 ? chosen.get(alike[0]) : undefined;
 }
 
 /**

@@ -1,13 +1,17 @@
 // The page: it takes files and a network from the user, and verifies again after every change.
 
-import { droppedFiles, hasDecoys, hasProof, pickedFiles, unproven, verifiable } from "./chosen.js";
-import { banner, details, verdict } from "./report.js";
+import { droppedFiles, innerPublication, pickedFiles } from "./chosen.js";
+import { hasDecoys, hasProof, studyFolder, unproven, verifiable } from "./chosen.js";
+import { banner, details, element, overviewBanner, verdict } from "./report.js";
+import { studyView } from "./study.js";
 import { ask, canVerify, checkArgs, compileVerifier } from "./verifier.js";
 import { unzipped } from "./zip.js";
 
 /** The path of the genesis file among the chosen files, which errors name. */
 const GENESIS = "genesis file of the network that you named";
 const NETWORK_HASH = /^[a-z2-7]{52}$/;
+const MISSING_HINT =
+  'If a missing file is on your disk, use "Choose a folder": browsers leave out some names when a folder is dropped.';
 
 const byId = (/** @type {string} */ id) =>
   /** @type {HTMLInputElement} */ (document.getElementById(id));
@@ -35,7 +39,9 @@ function show(headline, below = []) {
  * @returns {Promise<[HTMLElement, HTMLElement[]?]>}
  */
 async function verifyChosen(program) {
-  const found = verifiable(chosen);
+  const study = studyFolder(chosen);
+  document.body.classList.toggle("with-study", study !== undefined);
+  const found = study ? [{ place: study, outputs: "" }] : verifiable(chosen);
   const places = found.length > 0 ? found.map(({ place }) => place) : [...chosen.keys()];
   if (await hasProof(chosen, places)) {
     return [
@@ -61,9 +67,14 @@ async function verifyChosen(program) {
       banner(
         "warning",
         `These files have ${found.length} receipts`,
-        `Drop one folder at a time: ${some.join(", ")}`,
+        `Drop one at a time: ${some.join(", ")}`,
       ),
     ];
+  }
+  const inner = study && innerPublication(chosen, study);
+  if (inner) {
+    const next = `Nothing was verified. Choose the folder ${JSON.stringify(inner)} by itself.`;
+    return [banner("warning", "The study lies among other files", next)];
   }
   const hash = byId("network").value.trim().toLowerCase();
   if (hash && !NETWORK_HASH.test(hash)) {
@@ -87,15 +98,17 @@ async function verifyChosen(program) {
   args.push(...(byId("owners").value.match(/[^\s,]+/g) ?? []));
   const request = { program: await program, files, args };
   worker = new Worker(workerUrl);
-  /** @type {import("./types").Report} */
+  /** @type {import("./types").Report | import("./types").Study} */
   const answer = await ask(worker, request);
+  if ("steps" in answer) {
+    const headline = overviewBanner(answer.overview);
+    if (answer.files.some(({ state }) => state === "missing"))
+      headline.append(element("p", "", MISSING_HINT));
+    return [headline, studyView(answer, chosen)];
+  }
   const others = unproven(chosen, found[0].place, answer);
   const headline = verdict(answer, others, hasDecoys(chosen, others, answer.comparedDirectory));
-  if (answer.hasMissingFiles) {
-    const hint =
-      'If a missing file is on your disk, use "Choose a folder": browsers leave out some names when a folder is dropped.';
-    headline.append(Object.assign(document.createElement("p"), { textContent: hint }));
-  }
+  if (answer.hasMissingFiles) headline.append(element("p", "", MISSING_HINT));
   return [headline, details(answer)];
 }
 
@@ -141,7 +154,10 @@ async function update(program, added) {
   if (own !== latest) return;
   show(...shown);
   byId("result").ariaBusy = "false";
-  if (added) byId("verdict").scrollIntoView({ block: "nearest" });
+  if (added)
+    byId("verdict").scrollIntoView({
+      block: document.querySelector(".graph") ? "start" : "nearest",
+    });
 }
 
 /** @param {Promise<WebAssembly.Module>} program */

@@ -22,7 +22,7 @@ const LABELS = {
   CONTESTED: ["Contested", "warning"],
 };
 /** @type {Record<import("./types").Overview["verdict"], Tone>} */
-const TONES = {
+export const TONES = {
   failed: "bad",
   author_only: "warning",
   agreed: "fair",
@@ -35,7 +35,7 @@ const TONES = {
  * @param {string} className
  * @param {...(Node | string)} children
  */
-function element(tag, className, ...children) {
+export function element(tag, className, ...children) {
   const made = document.createElement(tag);
   if (className) made.className = className;
   made.append(...children);
@@ -46,6 +46,31 @@ function element(tag, className, ...children) {
 export function banner(tone, title, ...sentences) {
   const lines = sentences.map((sentence) => element("p", "", sentence));
   return element("div", `banner ${tone}`, element("h2", "", title), ...lines);
+}
+
+/**
+ * @param {import("./types").Overview} overview
+ * @param {string[]} moreDoubts
+ * @param {boolean} mayMislead whether a good verdict must lose its colour
+ */
+export function overviewBanner(overview, moreDoubts = [], mayMislead = false) {
+  const doubts = [...overview.doubts, ...moreDoubts];
+  const tone = TONES[overview.verdict];
+  const shown = banner(tone, overview.headline);
+  if (["good", "fair"].includes(tone) && (mayMislead || overview.doubts.length > 0))
+    shown.classList.add("doubtful");
+  if (doubts.length > 0)
+    shown.append(element("ul", "", ...doubts.map((doubt) => element("li", "", doubt))));
+  if (overview.facts.length > 0) shown.append(element("p", "trust", overview.facts[0].join(" ")));
+  return shown;
+}
+
+/** The facts that the banner leaves out. @param {import("./types").Overview} overview */
+export function factList(overview) {
+  const list = element("dl", "overview");
+  for (const [label, fact] of overview.facts.slice(1))
+    list.append(element("dt", "", label), element("dd", "", fact));
+  return list;
 }
 
 /**
@@ -61,17 +86,7 @@ export function verdict(report, unproven = [], mayMislead = false) {
     .map((path) => JSON.stringify(path))
     .join(", ");
   const unsigned = names ? [`The receipt says nothing about ${names}${more}.`] : [];
-  if (overview) {
-    const doubts = [...overview.doubts, ...unsigned];
-    const tone = TONES[overview.verdict];
-    const shown = banner(tone, overview.headline);
-    if (["good", "fair"].includes(tone) && (mayMislead || overview.doubts.length > 0))
-      shown.classList.add("doubtful");
-    if (doubts.length > 0)
-      shown.append(element("ul", "", ...doubts.map((doubt) => element("li", "", doubt))));
-    if (overview.facts.length > 0) shown.append(element("p", "trust", overview.facts[0].join(" ")));
-    return shown;
-  }
+  if (overview) return overviewBanner(overview, unsigned, mayMislead);
   if (exit !== EXIT.verified && exit !== EXIT.unknownNetwork) {
     return banner("bad", "Not verified", "A check failed. Do not rely on these files.");
   }
@@ -141,8 +156,5 @@ export function details({ text, isEvidence, overview, wholeOverview }) {
   const printed = element("pre", "", wholeOverview ? `${wholeOverview}\n${text}` : text);
   whole.append(...(overview ? checked : []), printed);
   if (!overview) return [...checked, whole];
-  const facts = overview.facts
-    .slice(1)
-    .flatMap(([label, fact]) => [element("dt", "", label), element("dd", "", fact)]);
-  return [element("dl", "overview", ...facts), whole];
+  return [factList(overview), whole];
 }

@@ -39,6 +39,62 @@ export interface Report {
   text: string;
 }
 
+/** What it prints for a study. Numbers are indexes into `steps` and `files`. */
+export interface Study {
+  overview: Overview;
+  text: string;
+  steps: Step[];
+  /** Each step comes after those whose results it reads. */
+  order: number[];
+  files: StudyFile[];
+  finals: { files: number[]; trace: Trace }[];
+  /** Other files with the content of a result. */
+  copies: [name: string, file: number][];
+  /** Files that no step made or read. */
+  unrelated: string[];
+}
+
+export interface Step {
+  dir: string;
+  title: string;
+  overview: Overview;
+  is_stale: boolean;
+  task_count: number;
+  signers: Signer[];
+  scripts: number[];
+  other_code: number[];
+  /** The inputs that no step made. */
+  data: number[];
+  links: { from: number; taken: number; of: number; text: string }[];
+}
+
+export interface Signer {
+  key: string;
+  name: string;
+  is_author: boolean;
+  has_computed: boolean;
+  is_witness: boolean;
+}
+
+export interface StudyFile {
+  /** Among the chosen files. */
+  path: string;
+  /** The path within the study. */
+  name: string;
+  cid: string;
+  kind: "data" | "script" | "code" | "model" | "program" | "result" | "printed" | "state" | "table";
+  state: "intact" | "changed" | "missing" | "withheld";
+  step: number | null;
+}
+
+/** All that some results depend on, and the weakest verdict on the way. */
+export interface Trace {
+  verdict: Overview["verdict"];
+  steps: number[];
+  data: number[];
+  scripts: number[];
+}
+
 declare global {
   /** Only workers have it, and their types cannot be mixed with those of pages. */
   class FileReaderSync {

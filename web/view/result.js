@@ -1,5 +1,6 @@
 // Shows a result file as a picture, a table or text. It never runs as a page.
 
+import { PICTURES, decodeText, parseTable, pictureUrl } from "../verify/formats.js";
 import { send } from "./api.js";
 import { h } from "./dom.js";
 import { extension, number, plural, size } from "./format.js";
@@ -8,57 +9,10 @@ const TEXT_BYTES = 64 << 10;
 const PICTURE_BYTES = 32 << 20;
 const ROWS = 100;
 const COLUMNS = 50;
-/** @type {Record<string, string>} */
-const PICTURES = {
-  png: "image/png",
-  jpg: "image/jpeg",
-  jpeg: "image/jpeg",
-  gif: "image/gif",
-  webp: "image/webp",
-  svg: "image/svg+xml",
-};
-
-/**
- * The first rows of a table, as RFC 4180 has them.
- * @param {string} text
- * @param {string} separator
- */
-function parseTable(text, separator) {
-  const field = new RegExp(
-    `(?:"((?:[^"]|"")*)"|([^${separator}\\r\\n]*))(${separator}|\\r\\n|\\n|\\r|$)`,
-    "y",
-  );
-  /** @type {string[][]} */
-  const rows = [];
-  /** @type {string[]} */
-  let row = [];
-  while (rows.length <= ROWS && (field.lastIndex < text.length || row.length > 0)) {
-    const [, quoted, plain, after] = /** @type {RegExpExecArray} */ (field.exec(text));
-    row.push(quoted?.replaceAll('""', '"') ?? plain);
-    if (after === separator) continue;
-    rows.push(row);
-    row = [];
-  }
-  return rows;
-}
-
-/** Text in UTF-8, in UTF-16 with its mark, or else as Windows writes it. A character that is cut off at the end is left out. */
-function decode(/** @type {Uint8Array} */ bytes) {
-  const encoding =
-    { "255,254": "utf-16le", "254,255": "utf-16be" }[bytes.subarray(0, 2).join()] ?? "utf-8";
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: true });
-  } catch {
-    return new TextDecoder("windows-1252").decode(bytes);
-  }
-}
 
 /** @type {(name: string, text: string, ending: string) => import("./types").Child} */
 function tableOf(name, text, ending) {
-  const firstLine = text.slice(0, text.search(/[\r\n]|$/));
-  const separator =
-    ending === "tsv" ? "\t" : firstLine.split(";").length > firstLine.split(",").length ? ";" : ",";
-  const [headings = [], ...rows] = parseTable(text, separator);
+  const [headings = [], ...rows] = parseTable(text, ending, ROWS);
   const cells = (/** @type {string} */ tag, /** @type {string[]} */ row) =>
     h(
       "tr",
@@ -124,22 +78,15 @@ export async function preview({ path, size_bytes }, url, signal, isOfModel) {
   if (size_bytes === 0) return h("p.quiet", null, "The file is empty.");
   const ending = extension(path);
   if (Object.hasOwn(PICTURES, ending) && (size_bytes ?? 0) <= PICTURE_BYTES) {
-    const picture = new Blob([await (await send(url, { signal })).blob()], {
-      type: PICTURES[ending],
-    });
-    // An SVG file can have scripts. A URL with its data has no origin, even if the user opens it in a tab.
-    const reader = new FileReader();
-    await new Promise((resolve, reject) =>
-      Object.assign(reader, { onload: resolve, onerror: reject }).readAsDataURL(picture),
-    );
-    return h("img", { src: reader.result, alt: path });
+    const picture = await (await send(url, { signal })).blob();
+    return h("img", { src: await pictureUrl(picture, ending), alt: path });
   }
   const answer = await send(url, {
     signal,
     headers: { range: `bytes=0-${TEXT_BYTES}` },
   });
   const bytes = new Uint8Array(await answer.arrayBuffer());
-  const text = decode(bytes.subarray(0, TEXT_BYTES));
+  const text = decodeText(bytes.subarray(0, TEXT_BYTES));
   if (text.includes("\0"))
     return h("p.quiet", null, "The file is not text. Download it to open it.");
   const shown = ["csv", "tsv"].includes(ending)

@@ -1,4 +1,5 @@
-//! `verify.html`: one file that verifies a receipt in a browser. Its parts are in `web/verify`.
+//! `verify.html`: one file that verifies a receipt or a study in a browser. Its parts are in
+//! `web/verify`.
 
 use crate::{
     failure::Failure,
@@ -19,6 +20,7 @@ static VERIFIER: &[u8] = include_bytes!("../../../web/verify/verifier.wasm.gz");
 /// The parts that the view of `polity web` uses too, by their paths below `web/`.
 pub static SHARED_PARTS: &[(&str, &[u8])] = &[
     ("verify/chosen.js", part!("chosen.js").as_bytes()),
+    ("verify/formats.js", part!("formats.js").as_bytes()),
     ("verify/wasi.js", part!("wasi.js").as_bytes()),
     ("verify/report.js", part!("report.js").as_bytes()),
     ("verify/theme.css", part!("theme.css").as_bytes()),
@@ -34,10 +36,16 @@ pub fn html() -> String {
         part!("report.js"),
         part!("verifier.js"),
         part!("zip.js"),
+        part!("formats.js"),
+        part!("widgets.js"),
+        part!("preview.js"),
+        part!("graph.js"),
+        part!("provenance.js"),
+        part!("study.js"),
         part!("page.js"),
     ]);
     let worker = joined(&[part!("wasi.js"), part!("worker.js")]);
-    let style = concat!(part!("theme.css"), part!("page.css"));
+    let style = concat!(part!("theme.css"), part!("page.css"), part!("study.css"));
     // The page may run its own script and the verifier, and reach nothing.
     let policy = format!(
         "default-src 'none'; script-src '{}' 'wasm-unsafe-eval'; style-src '{}'; \

@@ -1,16 +1,20 @@
 //! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY [OWNER…]` does the
 //! checks of `polity verify --inputs .` and prints one JSON object. `OUTPUTS` and `NETWORK` may be
-//! empty.
+//! empty, and `PLACE` may be a study. `web/verify/types.d.ts` describes the answers.
 //! `verifier RECEIPT` prints its job, and the path and CID of each result file, so that a page can
 //! fetch them.
 
 use identity::{NetworkId, PublicKey};
 use offline::{
     Failure, layout,
-    verify::{self, Checked, Difference, NetworkPins, Review, Summary},
+    verify::{
+        self, Checked, Difference, NetworkPins, Review, Summary,
+        study::{FileKind, Step, Study, StudyFile},
+    },
 };
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeSet,
     env,
     path::{Path, PathBuf},
 };
@@ -40,7 +44,6 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         pins.pins.iter_mut().for_each(|(_, by)| *by = named_by.into());
     }
     let outputs = Some(Path::new(outputs)).filter(|_| !outputs.is_empty());
-    let checked = verify::check_abridged(Path::new(place), outputs, &pins)?;
     let owners = env::args()
         .skip(5)
         .map(|key| key.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string())));
@@ -49,6 +52,11 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         owners: owners.collect::<Result<_, _>>()?,
         has_genesis_file: !network.is_empty() && network.parse::<NetworkId>().is_err(),
     };
+    if outputs.is_none() && Study::is_at(Path::new(place)) {
+        let review = Review { inputs: Vec::new(), ..review };
+        return Ok(study_view(&Study::check(&[place.into()], &pins, &review, None)?));
+    }
+    let checked = verify::check_abridged(Path::new(place), outputs, &pins)?;
     let summary = Summary::of(&checked, &review);
     let summary = summary.as_ref();
     let files = || checked.compared_files().into_iter();
@@ -66,4 +74,53 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         "caveats": checked.caveats(),
         "text": checked.text(),
     }))
+}
+
+/// Unlike the JSON of the command, it leaves out the tasks, of which there may be millions.
+fn study_view(study: &Study) -> Value {
+    let name = |path: &Path| match path.strip_prefix(&study.root).unwrap_or(path) {
+        below if below.as_os_str().is_empty() => ".".to_string(),
+        below => below.to_string_lossy().into_owned(),
+    };
+    let step = |step: &Step| {
+        let inputs = |kinds: &[FileKind]| -> BTreeSet<usize> {
+            let wanted = step.inputs.iter().filter(|input| kinds.contains(&input.kind));
+            wanted.map(|input| input.file).collect()
+        };
+        let mut data = inputs(&[FileKind::Data, FileKind::Model, FileKind::State]);
+        data.retain(|file| study.files[*file].step.is_none());
+        json!({
+            "dir": name(&step.dir),
+            "title": step.title,
+            "overview": step.overview(false),
+            "is_stale": step.is_stale,
+            "task_count": step.tasks.len(),
+            "signers": step.signers,
+            "scripts": inputs(&[FileKind::Script]),
+            "other_code": inputs(&[FileKind::Code, FileKind::Program]),
+            "data": data,
+            "links": step.links,
+        })
+    };
+    let file = |file: &StudyFile| {
+        json!({
+            "path": file.path.to_string_lossy(),
+            "name": name(&file.path),
+            "cid": file.cid,
+            "kind": file.kind,
+            "state": file.state,
+            "step": file.step,
+        })
+    };
+    json!({
+        "exit": study.exit.code(),
+        "overview": study.overview(false),
+        "text": study.text(true),
+        "steps": study.steps.iter().map(step).collect::<Value>(),
+        "order": study.order,
+        "files": study.files.iter().map(file).collect::<Value>(),
+        "finals": study.finals,
+        "copies": study.copies.iter().map(|(path, file)| (name(path), file)).collect::<Vec<_>>(),
+        "unrelated": study.unrelated.iter().map(|path| name(path)).collect::<Value>(),
+    })
 }

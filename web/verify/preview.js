@@ -1,0 +1,141 @@
+// Shows a file of a study as a picture, a table or text, if it is the signed one. Nothing in it can run:
+// SVG stays inside an image, and HTML is text.
+
+import { chosenAt } from "./chosen.js";
+import { PICTURES, decodeText, parseTable, pictureUrl } from "./formats.js";
+import { element } from "./report.js";
+import { authorName, button, counted, note, visibleText } from "./widgets.js";
+
+/** @typedef {import("./types").StudyFile} StudyFile */
+/** @typedef {import("./chosen.js").Chosen} Chosen */
+
+export const THUMBNAIL = { pictureBytes: 8 << 20, textBytes: 8 << 10, rows: 12, columns: 12 };
+const FULL_VIEW = { pictureBytes: 64 << 20, textBytes: 1 << 20, rows: 500, columns: 60 };
+const MAX_NOTEBOOK_BYTES = 64 << 20;
+const NOT_SHOWN = {
+  changed: "Not shown: this file differs from the signed one.",
+  missing: "This file is missing.",
+  withheld: "The author withheld this file.",
+};
+
+const endingOf = (/** @type {StudyFile} */ { name }) =>
+  name.slice(name.lastIndexOf(".") + 1).toLowerCase();
+const isCode = (/** @type {StudyFile} */ { kind }) => ["script", "code", "program"].includes(kind);
+/** Printed text has the name of its task, and a script can have any name. */
+const formatOf = (/** @type {StudyFile} */ file) =>
+  isCode(file) || file.kind === "printed" ? "" : endingOf(file);
+export const isPicture = (/** @type {StudyFile} */ file) => Object.hasOwn(PICTURES, formatOf(file));
+export const isTable = (/** @type {StudyFile} */ file) => ["csv", "tsv"].includes(formatOf(file));
+
+/**
+ * A box that fills itself with the file's content.
+ * @param {Chosen} chosen
+ * @param {StudyFile} file
+ */
+export function preview(chosen, file, limits = FULL_VIEW) {
+  const box = Object.assign(element("div", "preview"), { ariaBusy: "true" });
+  if (limits === FULL_VIEW)
+    Object.assign(box, { tabIndex: 0, role: "group", ariaLabel: file.name });
+  void contentOf(chosen, file, limits)
+    .catch((error) => [note(`This file cannot be shown. ${error.message}`)])
+    .then((content) => {
+      box.append(...content);
+      box.ariaBusy = "false";
+    });
+  return box;
+}
+
+/** @type {(chosen: Chosen, file: StudyFile, limits: typeof FULL_VIEW) => Promise<HTMLElement[]>} */
+async function contentOf(chosen, file, limits) {
+  if (file.state !== "intact") return [note(NOT_SHOWN[file.state])];
+  const blob = chosenAt(chosen, file.path);
+  if (!blob) return [note("This is not a file of its own.")];
+  if (blob.size === 0) return [note("This file is empty.")];
+  if (isPicture(file)) {
+    if (blob.size > limits.pictureBytes) return [note("This picture is too large to show here.")];
+    const image = Object.assign(new Image(), {
+      alt: file.name,
+      src: await pictureUrl(blob, endingOf(file)),
+    });
+    await image.decode();
+    return [image];
+  }
+  if (file.kind === "script" && endingOf(file) === "ipynb" && blob.size <= MAX_NOTEBOOK_BYTES) {
+    const text = await blob.text();
+    if (text.trimStart().startsWith("{")) return codeCells(text);
+  }
+  const text = decodeText(new Uint8Array(await blob.slice(0, limits.textBytes).arrayBuffer()));
+  if (text.includes("\0") || text.startsWith("%PDF-"))
+    return [note("This page cannot show this format.")];
+  const isCut = blob.size > limits.textBytes;
+  if (isTable(file))
+    return tableView(parseTable(text, endingOf(file), limits.rows + 1), isCut, limits);
+  const cut = isCut ? [note(`The first ${limits.textBytes >> 10} KiB:`)] : [];
+  return [...cut, element("pre", "", visibleText(text))];
+}
+
+/** @param {string} notebook */
+function codeCells(notebook) {
+  /** @type {{ cell_type: string, source: string | string[] }[]} */
+  const cells = JSON.parse(notebook).cells;
+  const code = cells
+    .filter((cell) => cell.cell_type === "code")
+    .map(({ source }) => [source].flat().join(""));
+  return [
+    note("The code cells. Nobody signed the notebook's text or stored output."),
+    element("pre", "", visibleText(code.join("\n\n"))),
+  ];
+}
+
+/** @type {(parsed: string[][], isCut: boolean, limits: typeof FULL_VIEW) => HTMLElement[]} */
+function tableView([headings = [], ...rows], isCut, limits) {
+  // The cut may have shortened a number in the last row.
+  const shown = rows.slice(0, Math.min(limits.rows, rows.length - Number(isCut)));
+  const line = (/** @type {string} */ tag, /** @type {string[]} */ cells) =>
+    element(
+      "tr",
+      "",
+      ...cells
+        .slice(0, limits.columns)
+        .map((cell) => element(cell ? tag : "td", "", visibleText(cell))),
+    );
+  const table = element("table", "", line("th", headings), ...shown.map((row) => line("td", row)));
+  const cuts = [];
+  if (isCut || shown.length < rows.length) cuts.push(counted(shown.length, "row"));
+  if ([headings, ...shown].some((row) => row.length > limits.columns))
+    cuts.push(counted(limits.columns, "column"));
+  return cuts.length > 0 ? [note(`The first ${cuts.join(" and ")}:`), table] : [table];
+}
+
+/**
+ * Shows a file above the page.
+ * @param {Chosen} chosen
+ * @param {StudyFile} file
+ */
+export function openFile(chosen, file) {
+  const dialog = Object.assign(document.createElement("dialog"), { ariaLabel: file.name });
+  const close = Object.assign(
+    button("button", () => dialog.close(), "Close"),
+    { autofocus: true },
+  );
+  dialog.append(
+    element("header", "", element("h2", "", authorName(file.name)), close),
+    preview(chosen, file),
+    note(`Signed hash: ${file.cid}`),
+  );
+  const blob = file.state === "intact" && chosenAt(chosen, file.path);
+  if (blob) {
+    // With this type, no browser opens the file as a page.
+    const href = URL.createObjectURL(new Blob([blob], { type: "application/octet-stream" }));
+    close.before(
+      Object.assign(element("a", "button", "Save"), {
+        href,
+        download: file.name.split("/").at(-1),
+      }),
+    );
+    dialog.addEventListener("close", () => URL.revokeObjectURL(href));
+  }
+  dialog.addEventListener("close", () => dialog.remove());
+  document.getElementById("details")?.append(dialog);
+  dialog.showModal();
+}

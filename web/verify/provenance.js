@@ -1,0 +1,170 @@
+// Says where a result comes from, or what a step did: scripts, data and signers.
+
+import { openFile, preview } from "./preview.js";
+import { element, factList, overviewBanner } from "./report.js";
+import { authorName, button, folded, growingList, note, verdictTag } from "./widgets.js";
+
+/**
+ * @typedef {object} StudyContext
+ * @property {import("./types").Study} study
+ * @property {import("./chosen.js").Chosen} chosen
+ * @property {(step: number) => void} selectStep
+ */
+
+/** @type {Record<import("./types").Trace["verdict"], string>} */
+const MEANINGS = {
+  failed: "A check failed on the way to this file. Do not rely on it.",
+  author_only: "At least one step on the way to this file rests on the author's word.",
+  agreed: "Others computed every step to this file, but the author could choose them.",
+  witnessed: "A majority of those who run the network computed every step to this file.",
+  repeated: "This machine repeated every step to this file.",
+};
+const STALE = "An input of this step, or of one before it, has changed since it ran.";
+const DATA_CAVEAT = "The author supplied these files. No check shows that they are real.";
+
+/**
+ * @param {StudyContext} context
+ * @param {import("./types").StudyFile} file
+ * @param {import("./types").Trace} trace
+ */
+export function resultPanel(context, file, trace) {
+  const { study, chosen } = context;
+  const lastScripts = file.step === null ? [] : study.steps[file.step].scripts;
+  const script = lastScripts.find((script) => trace.scripts.includes(script));
+  const copies = study.copies.filter(([, original]) => study.files[original] === file);
+  const isDoubtful = trace.verdict !== "failed" && study.overview.doubts.length > 0;
+  const meaning = `${MEANINGS[trace.verdict]} ${isDoubtful ? "See the warnings at the top. " : ""}`;
+  const stepItem = (/** @type {number} */ step) => [
+    stepLine(context, step),
+    linkList(context, step),
+    signerLine(study.steps[step]),
+  ];
+  return [
+    element(
+      "header",
+      "",
+      element("h2", "", authorName(file.name)),
+      verdictTag(study, trace.verdict),
+    ),
+    element(
+      "p",
+      "",
+      meaning,
+      button("link", () => openFile(chosen, file), "Open the file"),
+    ),
+    growingList("quiet", copies, ([name]) => [authorName(name), " is an exact copy."]),
+    ...fileSection(context, "Raw data", trace.data, DATA_CAVEAT),
+    element("h3", "", "Steps, and who signed them"),
+    growingList("way", trace.steps, stepItem),
+    note("Each signer computed some or all of the tasks of that step."),
+    ...fileSection(context, "Scripts", trace.scripts),
+    ...scriptView(context, script),
+  ];
+}
+
+/**
+ * @param {StudyContext} context
+ * @param {number} index
+ */
+export function stepPanel(context, index) {
+  const { steps, files } = context.study;
+  const step = steps[index];
+  const hasDoubts = context.study.overview.doubts.length > 0;
+  const results = [...files.keys()].filter((file) => files[file].step === index);
+  const signerItem = (/** @type {import("./types").Signer} */ signer) => {
+    const roles = [
+      signer.is_author && "is the author",
+      signer.has_computed && "computed results",
+      signer.is_witness && "helps run the network",
+    ];
+    return [
+      element("strong", "", authorName(signer.name)),
+      " ",
+      roles.filter(Boolean).join(", "),
+      element("code", "quiet", signer.key),
+    ];
+  };
+  return [
+    element(
+      "header",
+      "",
+      element("h2", "", authorName(step.title), " → ", authorName(`${step.dir}/`)),
+    ),
+    overviewBanner(step.overview, step.is_stale ? [STALE] : [], hasDoubts),
+    ...fileSection(context, "Raw data", step.data, DATA_CAVEAT),
+    ...(step.links.length > 0
+      ? [element("h3", "", "Earlier results"), linkList(context, index)]
+      : []),
+    ...fileSection(context, "Scripts", [...step.scripts, ...step.other_code]),
+    ...scriptView(context, step.scripts[0]),
+    ...fileSection(context, "Results", results),
+    ...(step.signers.length > 0
+      ? [
+          element("h3", "", "Signers, with their keys"),
+          growingList("signers", step.signers, signerItem),
+        ]
+      : []),
+    ...(step.overview.facts.length > 1
+      ? [folded("Arguments, seed and other facts", () => [factList(step.overview)])]
+      : []),
+  ];
+}
+
+/** @type {(context: StudyContext, step: number) => HTMLElement} */
+export function stepLine({ study, selectStep }, step) {
+  const { title, dir, overview, is_stale } = study.steps[step];
+  const link = button(
+    "link",
+    () => selectStep(step),
+    authorName(title),
+    " → ",
+    authorName(`${dir}/`),
+  );
+  return element("div", "step-line", link, verdictTag(study, overview.verdict, is_stale));
+}
+
+/** @type {(context: StudyContext, step: number) => HTMLElement} */
+function linkList({ study }, step) {
+  return growingList(
+    "quiet",
+    study.steps[step].links,
+    ({ from, text }) => ["From ", authorName(`${study.steps[from].dir}/`), `: ${text}`],
+    3,
+  );
+}
+
+/** @param {import("./types").Step} step */
+function signerLine({ signers, overview }) {
+  if (overview.verdict === "failed")
+    return growingList("", overview.doubts, (failure) => [failure], 3);
+  const computed = signers.filter((signer) => signer.has_computed);
+  return growingList("chips names", computed, ({ name, is_author }) => [
+    authorName(name),
+    is_author ? element("em", "", " (the author)") : "",
+  ]);
+}
+
+/** @type {(context: StudyContext, title: string, files: number[], ...notes: string[]) => HTMLElement[]} */
+export function fileSection({ study, chosen }, title, files, ...notes) {
+  if (files.length === 0) return [];
+  const isIntact = (/** @type {import("./types").StudyFile} */ file) => file.state === "intact";
+  const sorted = files
+    .map((file) => study.files[file])
+    .sort((one, other) => Number(isIntact(one)) - Number(isIntact(other)));
+  const list = growingList("chips", sorted, (file) => [
+    button("link", () => openFile(chosen, file), authorName(file.name)),
+    isIntact(file)
+      ? ""
+      : element("span", `tag ${file.state === "changed" ? "bad" : "warning"}`, file.state),
+  ]);
+  return [element("h3", "", title), list, ...notes.map(note)];
+}
+
+/** @type {(context: StudyContext, script: number | undefined) => HTMLElement[]} */
+function scriptView({ study, chosen }, script) {
+  if (script === undefined) return [];
+  const file = study.files[script];
+  return [
+    element("figure", "", element("figcaption", "", authorName(file.name)), preview(chosen, file)),
+  ];
+}
