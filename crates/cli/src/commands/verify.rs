@@ -11,6 +11,7 @@ use crate::{
         report::{print_headline, write_page},
         rerun_files,
         trusted_networks::load_pins,
+        zip_files,
     },
 };
 use client::{
@@ -60,7 +61,8 @@ come from different programs.
 A directory with several directories of results is a study. The command links
 its steps by their contents, and gives each final file's scripts, raw data and
 weakest verdict. A changed or missing input fails: the report names the stale
-step. It also names the files that came from no step.
+step. It also names the files that came from no step. A zip file can stand for
+its directory.
 
 For the answer of 'polity dataset stats' it checks who signed, computes the
 table again, and compares it with result.csv. If the question had --checked, it
@@ -88,6 +90,7 @@ Exit codes:
 
 Examples:
   polity verify out/receipt.polity
+  polity verify paper.zip --genesis HASH
   polity verify . --rerun --sample 20
   polity verify receipt.polity --outputs results/ --details
   polity verify out/ --genesis HASH --inputs .
@@ -178,8 +181,13 @@ impl Args {
     }
 }
 
-pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let pins = load_pins(args.genesis.as_deref(), context)?;
+    if args.with_page && client::unzip::is_zip(&args.file) {
+        return Err(Failure::usage("--with-page cannot write into a zip file")
+            .next("unpack it, and name the folder"));
+    }
+    let _unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
     // With one of these options, a genuine receipt must not pass in place of a proof.
     let expects_proof =
         args.challenge.is_some() || args.commitment.is_some() || args.released.is_some();

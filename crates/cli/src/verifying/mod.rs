@@ -6,3 +6,4 @@ pub(crate) mod report;
 pub(crate) mod rerun_files;
 pub(crate) mod trusted_networks;
 pub(crate) mod witnesses;
+pub(crate) mod zip_files;

@@ -1,0 +1,20 @@
+//! Lets `polity verify` take a zip file wherever it takes a directory.
+
+use super::rerun_files::temp_dir;
+use client::{failure::Failure, unzip};
+use std::path::PathBuf;
+use tempfile::TempDir;
+
+/// Replaces each zip file among `places` with its unpacked folder, which lasts as long as the result.
+pub(crate) fn unpack<'a>(
+    places: impl Iterator<Item = &'a mut PathBuf>,
+) -> Result<Vec<TempDir>, Failure> {
+    let mut dirs = Vec::new();
+    for place in places.filter(|place| unzip::is_zip(place)) {
+        let dir = temp_dir()?;
+        let into = dir.path().join(place.file_name().unwrap_or_default());
+        *place = unzip::unpack(place, &into)?;
+        dirs.push(dir);
+    }
+    Ok(dirs)
+}
