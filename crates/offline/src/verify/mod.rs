@@ -124,6 +124,8 @@ pub struct ValidReceipt {
     pub files: Option<Files>,
     /// The result of running tasks again, if the user asked for it.
     pub rerun: Option<Rerun>,
+    /// Whether another step of its study goes on from its checkpoints.
+    is_resumed: bool,
 }
 
 /// The result of checking a file or directory.
@@ -377,7 +379,7 @@ fn check_results(
         Ok((receipt, report, pinned_by)) => {
             let of_segments = segments::files_in(&receipt.body, &report, true);
             let files = Files::check_with(&receipt.body, of_segments, path, outputs)?;
-            Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None })
+            Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None, is_resumed: false })
         }
         Err(error) => Err(error),
     };

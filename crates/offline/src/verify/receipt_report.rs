@@ -91,7 +91,8 @@ impl ValidReceipt {
     /// As [`missing_finality`]. A checkpoint is final, but it is not a result.
     pub(super) fn missing_result(&self) -> Option<String> {
         let body = &self.receipt.body;
-        let is_unfinished = body.outcomes.iter().all(|outcome| body.is_checkpoint(outcome));
+        let is_unfinished =
+            !self.is_resumed && body.outcomes.iter().all(|outcome| body.is_checkpoint(outcome));
         let reason = "no task has finished: this receipt proves only checkpoints";
         missing_finality(&self.report).or_else(|| is_unfinished.then(|| reason.into()))
     }

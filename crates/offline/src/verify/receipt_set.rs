@@ -162,7 +162,14 @@ impl ReceiptPart {
         }
         let files = Files::compare(dir, &placed);
         let paths = files.known_paths();
-        let result = ValidReceipt { receipt, report, pinned_by, files: Some(files), rerun: None };
+        let result = ValidReceipt {
+            receipt,
+            report,
+            pinned_by,
+            files: Some(files),
+            rerun: None,
+            is_resumed: false,
+        };
         Ok((Self { check: check(Ok(result)), covered }, paths))
     }
 

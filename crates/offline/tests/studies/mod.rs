@@ -289,6 +289,7 @@ fn a_resumed_task_leads_back_to_its_checkpoint() {
     project.write("long.wasm", "program");
     let first = fixture::segments::body(&[(0, 1, 2)]);
     project.save("first", first.clone());
+    project.expect(123, &["no task has finished"]);
     for (task, is_proven) in [(0, true), (1, false)] {
         let state = first.table.segment(TaskIndex(task), &first.outcomes[2].outputs);
         let table = TaskTable::of(first.table.args.clone(), state.rows().to_vec());

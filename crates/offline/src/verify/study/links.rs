@@ -45,6 +45,19 @@ impl Study {
         }
     }
 
+    /// A step with only checkpoints fails, unless another step goes on from them.
+    pub(super) fn accept_resumed_steps(&mut self) {
+        let inputs = self.steps.iter().flat_map(|step| &step.inputs);
+        let states = inputs.filter(|input| Checkpoints::state_path(&input.name).is_some());
+        let resumed: BTreeSet<_> = states.filter_map(|input| self.files[input.file].step).collect();
+        for at in resumed {
+            let check = &mut self.steps[at].check;
+            let Some(checked) = &mut check.checked else { continue };
+            checked.valid_receipts_mut().into_iter().for_each(|valid| valid.is_resumed = true);
+            check.exit = Some(checked.exit());
+        }
+    }
+
     fn link(&self, from: usize, inputs: &[&StepInput]) -> Link {
         let source = &self.steps[from];
         let mut tasks = BTreeSet::<usize>::new();

@@ -137,6 +137,7 @@ impl Study {
         study.compare_networks();
         origins::resolve(&mut study, &mut folder);
         study.link_steps();
+        study.accept_resumed_steps();
         study.sort_other_files(&folder);
         for path in &study.claims.results {
             if study.results_at(path).is_empty() {
