@@ -3,7 +3,9 @@
 
 use super::{FileRole, PublishOptions, PublishPlan, plan::resolve};
 use crate::{
-    Failure, text,
+    Failure,
+    job::content::Content,
+    text,
     verify::study::{FileKind, Study},
 };
 use objects::Cid;
@@ -88,6 +90,16 @@ fn check(
                 "the script {path} cannot be withheld, because reviewers must read it"
             ))
             .next("name only data and results with --withhold"));
+        }
+        if let (FileRole::Attachment, Some(source)) = (file.role, &file.source) {
+            let found = Content::File(source.clone()).compute_cids();
+            let cid = found.map_err(|error| Failure::file(source, &error))?.root.cid;
+            if let Some(reason) = withheld.get(&cid) {
+                return Err(Failure::usage(format!(
+                    "the attachment {path} is a copy of a withheld file ({reason})"
+                ))
+                .next("leave it out of --attach"));
+            }
         }
         // A node would ask its peers for the CID.
         if file.is_private

@@ -14,8 +14,8 @@ use std::{
 const MAX_SEPARATE_FILES: usize = 8;
 const RECEIPTS: &str = "The receipts show the network's members, and each task's parameters, file names, sizes and \
      hashes, also for other tasks of the same jobs.";
-const GUESSES: &str = "A hash confirms a guess, so it gives away a short or predictable file. Results and printed \
-     text may repeat withheld data.";
+const GUESSES: &str = "A hash confirms a guess, so it gives away a short or predictable file. Results, printed \
+     text and checkpoints may repeat withheld data.";
 const NOTEBOOKS: &str = "Notebooks are included whole, with their text and saved outputs.";
 
 pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {

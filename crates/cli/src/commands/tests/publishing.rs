@@ -126,12 +126,14 @@ fn large_files_stay_out_and_no_table_gives_away_a_withheld_file() {
 fn a_refused_publication_leaves_nothing_behind() {
     let world = study("");
     world.write("out/mine", b"mine");
+    world.write("backup", b"first patient");
     for options in [
         "-o @out",
         "-o @out/mine",
         "-o @out/a --withhold rwa",
         "-o @out/a --withhold figure",
         "-o @out/a --attach @lab/raw",
+        "-o @out/a --attach @backup --withhold raw",
         "-o @out/a @lab/raw",
     ] {
         assert_eq!(run_publish(&world, options), Exit::Usage, "{options}");
