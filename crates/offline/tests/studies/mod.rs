@@ -269,6 +269,37 @@ fn withheld_files_are_named_and_excuse_neither_a_change_nor_a_script() {
 }
 
 #[test]
+fn no_other_file_passes_for_a_published_one() {
+    let project = three_steps();
+    project.collect_fits(&["k=1", "k=2"], "one\ntwo\n");
+    fs::rename(project.path("all.csv"), project.path("table.csv")).unwrap();
+    project.publish("table.csv", &STEPS, &["table.csv"]);
+    project.write("figure/lib64/2.svg", "drawn by hand");
+    project.expect(0, &["nothing vouches for them: figure/lib64/2.svg"]);
+    project.write("table.csv", "nicer numbers");
+    project.expect(123, &["fits: table.csv is not the signed file"]);
+
+    project.publish("fits", &[], &[]);
+    fs::rename(project.path("figure"), project.path("../figure")).unwrap();
+    project.write("figure/1.svg", "drawn by hand");
+    project.expect(123, &["figure/1.svg is not the signed file"]);
+}
+
+#[test]
+fn withheld_code_is_in_the_headline_and_a_generated_script_must_be_there() {
+    let mut project = Project::new();
+    project.write("helper.py", "pass");
+    project.run("made", &["make.py", "helper.py"], &[["task", "", "plot.py", "# plot.py\n"]]);
+    project.plot(&[]);
+    project.remove("plot.py");
+    project.publish("figure", &[], &["helper.py"]);
+    assert!(project.expect(0, &[]).overview(true).headline.contains("code is withheld"));
+    project.write("helper.py", "pass");
+    project.publish("figure", &[], &["made/plot.py"]);
+    project.expect(123, &["figure: its script plot.py is withheld"]);
+}
+
+#[test]
 fn a_rerun_covers_all_steps_or_one_sample_of_them() {
     let project = Project { program: cid("engine"), ..Project::new() }.with_three_steps();
     project.write("programs/any.wasm", "engine");

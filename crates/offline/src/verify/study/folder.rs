@@ -28,6 +28,7 @@ pub(super) struct Folder {
     pub(super) unsearched: Vec<PathBuf>,
     /// The places where the search began.
     pub(super) tops: Vec<PathBuf>,
+    pub(super) is_published: bool,
     by_ending: BTreeSet<(Vec<u8>, usize)>,
     /// The files that [`Self::with_content`] has not hashed yet, by size.
     unhashed: BTreeMap<u64, Vec<usize>>,
@@ -108,10 +109,15 @@ impl Folder {
         if is_inside && is_step(dir) {
             self.step_dirs.insert(dir.into());
         }
+        // Nobody installs packages among published results, but a false figure could hide there.
+        let is_among_results =
+            self.is_published && dir.ancestors().any(|above| self.step_dirs.contains(above));
         for entry in fs::read_dir(readable)?.take(MAX_ENTRIES) {
             let name = entry?.file_name();
             let mut skipped = PACKAGE_DIRS.iter().chain(&DESKTOP_FILES).chain(&["__pycache__"]);
-            if !name.to_string_lossy().starts_with('.') && !skipped.any(|other| name == *other) {
+            let is_skipped = skipped.any(|other| name == *other)
+                && !(is_among_results && dir.join(&name).is_dir());
+            if !name.to_string_lossy().starts_with('.') && !is_skipped {
                 paths.push(dir.join(name));
             }
         }

@@ -19,8 +19,8 @@ pub use model::{
 };
 
 use super::{
-    CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, statement::StatementCheck,
-    summary::quoted,
+    CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, files,
+    statement::StatementCheck, summary::quoted,
 };
 use crate::{
     exit::Exit,
@@ -139,6 +139,8 @@ impl Study {
         study.link_steps();
         study.accept_resumed_steps();
         study.sort_other_files(&folder);
+        study.refuse_withheld_scripts();
+        study.refuse_stand_ins();
         for path in &study.claims.results {
             if study.results_at(path).is_empty() {
                 let name = study.name(path);
@@ -186,6 +188,7 @@ impl Study {
             if roots.len() == 1 {
                 self.root = dir;
             }
+            folder.is_published = self.claims.is_published;
             folder.search(root, true)?;
         }
         // Scripts and data lie beside a directory of results.
@@ -225,6 +228,57 @@ impl Study {
                 self.fail(at, &format!("it ran in another network (…{other}), whose owners may be other people with the same names. Run all steps in one network."));
             }
         }
+    }
+
+    /// A script that an earlier step wrote could be withheld as that step's result.
+    fn refuse_withheld_scripts(&mut self) {
+        for at in 0..self.steps.len() {
+            let mut inputs = self.steps[at].inputs.iter();
+            let script =
+                inputs.find(|input| input.kind == FileKind::Script && self.is_withheld(input));
+            if let Some(name) = script.map(|script| quoted(&script.path)) {
+                self.fail(at, &format!("its script {name} is withheld. Ask the author for it."));
+            }
+        }
+    }
+
+    /// Reports name a withheld file as the unsigned index does, and may name one beside `study` as if
+    /// it lay inside. No other content may lie where the reader then looks.
+    fn refuse_stand_ins(&mut self) {
+        let top = self.root.parent().filter(|_| self.claims.is_published);
+        let mut stand_ins = BTreeMap::<usize, String>::new();
+        for (at, file) in self.files.iter().enumerate() {
+            let place = match file.state {
+                FileState::Withheld => Some(file.path.clone()),
+                FileState::Intact if !file.path.starts_with(&self.root) => {
+                    let below = top.and_then(|top| file.path.strip_prefix(top).ok());
+                    below.filter(|below| below.is_relative()).map(|below| self.root.join(below))
+                }
+                _ => None,
+            };
+            let differs =
+                |place: &PathBuf| place.is_file() && files::compare(place, &file.cid).is_some();
+            stand_ins.extend(place.filter(differs).map(|place| (at, self.name(&place))));
+        }
+        let mut affected = BTreeSet::<(usize, &String)>::new();
+        for (at, step) in self.steps.iter().enumerate() {
+            let read = step.inputs.iter().filter_map(|input| stand_ins.get(&input.file));
+            affected.extend(read.map(|name| (at, name)));
+        }
+        for (file, name) in &stand_ins {
+            self.files[*file].state = FileState::Changed;
+            affected.extend(self.files[*file].step.map(|at| (at, name)));
+        }
+        for (at, name) in affected {
+            self.fail(
+                at,
+                &format!("{name} is not the signed file, which is withheld or lies elsewhere."),
+            );
+        }
+    }
+
+    fn is_withheld(&self, input: &StepInput) -> bool {
+        input.copy.is_none() && self.files[input.file].state == FileState::Withheld
     }
 
     fn sort_other_files(&mut self, folder: &Folder) {

@@ -151,6 +151,9 @@ impl StudyWording<'_> {
                 ),
             }
         }
+        let mut inputs = study.steps.iter().flat_map(|step| &step.inputs);
+        let hides_code = inputs.any(|input| input.kind.is_code() && study.is_withheld(input));
+        limits.extend(hides_code.then_some("code is withheld"));
         limits.extend((!study.lookalikes.is_empty()).then_some("files differ from what ran"));
         limits.extend(
             study

@@ -1,7 +1,7 @@
 //! Runs the tasks of a study again. Each input is raw data or has the content that an earlier task
 //! must give again, so repeating all tasks repeats the study from its raw data.
 
-use super::{FileState, Step, Study};
+use super::{Step, Study};
 use crate::{
     exit::Exit,
     failure::Failure,
@@ -86,10 +86,7 @@ impl Study {
     /// Also notes how many tasks cannot run.
     fn runnable(&mut self, at: usize) -> Runnable {
         let step = &self.steps[at];
-        let is_withheld = |input: &usize| {
-            let input = &step.inputs[*input];
-            input.copy.is_none() && self.files[input.file].state == FileState::Withheld
-        };
+        let is_withheld = |input: &usize| self.is_withheld(&step.inputs[*input]);
         let lacks_shared: Vec<_> =
             step.shared_inputs.iter().map(|all| all.iter().any(is_withheld)).collect();
         let mut runnable = Runnable::new();

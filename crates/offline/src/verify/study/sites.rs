@@ -20,6 +20,8 @@ use std::{collections::BTreeSet, path::PathBuf};
 const TABLE_FILE: &str = "result.csv";
 const SITES_WORD: &str =
     "The sites keep their rows, so their values are their own word, and no rerun can check them.";
+const NO_OWNERS: &str =
+    "The owners whom you trust were not checked, because this step is not a job.";
 const NOT_ADDED: &str = "This page checks who signed these statistics, but not their table. Use 'polity verify' for that.";
 
 impl Study {
@@ -113,6 +115,7 @@ impl Study {
     ) {
         let step = &mut self.steps[at];
         step.verdict = verdict;
+        step.check.doubts.extend((!self.review.owners.is_empty()).then(|| NO_OWNERS.into()));
         step.check.signed_tasks.insert(step.title.clone(), true);
         step.tasks.push(StepTask {
             name: step.title.clone(),

@@ -133,6 +133,10 @@ fn a_question_is_a_step_of_a_study() {
         assert!(text.contains(part), "{text}");
     }
     assert_eq!(study(None).verdict, Verdict::AuthorOnly);
+    let review = Review { owners: [receipt.plan.by].into(), ..Review::default() };
+    let doubts =
+        Study::check(&[dir.path().into()], &pins, &review, None).unwrap().overview(true).doubts;
+    assert!(doubts.iter().any(|doubt| doubt.contains("whom you trust were not checked")));
     fs::write(step.join(RESULT_FILE), table(&receipt).replacen("600", "601", 1)).unwrap();
     assert_eq!(study(Some(check_sum)).exit, Exit::Unverified);
 }
