@@ -4,10 +4,7 @@
 use super::{PublishOptions, PublishPlan, plan::commands_of};
 use crate::{
     machine, text,
-    verify::{
-        Verdict,
-        study::{Step, Study},
-    },
+    verify::study::{Step, Study},
 };
 use objects::Cid;
 use protocol::Time;
@@ -89,7 +86,7 @@ impl<'a> Description<'a> {
             "{} ({}, {}): {command}",
             self.name(&step.dir),
             task_counts(step),
-            verdict_name(step.verdict)
+            step.verdict.label()
         )
     }
 }
@@ -99,16 +96,6 @@ pub(super) fn task_counts(step: &Step) -> String {
     match step.tasks.iter().filter(|task| !task.has_succeeded).count() {
         0 => all,
         failed => format!("{all}, of which {failed} failed"),
-    }
-}
-
-pub(super) fn verdict_name(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Failed => "FAILED",
-        Verdict::AuthorOnly => "ONLY ITS AUTHOR",
-        Verdict::Agreed => "AGREED",
-        Verdict::Witnessed => "WITNESSED",
-        Verdict::Repeated => "REPEATED",
     }
 }
 

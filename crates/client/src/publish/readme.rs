@@ -1,7 +1,7 @@
 //! The README of a publication, for a reviewer who has never heard of Polity.
 
 use super::{
-    description::{Description, VERSION, task_counts, verdict_name},
+    description::{Description, VERSION, task_counts},
     plan::{interpreter_of, program_path},
 };
 use crate::{
@@ -57,7 +57,7 @@ fn results(description: &Description<'_>) -> String {
         format!(
             "{}: {}\n  - Raw data: {}\n  - Code: {}\n  - Steps, in order: {}",
             names(description.paths(&group.files)),
-            verdict_name(group.trace.verdict),
+            group.trace.verdict.label(),
             names(description.paths(&group.trace.data)),
             names(description.paths(&group.trace.scripts)),
             listed(steps),
@@ -76,7 +76,7 @@ fn results(description: &Description<'_>) -> String {
     format!(
         "{groups}\n\n{} means that {meaning}. The raw data is the author's word, other runs may \
          exist, and no receipt shows that a script is right.\n\n{doubts}",
-        verdict_name(study.verdict)
+        study.verdict.label()
     )
 }
 

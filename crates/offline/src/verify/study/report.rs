@@ -362,7 +362,7 @@ impl StudyWording<'_> {
         }
         let data = if data.is_empty() { "no data files".into() } else { self.list(data) };
         [
-            ("Result", format!("{}: {}", self.files(files), word(trace.verdict))),
+            ("Result", format!("{}: {}", self.files(files), trace.verdict.label())),
             ("  made by", self.list(scripts)),
             ("  from", data),
         ]
@@ -378,7 +378,7 @@ impl StudyWording<'_> {
             None => step.title.clone(),
         };
         let verdict = match step.check.summary {
-            Some(_) => word(step.verdict).into(),
+            Some(_) => step.verdict.label().into(),
             None => vouched(step.verdict, &step.signers, self.is_detailed),
         };
         let raw = step
@@ -468,13 +468,16 @@ fn sentences(lists: impl IntoIterator<Item = Fact>) -> impl Iterator<Item = Stri
     lists.map(|(introduction, list)| format!("{introduction}: {list}."))
 }
 
-fn word(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Failed => "FAILED",
-        Verdict::AuthorOnly => "ONLY ITS AUTHOR",
-        Verdict::Agreed => "AGREED",
-        Verdict::Witnessed => "WITNESSED",
-        Verdict::Repeated => "REPEATED on this machine",
+impl Verdict {
+    /// The verdict as a report prints it.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Failed => "FAILED",
+            Self::AuthorOnly => "ONLY ITS AUTHOR",
+            Self::Agreed => "AGREED",
+            Self::Witnessed => "WITNESSED",
+            Self::Repeated => "REPEATED on this machine",
+        }
     }
 }
 
@@ -496,7 +499,7 @@ fn vouched<'s>(
         .into_iter()
         .map(|((name, _), is_author)| quoted(name) + if is_author { " (the author)" } else { "" });
     match listed(names, is_detailed) {
-        names if names.is_empty() => word(verdict).into(),
-        names => format!("{} by {names}", word(verdict)),
+        names if names.is_empty() => verdict.label().into(),
+        names => format!("{} by {names}", verdict.label()),
     }
 }
