@@ -31,7 +31,7 @@ impl Destination {
         if path.symlink_metadata().is_ok() {
             return Err(exists(&path));
         }
-        let is_zip = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("zip"));
+        let is_zip = path.extension().is_some_and(|suffix| suffix.eq_ignore_ascii_case("zip"));
         let name = if is_zip { path.file_stem() } else { path.file_name() };
         let name = name.unwrap_or_default().to_string_lossy().into_owned();
         let destination = Self { path, name, is_zip };

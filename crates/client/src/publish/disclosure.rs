@@ -130,7 +130,7 @@ fn check(
     Ok(())
 }
 
-/// What the steps read and wrote whose jobs not every member may see.
+/// The raw inputs and the outputs of the steps that are not public.
 fn private_contents(study: &Study, steps: &BTreeSet<usize>) -> BTreeSet<Cid> {
     let mut private = BTreeSet::new();
     for at in steps {
@@ -177,7 +177,7 @@ fn contents_at(
         let found: Vec<_> = spellings.iter().flatten().flat_map(|top| below(top)).collect();
         if found.is_empty() {
             return Err(Failure::usage(format!(
-                "{option} {}: no input or result of these steps is there",
+                "{option} {}: no input or result of these steps has this path",
                 text::path(given)
             ))
             .next("leave it out, and see the paths with --dry-run"));

@@ -187,7 +187,7 @@ impl PublishPlan {
         Ok(())
     }
 
-    /// Returns the files of this machine among them.
+    /// Returns the paths of the inputs that are on this machine.
     fn add_inputs(&mut self, study: &Study, step: &Step) -> Result<BTreeSet<PathBuf>, Failure> {
         let mut local = BTreeSet::new();
         for input in &step.inputs {
@@ -236,7 +236,7 @@ impl PublishPlan {
         let path = self.path_of(&source).or_else(|_| self.path_of(&self.root.join(name)))?;
         let file = PlannedFile::new(FileRole::Attachment, None, Some(&source))?;
         if self.files.entry(path).or_insert(file).source != Some(source) {
-            return Err(refused("the study has another file of this name").next("rename it"));
+            return Err(refused("the study has another file with this name").next("rename it"));
         }
         Ok(())
     }

@@ -12,10 +12,12 @@ use std::{
 
 /// More files of one kind in one directory share a line.
 const MAX_SEPARATE_FILES: usize = 8;
-const RECEIPTS: &str = "The receipts show the network's members, and each task's parameters, file names, sizes and \
-     hashes, also for other tasks of the same jobs.";
-const GUESSES: &str = "A hash confirms a guess, so it gives away a short or predictable file. Results, printed \
-     text and checkpoints may repeat withheld data.";
+const RECEIPTS: &str = "\
+    The receipts show the network's members, and each task's parameters, file names, sizes and \
+    hashes, also for other tasks of the same jobs.";
+const GUESSES: &str = "\
+    A hash confirms a guess, so it gives away a short or predictable file. Results, printed text \
+    and checkpoints may repeat withheld data.";
 const NOTEBOOKS: &str = "Notebooks are included whole, with their text and saved outputs.";
 
 pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {
@@ -58,7 +60,7 @@ fn table<'a>(
     for (name, file) in files {
         let path = Path::new(name);
         let step = path.ancestors().find(|dir| steps.contains(dir));
-        let ending = path.extension().filter(|_| step.is_none());
+        let extension = path.extension().filter(|_| step.is_none());
         let kind = match (file.withheld, file.is_private) {
             (Some(reason), _) => format!("{}, {reason}", file.role.name()),
             (None, true) => format!("{}, PRIVATE", file.role.name()),
@@ -67,10 +69,10 @@ fn table<'a>(
         // A stray `.env` must not disappear among the files beside it.
         let is_hidden = name.rsplit('/').next().is_some_and(|last| last.starts_with('.'));
         let dir = step.or(path.parent()).filter(|_| !is_hidden).unwrap_or(path);
-        groups.entry((file.role, kind, dir, ending)).or_default().push((name, file.size_bytes));
+        groups.entry((file.role, kind, dir, extension)).or_default().push((name, file.size_bytes));
     }
     let mut rows = Vec::new();
-    for ((role, kind, dir, ending), files) in groups {
+    for ((role, kind, dir, extension), files) in groups {
         let mut add = |name: String, size_bytes: Option<u64>| {
             rows.push(vec![kind.clone(), size_bytes.map_or("?".into(), text::format_size), name]);
         };
@@ -78,7 +80,7 @@ fn table<'a>(
         if is_detailed || files.len() <= if is_routine { 1 } else { MAX_SEPARATE_FILES } {
             files.into_iter().for_each(|(name, size_bytes)| add(name.clone(), size_bytes));
         } else {
-            let pattern = dir.join("*").with_extension(ending.unwrap_or_default());
+            let pattern = dir.join("*").with_extension(extension.unwrap_or_default());
             let name = format!("{} ({})", pattern.display(), text::plural(files.len(), "file"));
             add(name, files.iter().map(|(_, size_bytes)| *size_bytes).sum());
         }

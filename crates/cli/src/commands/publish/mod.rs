@@ -24,7 +24,7 @@ The command traces the results back to their raw data, and verifies each step.
 It lists what it would disclose and what witnesses would cost, and asks you.
 Then it has the tasks witnessed, if your network allows that, and writes data,
 scripts, results and receipts, with a README and verify.html. The output is a
-Process Run Crate with a TRACE declaration. It is uploaded nowhere.
+Process Run Crate with a TRACE declaration. Nothing is uploaded.
 
 The data and results of private jobs stay out, and so do files that are too
 large. The publication names them by their hashes.
@@ -54,7 +54,7 @@ pub(super) struct Args {
     /// The directory that contains all steps
     #[arg(long, value_name = "DIR", default_value = ".")]
     from: PathBuf,
-    /// Scripts and data that lie elsewhere
+    /// Scripts and data outside that directory
     #[arg(long, value_name = "PATH", num_args = 1..)]
     inputs: Vec<PathBuf>,
     /// Add files that no step used, such as a Makefile
@@ -63,10 +63,10 @@ pub(super) struct Args {
     /// Leave out these inputs or results, and name them by their hashes
     #[arg(long, value_name = "PATH", num_args = 1..)]
     withhold: Vec<PathBuf>,
-    /// Include these files although they are private or too large
+    /// Include these files even if they are private or too large
     #[arg(long, value_name = "PATH", num_args = 1..)]
     disclose: Vec<PathBuf>,
-    /// Leave out larger data and results
+    /// Leave out data and results above this size
     #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = text::parse_size)]
     max_file_size: u64,
     /// Include the interpreter, so that reviewers need not install it
@@ -75,7 +75,7 @@ pub(super) struct Args {
     /// The study's title. Default: the name of the output
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
-    /// An author's name; repeat it for each
+    /// An author's name; repeat it for each author
     #[arg(long = "author", value_name = "NAME")]
     authors: Vec<String>,
     /// The licence, such as CC-BY-4.0
@@ -83,13 +83,13 @@ pub(super) struct Args {
     licence: Option<String>,
     #[command(flatten)]
     witnesses: WitnessArgs,
-    /// List every file by itself
+    /// List every file on its own line
     #[arg(long)]
     details: bool,
     /// Only list the files and the cost
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

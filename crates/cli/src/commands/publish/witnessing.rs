@@ -111,7 +111,7 @@ impl WitnessPlan {
             ));
             sentences.push(match self.args.price {
                 Some(_) => format!("If all are needed, you pay {max_amount}."),
-                None => "You pay nothing; nodes that want a --price decline.".into(),
+                None => "You pay nothing; nodes that charge will decline.".into(),
             });
             sentences.push("Their receipts are published too.".into());
         } else if sentences.is_empty() {

@@ -225,7 +225,13 @@ impl Study {
                 .find(|network| Some(*network) != self.network);
             if let Some(other) = other {
                 let other = text::short_id(other);
-                self.fail(at, &format!("it ran in another network (…{other}), whose owners may be other people with the same names. Run all steps in one network."));
+                self.fail(
+                    at,
+                    &format!(
+                        "it ran in another network (…{other}), whose owners may be other people \
+                         with the same names. Run all steps in one network."
+                    ),
+                );
             }
         }
     }
@@ -272,7 +278,7 @@ impl Study {
         for (at, name) in affected {
             self.fail(
                 at,
-                &format!("{name} is not the signed file, which is withheld or lies elsewhere."),
+                &format!("{name} is not the signed file, which is withheld or stored elsewhere."),
             );
         }
     }

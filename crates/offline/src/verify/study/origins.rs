@@ -250,7 +250,8 @@ impl OriginSearch<'_> {
                     "A file or a step is missing, or was replaced."
                 }
                 None => {
-                    "A file or a step is missing, or was replaced. If files lie elsewhere, add --inputs PATH."
+                    "A file or a step is missing, or was replaced. If files are elsewhere, \
+                     add --inputs PATH."
                 }
             };
             let names = listed(missing.iter().map(|path| quoted(path)), false);

@@ -19,13 +19,15 @@ use std::{
 const MAX_RESULTS: usize = 5;
 const MAX_STEPS: usize = 8;
 const MAX_PROBLEMS: usize = 12;
-/// The endings of files that a reader takes for figures and tables.
-const RESULT_ENDINGS: [&str; 13] =
+/// The extensions of files that a reader takes for figures and tables.
+const RESULT_EXTENSIONS: [&str; 13] =
     ["png", "jpg", "jpeg", "gif", "webp", "svg", "pdf", "eps", "tif", "tiff", "csv", "tsv", "xlsx"];
 /// The facts of a job that decide its results, besides its files.
 const SETTINGS: [&str; 5] = ["Model", "Prompt", "Arguments", "Variables", "Seed"];
 const UNPINNED: &str = "anybody may have founded this network";
-const UNPROVEN: &str = "The raw data is the author's word, and other runs may exist that are not shown here. Polity does not check that the scripts are right.";
+const UNPROVEN: &str = "\
+    The raw data is the author's word, and other runs may exist that are not shown here. Polity \
+    does not check that the scripts are right.";
 
 type Fact = (&'static str, String);
 
@@ -249,7 +251,7 @@ impl StudyWording<'_> {
                 self.paths(self.unrelated(true)),
             ),
             (
-                "These inputs lie among results, but no step made them, so they count as raw data",
+                "These inputs are among results, but no step made them, so they count as raw data",
                 self.paths(planted.map(|file| &file.path)),
             ),
             ("The author has withheld", self.list(withheld)),
@@ -291,7 +293,7 @@ impl StudyWording<'_> {
 
     fn facts(&self) -> Vec<Fact> {
         let study = self.study;
-        let shown = |most| if self.is_detailed { usize::MAX } else { most };
+        let shown = |limit| if self.is_detailed { usize::MAX } else { limit };
         let mut facts = vec![("You trust", self.trust())];
         facts.extend(
             study.finals.iter().take(shown(MAX_RESULTS)).flat_map(|group| self.result(group)),
@@ -432,9 +434,9 @@ impl StudyWording<'_> {
     fn unrelated(&self, like_results: bool) -> Vec<&PathBuf> {
         let dirs = self.step_dirs();
         let is_like_result = |path: &Path| {
-            let ending = path.extension().unwrap_or_default();
+            let extension = path.extension().unwrap_or_default();
             is_below(path, &dirs)
-                || RESULT_ENDINGS.iter().any(|usual| ending.eq_ignore_ascii_case(usual))
+                || RESULT_EXTENSIONS.iter().any(|usual| extension.eq_ignore_ascii_case(usual))
         };
         let others =
             self.study.unrelated.iter().filter(|path| !self.study.lookalikes.contains(*path));

@@ -22,7 +22,9 @@ const SITES_WORD: &str =
     "The sites keep their rows, so their values are their own word, and no rerun can check them.";
 const NO_OWNERS: &str =
     "The owners whom you trust were not checked, because this step is not a job.";
-const NOT_ADDED: &str = "This page checks who signed these statistics, but not their table. Use 'polity verify' for that.";
+const TABLE_UNCHECKED: &str = "\
+    This page checks who signed these statistics, but not their table. Use 'polity verify' for \
+    that.";
 
 impl Study {
     pub(super) fn read_question(
@@ -61,8 +63,12 @@ impl Study {
         step.check.facts.push(("Dataset", quoted(&plan.payload.dataset)));
         step.check.facts.extend(query_text::facts(&plan.payload.question));
         step.check.doubts.push(SITES_WORD.into());
-        step.check.doubts.extend(check_sum.is_none().then(|| NOT_ADDED.into()));
-        step.check.doubts.extend(can_shift.then(|| "The author was an aggregator, and could shift the total. Ask for a run with --checked.".into()));
+        step.check.doubts.extend(check_sum.is_none().then(|| TABLE_UNCHECKED.into()));
+        step.check.doubts.extend(can_shift.then(|| {
+            "The author was an aggregator, and could shift the total. Ask for a run \
+             with --checked."
+                .into()
+        }));
         step.check
             .doubts
             .extend(question.caveats().iter().map(|caveat| format!("Note: {caveat}.")));

@@ -13,9 +13,9 @@ use std::{
 
 /// Every job with inputs pays for the search. It starts in at most this many directories, and reads
 /// this many levels and entries from each.
-const STARTS: usize = 8;
-const DEPTH: usize = 2;
-const ENTRIES: usize = 2_000;
+const MAX_STARTS: usize = 8;
+const MAX_DEPTH: usize = 2;
+const MAX_ENTRIES: usize = 2_000;
 
 #[derive(Debug, Default)]
 pub(super) struct CollectedTables {
@@ -27,7 +27,7 @@ pub(super) struct CollectedTables {
 impl CollectedTables {
     pub(super) fn claims_on(&mut self, file: &Path) -> BTreeSet<(PathBuf, Cid)> {
         for start in [Path::new("")].into_iter().chain(file.parent()) {
-            if self.searched.len() < STARTS && self.searched.insert(start.into()) {
+            if self.searched.len() < MAX_STARTS && self.searched.insert(start.into()) {
                 self.search(start);
             }
         }
@@ -38,13 +38,13 @@ impl CollectedTables {
     /// Passes over whatever cannot be read, because it may have nothing to do with this job.
     fn search(&mut self, start: &Path) {
         let mut queue = VecDeque::from_iter(real(start).map(|dir| (dir, 0)));
-        let mut entries_left = ENTRIES;
+        let mut entries_left = MAX_ENTRIES;
         while let Some((dir, depth)) = queue.pop_front() {
             if manifest::path(&dir).exists() {
-                for (table, cid) in of(&dir).unwrap_or_default() {
+                for (table, cid) in tables_of(&dir).unwrap_or_default() {
                     self.claims.entry(table).or_default().insert((dir.clone(), cid));
                 }
-            } else if depth < DEPTH && entries_left > 0 {
+            } else if depth < MAX_DEPTH && entries_left > 0 {
                 for entry in fs::read_dir(&dir).into_iter().flatten().flatten().take(entries_left) {
                     entries_left -= 1;
                     let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
@@ -58,7 +58,7 @@ impl CollectedTables {
 }
 
 /// The existing tables of a directory of results, by their real paths, with their original content.
-pub(super) fn of(dir: &Path) -> Result<Vec<(PathBuf, Cid)>, Failure> {
+pub(super) fn tables_of(dir: &Path) -> Result<Vec<(PathBuf, Cid)>, Failure> {
     let table = |record: CollectRecord| Some((real(&dir.join(record.file?))?, record.content?));
     Ok(CollectRecord::read_all(dir)?.into_iter().filter_map(table).collect())
 }

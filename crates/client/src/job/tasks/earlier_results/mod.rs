@@ -23,15 +23,15 @@ use std::{
     rc::Rc,
 };
 
-/// The maximum number of names in a message.
-const NAMED: usize = 3;
+/// A message lists this many names, and counts the rest.
+const MAX_NAMES: usize = 3;
 
 /// What a job may take from a directory of results.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct InputPolicy {
-    /// Go on without the tasks that failed.
+    /// Continue without the tasks that failed.
     pub skip_failed: bool,
-    /// Go on with files that are changed, missing, unfinished, or from failed tasks.
+    /// Continue with files that are changed, missing, unfinished, or from failed tasks.
     pub allow_unverified: bool,
     /// Also take the files that are not results.
     pub all_files: bool,
@@ -229,7 +229,7 @@ impl EarlierResults {
             return Ok(());
         }
         let message = format!("results of {} {problem}: {}", source.shown, names(&files));
-        let advice = "run that step again to restore them, or go on with --allow-unverified";
+        let advice = "run that step again to restore them, or continue with --allow-unverified";
         self.refuse(Failure::usage(message).next(advice), policy)
     }
 
@@ -301,10 +301,10 @@ fn real(path: &Path) -> Option<PathBuf> {
 }
 
 fn names(all: &[String]) -> String {
-    match all.len().saturating_sub(NAMED) {
+    match all.len().saturating_sub(MAX_NAMES) {
         0 => all.join(", "),
         more => {
-            format!("{} and {} more", all[..NAMED].join(", "), text::format_number(more as u64))
+            format!("{} and {} more", all[..MAX_NAMES].join(", "), text::format_number(more as u64))
         }
     }
 }

@@ -104,14 +104,14 @@ impl SourceDir {
                 None => "run that step again".into(),
             };
             return Err(Failure::usage(format!("{dir} has no receipt for some of its tasks yet"))
-                .next(format!("{finish}, or go on with --allow-unverified")));
+                .next(format!("{finish}, or continue with --allow-unverified")));
         }
         let mut newer = self.dir.clone().into_os_string();
         newer.push(".new");
         self.warning = manifest::path(Path::new(&newer)).exists().then(|| {
             format!("Warning: {dir} may be outdated; the run in {dir}.new failed or is unfinished.")
         });
-        for (table, cid) in collected_tables::of(&self.dir)? {
+        for (table, cid) in collected_tables::tables_of(&self.dir)? {
             if let Ok(below) = table.strip_prefix(&self.dir) {
                 self.files.entry(below.into()).or_insert(Role::Table(cid));
             }
@@ -129,7 +129,7 @@ impl SourceDir {
         let path = path.filter(|path| path.exists()).unwrap_or_else(|| self.dir.join(RECEIPT));
         let unusable = |reason: String| {
             Failure::usage(format!("the results in {} cannot be checked: {reason}", self.shown))
-                .next("run that step again, or go on with --allow-unverified")
+                .next("run that step again, or continue with --allow-unverified")
         };
         let bytes = whole_file::read_bounded(&path, limits::RECEIPT_BYTES as u64)
             .map_err(|error| unusable(Failure::file(&path, &error).message))?;
