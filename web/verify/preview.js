@@ -16,6 +16,7 @@ const NOT_SHOWN = {
   changed: "Not shown: this file differs from the signed one.",
   missing: "This file is missing.",
   withheld: "The author withheld this file.",
+  unchecked: "Not shown: only the command polity verify can check this table.",
 };
 
 const endingOf = (/** @type {StudyFile} */ { name }) =>
@@ -121,7 +122,7 @@ export function openFile(chosen, file) {
   dialog.append(
     element("header", "", element("h2", "", authorName(file.name)), close),
     preview(chosen, file),
-    note(`Signed hash: ${file.cid}`),
+    file.state === "unchecked" ? "" : note(`Signed hash: ${file.cid}`),
   );
   const blob = file.state === "intact" && chosenAt(chosen, file.path);
   if (blob) {

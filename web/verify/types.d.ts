@@ -83,7 +83,7 @@ export interface StudyFile {
   name: string;
   cid: string;
   kind: "data" | "script" | "code" | "model" | "program" | "result" | "printed" | "state" | "table";
-  state: "intact" | "changed" | "missing" | "withheld";
+  state: "intact" | "changed" | "missing" | "withheld" | "unchecked";
   step: number | null;
 }
 

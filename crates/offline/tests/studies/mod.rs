@@ -54,7 +54,7 @@ impl Project {
             file: Some("../all.csv".into()),
             output: Some("fit".into()),
             header: false,
-            content: None,
+            content: Some(cid(table)),
             tasks,
         };
         record.save(&self.path("fits")).unwrap();
@@ -205,6 +205,10 @@ fn a_collected_table_is_joined_again() {
         project.plot(&["all.csv"]);
         project.expect(exit, &[words]);
     }
+    project.collect_fits(&["k=1", "k=2"], "one\ntwo\n");
+    project.plot(&["all.csv"]);
+    project.publish("figure", &STEPS, &[FITS[1], "all.csv"]);
+    project.expect(0, &["1.svg: ONLY ITS AUTHOR", "join earlier results: all.csv"]);
 }
 
 #[test]

@@ -63,6 +63,8 @@ pub struct Study {
     lookalikes: BTreeSet<PathBuf>,
     /// WebAssembly files, which may be programs of steps.
     programs: BTreeMap<Cid, PathBuf>,
+    /// Tables of `--collect` that could not be joined again, so the author could have made them up.
+    unjoined: BTreeSet<Cid>,
     claims: Claims,
     review: Review,
 }
@@ -110,7 +112,7 @@ impl Study {
     }
 
     /// Checks all steps at and below `roots`. Without `check_sum`, the table of a question rests on
-    /// the author's word.
+    /// the author's word, and fails unless a job has read it.
     pub fn check(
         roots: &[PathBuf],
         pins: &NetworkPins,
@@ -141,6 +143,9 @@ impl Study {
         study.sort_other_files(&folder);
         study.refuse_withheld_scripts();
         study.refuse_stand_ins();
+        if check_sum.is_none() {
+            study.refuse_unchecked_statistics();
+        }
         for path in &study.claims.results {
             if study.results_at(path).is_empty() {
                 let name = study.name(path);
@@ -169,6 +174,7 @@ impl Study {
             failures: Vec::new(),
             lookalikes: BTreeSet::new(),
             programs: BTreeMap::new(),
+            unjoined: BTreeSet::new(),
             claims: Claims::default(),
             review: review.clone(),
         }
@@ -255,7 +261,7 @@ impl Study {
         let mut stand_ins = BTreeMap::<usize, String>::new();
         for (at, file) in self.files.iter().enumerate() {
             let place = match file.state {
-                FileState::Withheld => Some(file.path.clone()),
+                FileState::LeftOut => Some(file.path.clone()),
                 FileState::Intact if !file.path.starts_with(&self.root) => {
                     let below = top.and_then(|top| file.path.strip_prefix(top).ok());
                     below.filter(|below| below.is_relative()).map(|below| self.root.join(below))
@@ -284,7 +290,7 @@ impl Study {
     }
 
     fn is_withheld(&self, input: &StepInput) -> bool {
-        input.copy.is_none() && self.files[input.file].state == FileState::Withheld
+        input.copy.is_none() && self.files[input.file].state == FileState::LeftOut
     }
 
     fn sort_other_files(&mut self, folder: &Folder) {

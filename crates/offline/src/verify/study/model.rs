@@ -166,7 +166,10 @@ pub enum FileState {
     Intact,
     Changed,
     Missing,
-    Withheld,
+    #[serde(rename = "withheld")]
+    LeftOut,
+    /// A table of statistics that a browser cannot compute, and that no job has signed as an input.
+    Unchecked,
 }
 
 /// Everything that some files depend on.

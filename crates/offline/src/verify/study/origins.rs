@@ -223,7 +223,7 @@ impl OriginSearch<'_> {
                 );
                 file
             } else if let Some(path) = withheld {
-                self.source(path, &input, FileState::Withheld)
+                self.source(path, &input, FileState::LeftOut)
             } else {
                 missing.extend((!is_optional).then(|| input.path.clone()));
                 self.source(input.path.clone().into(), &input, FileState::Missing)

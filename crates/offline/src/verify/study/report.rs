@@ -222,7 +222,7 @@ impl StudyWording<'_> {
     fn doubts_about_files(&self) -> Vec<String> {
         let study = self.study;
         let with_state = |state| study.files.iter().filter(move |file| file.state == state);
-        let withheld = with_state(FileState::Withheld).map(|file| {
+        let withheld = with_state(FileState::LeftOut).map(|file| {
             let hash = if self.is_detailed {
                 file.cid.to_string()
             } else {
@@ -240,6 +240,10 @@ impl StudyWording<'_> {
                 && is_below(&file.path, &dirs)
                 && !file.path.to_string_lossy().contains(".polity/inputs/")
         });
+        let unjoined = study
+            .files
+            .iter()
+            .filter(|file| file.step.is_none() && study.unjoined.contains(&file.cid));
         let weaker = study.ordered_steps().filter(|step| step.verdict < study.verdict);
         sentences([
             (
@@ -253,6 +257,10 @@ impl StudyWording<'_> {
             (
                 "These inputs are among results, but no step made them, so they count as raw data",
                 self.paths(planted.map(|file| &file.path)),
+            ),
+            (
+                "Only the author says that these tables join earlier results",
+                self.paths(unjoined.map(|file| &file.path)),
             ),
             ("The author has withheld", self.list(withheld)),
             (

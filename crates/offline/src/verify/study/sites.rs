@@ -87,6 +87,19 @@ impl Study {
         Ok(())
     }
 
+    /// Without the sum, only the signed input of a job would show an edit of a question's table.
+    pub(super) fn refuse_unchecked_statistics(&mut self) {
+        let inputs = self.steps.iter().flat_map(|step| &step.inputs);
+        let read: BTreeSet<usize> = inputs.map(|input| input.file).collect();
+        for number in (0..self.files.len()).filter(|number| !read.contains(number)) {
+            let Some(at) = self.files[number].step else { continue };
+            if self.steps[at].kind == StepKind::Question {
+                self.files[number].state = FileState::Unchecked;
+                self.fail(at, TABLE_UNCHECKED);
+            }
+        }
+    }
+
     pub(super) fn read_command(
         &mut self,
         at: usize,

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     content::Content,
-    exit::Exit,
     failure::Failure,
+    joined::CollectRecord,
     layout::{OWN_DIR, RECEIPT, RECEIPTS, ResultFile},
     segments, text,
     verify::{
@@ -80,7 +80,11 @@ impl Study {
         let tables = checked.joined_tables();
         self.steps[at].check.exit = Some(checked.exit());
         self.steps[at].check.checked = Some(checked);
-        tables
+        let tables = tables?;
+        let claimed =
+            CollectRecord::read_all(&dir)?.into_iter().filter_map(|record| record.content);
+        self.unjoined.extend(claimed.filter(|cid| tables.iter().all(|table| table.cid != *cid)));
+        Ok(tables)
     }
 
     fn read_job(&mut self, at: usize, checked: &mut Checked) {
@@ -101,7 +105,7 @@ impl Study {
             .map(|file| (&file.path, file.state))
             .collect();
         for files in checked.valid_receipts_mut().into_iter().flat_map(|valid| &mut valid.files) {
-            files.wrong.retain(|(path, _)| states.get(path) != Some(&FileState::Withheld));
+            files.wrong.retain(|(path, _)| states.get(path) != Some(&FileState::LeftOut));
         }
     }
 
@@ -143,7 +147,7 @@ impl Study {
         } else if path.exists() {
             FileState::Changed
         } else if self.claims.withheld.contains_key(cid) {
-            FileState::Withheld
+            FileState::LeftOut
         } else {
             FileState::Missing
         }
@@ -229,9 +233,7 @@ impl Study {
             // The user moved the table, or redirected stdout.
             _ => match folder.with_content(&table.cid, Some(table.size_bytes)) {
                 Some(entry) => Some((folder.entries[entry].path.clone(), FileState::Intact)),
-                None => {
-                    Some((self.claims.withheld.get(&table.cid)?.0.clone(), FileState::Withheld))
-                }
+                None => Some((self.claims.withheld.get(&table.cid)?.0.clone(), FileState::LeftOut)),
             },
         }
     }

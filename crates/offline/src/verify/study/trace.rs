@@ -40,6 +40,9 @@ impl Study {
         }
         let (results, given): (BTreeSet<usize>, BTreeSet<usize>) =
             seen.into_iter().partition(|file| self.files[*file].step.is_some());
+        if given.iter().any(|file| self.unjoined.contains(&self.files[*file].cid)) {
+            verdicts.insert(Verdict::AuthorOnly);
+        }
         Trace {
             verdict: verdicts.first().copied().unwrap_or(Verdict::AuthorOnly),
             steps: self.order.iter().copied().filter(|step| tasks.contains_key(step)).collect(),

@@ -132,10 +132,12 @@ fn a_question_is_a_step_of_a_study() {
     for part in ["ages/result.csv: AGREED", "where: age >= 18", "leaves out 1 site"] {
         assert!(text.contains(part), "{text}");
     }
-    assert_eq!(study(None).verdict, Verdict::AuthorOnly);
+    assert_eq!(study(None).verdict, Verdict::Failed, "a browser cannot check the table");
     let review = Review { owners: [receipt.plan.by].into(), ..Review::default() };
-    let doubts =
-        Study::check(&[dir.path().into()], &pins, &review, None).unwrap().overview(true).doubts;
+    let doubts = Study::check(&[dir.path().into()], &pins, &review, Some(check_sum))
+        .unwrap()
+        .overview(true)
+        .doubts;
     assert!(doubts.iter().any(|doubt| doubt.contains("whom you trust were not checked")));
     fs::write(step.join(RESULT_FILE), table(&receipt).replacen("600", "601", 1)).unwrap();
     assert_eq!(study(Some(check_sum)).exit, Exit::Unverified);
