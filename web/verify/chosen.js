@@ -8,7 +8,7 @@ const PUBLICATION = "publication.json";
 const PROOF_MAGIC = "POLITYP";
 /** The maximum number of files that are opened to look for a proof. */
 const PROBED_FILES = 16;
-const DESKTOP_FILES = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/;
+const DESKTOP_FILES = /(^|\/)(\.DS_Store|Icon\r|Thumbs\.db|desktop\.ini)$/;
 const STEP_FILES = /^([^./][^/]*\/)+(receipt\.polity|\.polity\/receipts\/.*)$/;
 const COMPANIONS = /(^|\/)(witnesses\.polity|verify\.html)$/;
 
@@ -138,19 +138,6 @@ export function studyFolder(chosen) {
     !has(MANIFEST) &&
     paths.some((path) => STEP_FILES.test(path.slice(prefix.length)));
   return isPublication || hasSteps ? prefix.slice(0, -1) || "." : undefined;
-}
-
-/**
- * A publication below `folder` that has all the receipts. The verifier does not search those.
- * @param {Chosen} chosen
- * @param {string} folder
- */
-export function innerPublication(chosen, folder) {
-  const [index] = topmost(chosen, (path) => path.endsWith(`/${PUBLICATION}`));
-  const inner = index?.slice(0, -PUBLICATION.length - 1);
-  const isOutside = (/** @type {string} */ path) =>
-    STEP_FILES.test(path) && !path.startsWith(`${inner}/study/`);
-  return inner === folder || [...chosen.keys()].some(isOutside) ? undefined : inner;
 }
 
 /**

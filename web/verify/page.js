@@ -1,6 +1,6 @@
 // The page: it takes files and a network from the user, and verifies again after every change.
 
-import { droppedFiles, innerPublication, pickedFiles } from "./chosen.js";
+import { droppedFiles, pickedFiles } from "./chosen.js";
 import { hasDecoys, hasProof, studyFolder, unproven, verifiable } from "./chosen.js";
 import { banner, details, element, overviewBanner, verdict } from "./report.js";
 import { studyView } from "./study.js";
@@ -70,11 +70,6 @@ async function verifyChosen(program) {
         `Drop one at a time: ${some.join(", ")}`,
       ),
     ];
-  }
-  const inner = study && innerPublication(chosen, study);
-  if (inner) {
-    const next = `Nothing was verified. Choose the folder ${JSON.stringify(inner)} by itself.`;
-    return [banner("warning", "The study lies among other files", next)];
   }
   const hash = byId("network").value.trim().toLowerCase();
   if (hash && !NETWORK_HASH.test(hash)) {

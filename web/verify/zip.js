@@ -74,7 +74,8 @@ function checkTree(files, zipBytes) {
       const key = `${parent}/${name.replace(/(?<![. ])[. ]+$/, "")}`;
       const isFile = depth === names.length - 1;
       const known = tree.get(key);
-      if (known && (isFile || known.isFile)) throw invalidZip(`has two files named ${path}`);
+      if (known && (isFile || known.isFile))
+        throw invalidZip(`has two files named ${path} (upper and lower case count as equal)`);
       parent = known?.number ?? tree.size + 1;
       tree.set(key, { number: parent, isFile });
     }

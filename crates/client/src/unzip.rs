@@ -204,7 +204,9 @@ fn check_tree(files: &[PackedFile], zip_bytes: u64) -> Result<u64, ZipError> {
             if number == next {
                 needed_bytes = needed_bytes.saturating_add(BLOCK_BYTES);
             } else if is_file || was_file {
-                return Err(ZipError::Invalid(format!("has two files named {path}")));
+                let why =
+                    format!("has two files named {path} (upper and lower case count as equal)");
+                return Err(ZipError::Invalid(why));
             }
             parent = number;
         }

@@ -187,27 +187,31 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
         return Err(Failure::usage("--with-page cannot write into a zip file")
             .next("unpack it, and name the folder"));
     }
-    let _unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
+    let unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
+    verify_place(&args, &pins, context).map_err(|failure| zip_files::hide_dirs(failure, &unpacked))
+}
+
+fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Result<Exit, Failure> {
     // With one of these options, a genuine receipt must not pass in place of a proof.
     let expects_proof =
         args.challenge.is_some() || args.commitment.is_some() || args.released.is_some();
     let may_be_study = !expects_proof && args.outputs.is_none();
     if !args.more.is_empty() || (may_be_study && Study::is_at(&args.file)) {
-        return verify_study(&args, &pins, context);
+        return verify_study(args, pins, context);
     }
     if expects_proof || ProofCheck::is_proof(&args.file) {
         args.refuse_review()?;
-        return verify_proof(&args, &pins, context.out);
+        return verify_proof(args, pins, context.out);
     }
     if let Some(receipt) = QuestionCheck::find(&args.file) {
         args.refuse_review()?;
-        return verify_question(&receipt, &args, &pins, context.out);
+        return verify_question(&receipt, args, pins, context.out);
     }
     if let Some(statement) = StatementCheck::find(&args.file) {
         args.refuse_review()?;
-        return verify_statement(&statement, &args, &pins, context.out);
+        return verify_statement(&statement, args, pins, context.out);
     }
-    let mut checked = verify::check_abridged(&args.file, args.outputs.as_deref(), &pins)?;
+    let mut checked = verify::check_abridged(&args.file, args.outputs.as_deref(), pins)?;
     if matches!(checked, Checked::Command(_) | Checked::Evidence(_)) {
         args.refuse_review()?;
     }

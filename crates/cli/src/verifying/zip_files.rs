@@ -1,7 +1,7 @@
 //! Lets `polity verify` take a zip file wherever it takes a directory.
 
 use super::rerun_files::temp_dir;
-use client::{failure::Failure, unzip};
+use client::{failure::Failure, text, unzip};
 use std::path::PathBuf;
 use tempfile::TempDir;
 
@@ -17,4 +17,14 @@ pub(crate) fn unpack<'a>(
         dirs.push(dir);
     }
     Ok(dirs)
+}
+
+/// Makes the paths in a failure begin with the name of their zip file.
+pub(crate) fn hide_dirs(mut failure: Failure, dirs: &[TempDir]) -> Failure {
+    for dir in dirs {
+        let prefix = format!("{}/", text::path(dir.path()));
+        failure.message = failure.message.replace(&prefix, "");
+        failure.next = failure.next.map(|next| next.replace(&prefix, ""));
+    }
+    failure
 }

@@ -20,7 +20,8 @@ const MAX_UNKNOWN_FILES: usize = 100_000;
 /// Explaining a missing file can take a search of its directory.
 const MAX_EXPLAINED_FILES: usize = 20;
 const MAX_TEXT_BYTES: u64 = 16 << 20;
-const LINE_ENDS: &str = "A file differs only in its line ends (CRLF). Ask for the zipped original.";
+pub(super) const LINE_ENDS: &str =
+    "A file differs only in its line ends (CRLF). Ask for the zipped original.";
 pub(super) const ACCENTS: &str =
     "A name has its accents encoded differently (NFD or NFC). Rename that file.";
 pub(super) const NO_OWN_DIR: &str =

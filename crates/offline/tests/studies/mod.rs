@@ -85,13 +85,17 @@ fn the_report_leads_from_the_figure_to_the_raw_data() {
     let project = three_steps();
     project.write("Makefile", "all:");
     project.write("text/first.svg", "svg\n");
-    let study = project.expect(0, &[
-        "WITNESSED by \"owner 2\", \"owner 3\" and \"owner 4\" You trust",
-        "figure/1.svg: WITNESSED made by clean.py, fit.py and plot.py from raw/a.csv and raw/b.csv",
-        "fits: 2 tasks of fit.py, WITNESSED takes cleaned: 2 of 2 results with k = 1 and 2",
-        "text/first.svg is figure/1.svg Other No step made or read: Makefile.",
-        "The raw data is the author's word, and other runs may exist",
-    ]);
+    let study = project.expect(
+        0,
+        &[
+            "WITNESSED by \"owner 2\", \"owner 3\" and \"owner 4\" You trust",
+            "figure/1.svg: WITNESSED made by clean.py, then fit.py, then plot.py from",
+            "plot.py from raw/a.csv and raw/b.csv",
+            "fits: 2 tasks of fit.py, WITNESSED takes cleaned: 2 of 2 results with k = 1 and 2",
+            "text/first.svg is figure/1.svg Other No step made or read: Makefile.",
+            "The raw data is the author's word, and other runs may exist",
+        ],
+    );
     assert_eq!(study.json()["order"], serde_json::json!([0, 2, 1]));
     assert_eq!(study.finals.len(), 1);
     assert!(study.text(false).lines().count() <= 25 && !Study::is_at(&project.path("fits")));
@@ -181,7 +185,7 @@ fn each_final_file_has_the_weakest_verdict_on_its_own_way() {
     project.nodes = project::WITNESSES;
     let tasks = [["a.csv", "cleaned/a.csv", "sum", "1"], ["c.csv", "alone/c.csv", "sum", "2"]];
     project.run("sums", &["sum.py"], &tasks);
-    let strong = "sums/a.csv/sum: WITNESSED made by clean.py and sum.py from raw/a.csv ";
+    let strong = "sums/a.csv/sum: WITNESSED made by clean.py, then sum.py from raw/a.csv ";
     let study = project.expect(0, &["sums/c.csv/sum: ONLY ITS AUTHOR", strong]);
     assert_eq!(study.verdict, Verdict::AuthorOnly);
     project.publish("figure", &STEPS, &[]);
@@ -217,7 +221,7 @@ fn a_removed_step_fails_or_its_results_count_as_raw_data() {
     project.remove("cleaned/receipt.polity");
     project.expect(123, &["cleaned: this step has no receipt"]);
     project.remove("cleaned/.polity");
-    project.expect(0, &["made by fit.py and plot.py from cleaned/a.csv", "for them: raw/a.csv"]);
+    project.expect(0, &["made by fit.py, then plot.py from cleaned/a.csv", "for them: raw/a.csv"]);
     project.publish("figure", &STEPS, &[]);
     project.expect(123, &["cleaned: this step has no receipt"]);
     project.remove("cleaned");
@@ -270,6 +274,19 @@ fn withheld_files_are_named_and_excuse_neither_a_change_nor_a_script() {
     }
     project.publish("2.svg", &STEPS, &["fit.py"]);
     project.expect(123, &["fits: it read fit.py", "2.svg is published as a result"]);
+}
+
+#[test]
+fn a_publication_is_found_among_other_files() {
+    let project = three_steps();
+    project.publish("figure", &STEPS, &[]);
+    let bag = Project::new();
+    bag.write("2.svg", "drawn by hand");
+    bag.write("data/Icon\r", "");
+    bag.write("data/publication.json", project.read("../publication.json"));
+    fs::rename(project.path("").canonicalize().unwrap(), bag.path("data/study")).unwrap();
+    let study = bag.expect(0, &["figure/1.svg: WITNESSED", "../../2.svg", "files are unsigned"]);
+    assert_eq!(study.unrelated.len(), 1);
 }
 
 #[test]

@@ -183,6 +183,11 @@ impl Folder {
         self.by_content.get(cid).copied().filter(|at| self.entries[*at].result.is_none())
     }
 
+    /// The publications that the search left out.
+    pub(super) fn publications(&self) -> Vec<&PathBuf> {
+        self.unsearched.iter().filter(|path| !path.is_symlink() && is_publication(path)).collect()
+    }
+
     /// Whether a normalized path is at or below a place that the user named.
     pub(super) fn covers(&self, path: &Path) -> bool {
         let mut rests = self.tops.iter().filter_map(|top| path.strip_prefix(top).ok());

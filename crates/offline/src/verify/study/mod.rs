@@ -20,7 +20,8 @@ pub use model::{
 
 use super::{
     CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, files,
-    statement::StatementCheck, summary::quoted,
+    statement::StatementCheck,
+    summary::{listed, quoted},
 };
 use crate::{
     exit::Exit,
@@ -46,6 +47,8 @@ pub struct Study {
     pub network: Option<NetworkId>,
     /// Reports show paths from this directory.
     pub root: PathBuf,
+    /// The directory that the user named, if there is only one.
+    top: PathBuf,
     pub steps: Vec<Step>,
     /// The steps, each after those that it reads.
     pub order: Vec<usize>,
@@ -96,14 +99,14 @@ impl Claims {
 }
 
 impl Study {
-    /// Whether `place` is a publication, or has directories of results without being one itself.
+    /// Whether `place` is or has a publication, or has directories of results without being one.
     pub fn is_at(place: &Path) -> bool {
         let place = normalized(place);
         let has_steps = || {
             let mut folder = Folder::default();
             // `check` reports why a search failed halfway.
             let _ = folder.search(&place, true);
-            !folder.step_dirs.is_empty()
+            !folder.step_dirs.is_empty() || !folder.publications().is_empty()
         };
         folder::is_publication(&place)
             || (!folder::is_step(&place)
@@ -164,6 +167,7 @@ impl Study {
             exit: Exit::Unverified,
             network: None,
             root: PathBuf::new(),
+            top: PathBuf::new(),
             steps: Vec::new(),
             order: Vec::new(),
             files: Vec::new(),
@@ -193,9 +197,16 @@ impl Study {
             let dir = self.claims.read(root)?;
             if roots.len() == 1 {
                 self.root = dir;
+                self.top.clone_from(root);
             }
             folder.is_published = self.claims.is_published;
             folder.search(root, true)?;
+        }
+        if folder.step_dirs.is_empty()
+            && !self.claims.is_published
+            && !folder.publications().is_empty()
+        {
+            return self.search_inner_publication(&folder);
         }
         // Scripts and data lie beside a directory of results.
         let beside = roots.iter().filter(|root| folder::is_step(root) && !self.claims.is_published);
@@ -208,6 +219,22 @@ impl Study {
                     .extend(entry.cids().iter().flatten().map(|cid| (*cid, entry.path.clone())));
             }
         }
+        Ok(folder)
+    }
+
+    /// The files around the publication are reported as unrelated, and cannot serve as inputs.
+    fn search_inner_publication(&mut self, outer: &Folder) -> Result<Folder, Failure> {
+        let publications = outer.publications();
+        let [inner] = publications[..] else {
+            let names = listed(publications.iter().map(|path| self.name(path)), false);
+            return Err(Failure::usage(format!("there are several publications here: {names}"))
+                .next("verify one folder at a time"));
+        };
+        let top = std::mem::take(&mut self.top);
+        let mut folder = self.search(std::slice::from_ref(inner))?;
+        self.top = top;
+        let around = outer.entries.iter().map(|entry| &entry.path).chain(&outer.unsearched);
+        folder.unsearched.extend(around.cloned());
         Ok(folder)
     }
 
@@ -351,7 +378,7 @@ impl Study {
         let mut review = Review { inputs: Vec::new(), ..self.review.clone() };
         for input in &step.inputs {
             let Some(path) = self.local_path(input) else { continue };
-            found.insert(input.cid, self.below_root(path).to_path_buf());
+            found.insert(input.cid, self.below_root(path));
             // The summary reads code and prompts, but need not hash the data again.
             if input.kind.is_code()
                 || (step.kind == StepKind::Model && input.kind == FileKind::Data)
@@ -373,9 +400,14 @@ impl Study {
         self.steps[step].check.failures.push(format!("{name}: {reason}"));
     }
 
-    fn below_root<'a>(&self, path: &'a Path) -> &'a Path {
-        let below = path.strip_prefix(&self.root).unwrap_or(path);
-        if below.as_os_str().is_empty() { Path::new(".") } else { below }
+    /// Files beside a publication's `study` begin with `..`.
+    fn below_root(&self, path: &Path) -> PathBuf {
+        let bases = self.root.ancestors().take_while(|base| base.starts_with(&self.top));
+        let below = bases.enumerate().find_map(|(levels, base)| {
+            Some(Path::new(&"../".repeat(levels)).join(path.strip_prefix(base).ok()?))
+        });
+        let below = below.unwrap_or_else(|| path.into());
+        if below.as_os_str().is_empty() { ".".into() } else { below }
     }
 
     /// A path as reports show it.

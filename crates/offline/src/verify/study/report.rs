@@ -6,6 +6,7 @@ use crate::{
     text::{self, plural},
     verify::{
         Overview, Verdict,
+        files::LINE_ENDS,
         summary::{abridged, listed, quoted},
     },
 };
@@ -28,6 +29,10 @@ const UNPINNED: &str = "anybody may have founded this network";
 const UNPROVEN: &str = "\
     The raw data is the author's word, and other runs may exist that are not shown here. Polity \
     does not check that the scripts are right.";
+const UNSIGNED: &str = " The README, verify.html and the metadata files are unsigned.";
+const CONVERTED: &str = "\
+    Some files differ only in their line ends (CRLF), which Git or a transfer may have converted. \
+    Ask for the zipped original.";
 
 type Fact = (&'static str, String);
 
@@ -129,10 +134,7 @@ impl StudyWording<'_> {
         if study.verdict == Verdict::Failed {
             return "FAILED: do not rely on these results".into();
         }
-        let traced: BTreeSet<_> =
-            study.finals.iter().flat_map(|group| &group.trace.steps).collect();
-        let signers = traced.iter().flat_map(|at| &study.steps[**at].signers);
-        let mut headline = vouched(study.verdict, signers, self.is_detailed);
+        let mut headline = self.verdict_with_owners();
         headline += match study.verdict {
             Verdict::AuthorOnly
                 if study.steps.iter().all(|step| step.verdict == Verdict::AuthorOnly) =>
@@ -170,10 +172,20 @@ impl StudyWording<'_> {
         }
     }
 
+    fn verdict_with_owners(&self) -> String {
+        let study = self.study;
+        let traced: BTreeSet<_> =
+            study.finals.iter().flat_map(|group| &group.trace.steps).collect();
+        let signers = traced.iter().flat_map(|at| &study.steps[**at].signers);
+        vouched(study.verdict, signers, self.is_detailed)
+    }
+
     fn failures(&self) -> Vec<String> {
         let study = self.study;
         let own = study.ordered_steps().flat_map(|step| {
-            let mut failures = step.failures.clone();
+            let bare = step.failures.iter().map(|line| line.trim_end_matches(LINE_ENDS).trim_end());
+            let mut failures: Vec<_> =
+                bare.filter(|line| !line.ends_with(':')).map(String::from).collect();
             // The last line may give the cause of all others.
             if !self.is_detailed && failures.len() > 4 {
                 let more = plural(failures.drain(2..failures.len() - 1).count(), "more failure");
@@ -182,6 +194,10 @@ impl StudyWording<'_> {
             failures
         });
         let mut failures: Vec<_> = own.chain(study.failures.iter().cloned()).collect();
+        if study.steps.iter().flat_map(|step| &step.failures).any(|line| line.ends_with(LINE_ENDS))
+        {
+            failures.insert(0, CONVERTED.into());
+        }
         let stale = study.ordered_steps().filter(|step| step.is_stale && step.failures.is_empty());
         let affected = study.finals.iter().filter(|group| group.trace.verdict == Verdict::Failed);
         failures.extend(sentences([
@@ -339,7 +355,10 @@ impl StudyWording<'_> {
                 "Other",
                 sentences([("No step made or read", self.paths(self.unrelated(false)))]).collect(),
             ),
-            ("Unproven", UNPROVEN.into()),
+            (
+                "Unproven",
+                UNPROVEN.to_owned() + if study.claims.is_published { UNSIGNED } else { "" },
+            ),
         ]);
         facts.retain(|(_, fact)| !fact.is_empty());
         facts
@@ -364,8 +383,9 @@ impl StudyWording<'_> {
         let mut unnamed = trace.scripts.clone();
         for step in trace.steps.iter().map(|at| &study.steps[*at]) {
             let own = step.inputs.iter().filter(|input| unnamed.remove(&input.file));
-            scripts.extend(own.map(|input| self.files([&input.file])));
-            scripts.extend((step.kind != StepKind::Job).then(|| step.title.clone()));
+            let title = (step.kind != StepKind::Job).then(|| step.title.clone());
+            let names = self.list(own.map(|input| self.files([&input.file])).chain(title));
+            scripts.extend((!names.is_empty()).then_some(names));
             if matches!(step.kind, StepKind::Question | StepKind::Command) {
                 data.insert(0, format!("what others reported for {}", study.name(&step.dir)));
             }
@@ -373,7 +393,7 @@ impl StudyWording<'_> {
         let data = if data.is_empty() { "no data files".into() } else { self.list(data) };
         [
             ("Result", format!("{}: {}", self.files(files), trace.verdict.label())),
-            ("  made by", self.list(scripts)),
+            ("  made by", abridged(scripts, self.is_detailed).join(", then ")),
             ("  from", data),
         ]
     }
@@ -387,10 +407,10 @@ impl StudyWording<'_> {
             }
             None => step.title.clone(),
         };
-        let verdict = match step.check.summary {
-            Some(_) => step.verdict.label().into(),
-            None => vouched(step.verdict, &step.signers, self.is_detailed),
-        };
+        let mut verdict = vouched(step.verdict, &step.signers, self.is_detailed);
+        if step.check.summary.is_some() && verdict == self.verdict_with_owners() {
+            verdict = step.verdict.label().into();
+        }
         let raw = step
             .inputs
             .iter()

@@ -173,10 +173,7 @@ impl Study {
             }
         }
         for (name, signed) in swaps {
-            self.fail(
-                at,
-                &format!("{name} holds what was signed as {signed}. The names were swapped."),
-            );
+            self.fail(at, &format!("{name} holds what was signed as {signed}."));
         }
     }
 

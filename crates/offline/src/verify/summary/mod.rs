@@ -26,7 +26,7 @@ use std::{
 };
 
 /// Files that a desktop adds to folders.
-pub(super) const DESKTOP_FILES: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
+pub(super) const DESKTOP_FILES: [&str; 4] = [".DS_Store", "Icon\r", "Thumbs.db", "desktop.ini"];
 
 /// The details of this many tasks are in memory at a time.
 const PIECE_TASKS: usize = 16_384;
