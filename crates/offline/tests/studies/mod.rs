@@ -370,7 +370,7 @@ fn the_answer_of_a_model_is_a_step() {
     project.program = python;
     project.plot(&["asked/answer"]);
     let study =
-        project.expect(0, &["by a model and plot.py", "\"Why?\"", "compared: model/weights"]);
+        project.expect(0, &["by a model, then plot.py", "\"Why?\"", "compared: model/weights"]);
     assert_eq!(study.steps[0].kind, StepKind::Model);
     project.write("asked/.polity/inputs/prompt-1", "How?");
     project.expect(123, &["asked is stale"]);
