@@ -86,8 +86,11 @@ test("it says what the command line says, and names the liar", async (context) =
 });
 
 test("it verifies a private job, and says that nobody audited it", async (context) => {
-  writeFileSync(join(world.dir, "secret.py"), "print(42)\n");
-  const ran = world.polity("run", "secret.py", "--private", "-o", "private");
+  // A private job compiles its program anew, so this is the smallest one:
+  // (module (memory (export "memory") 1) (func (export "_start")))
+  const program = "AGFzbQEAAAABBAFgAAADAgEABQMBAAEHEwIGbWVtb3J5AgAGX3N0YXJ0AAAKBAECAAs=";
+  writeFileSync(join(world.dir, "secret.wasm"), program, "base64");
+  const ran = world.polity("run", "secret.wasm", "--private", "-o", "private");
   assert.equal(ran.status, 0, ran.stderr);
   const page = await trusting(context);
   const genesisOfNode = readdirSync(world.dir, { recursive: true }).find((path) =>
