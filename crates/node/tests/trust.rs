@@ -148,6 +148,7 @@ fn a_liar_is_quarantined_observed_released_and_banned_and_each_step_is_explained
     says(&home, &["doctor"], &["Other owners: 1 banned."]);
 
     check_isolation(&home, &nodes[2]);
+    check_refused_requests(dir, [&home, &nodes[0], &nodes[1], &nodes[2]]);
     check_witnessed(dir, &nodes[2], 3);
 
     // The ban outlasts the ledger's sanction. Blocks now need the vote of the banned validator.
@@ -178,6 +179,36 @@ fn check_isolation(judge: &Node, excluded: &Node) {
         text.contains("it refused the job").then_some(())
     });
     until_reads_are_refused(judge, excluded);
+}
+
+/// Owner 1 gives owner 4 no host, licence or answer, and does not accept it as an aggregator.
+fn check_refused_requests(dir: &Path, nodes: [&Node; 4]) {
+    let [.., lenient, excluded] = nodes;
+    let [first, second, third, fourth] = [1, 2, 3, 4].map(key);
+    fs::write(dir.join("ages.csv"), format!("age,stage\n{}", "40,I\n50,II\n".repeat(30))).unwrap();
+    for site in &nodes[..3] {
+        let consent = format!("--epsilon-budget 3 --allow {third} --allow {fourth}");
+        site.run(&format!("dataset add ages ages.csv {consent}")).ok();
+    }
+    excluded.run(&format!("service run copy.wasm --name copy --node {} --detach", key(101))).ok();
+    let buy = format!("service buy {first} copy --dry-run");
+    let ask = "dataset stats ages --count --epsilon 1 --dry-run";
+    let aggregate = format!("{ask} --aggregator {second} --aggregator {fourth}");
+    let mut awaited = vec![
+        (excluded, "service explain copy", "accepts no services of this owner"),
+        (excluded, buy.as_str(), "has blocked or quarantined you"),
+        (excluded, ask, "it has quarantined or banned you"),
+        (lenient, aggregate.as_str(), "it has quarantined or banned 'owner 4'"),
+    ];
+    until("every refusal", || {
+        awaited.retain(|(node, line, reason)| {
+            let output = node.run(line);
+            println!("polity {line}: {output:?}");
+            let all = output.out + &output.err;
+            !all.split_whitespace().collect::<Vec<_>>().join(" ").contains(*reason)
+        });
+        awaited.is_empty().then_some(())
+    });
 }
 
 /// One owner computes a result for the author, and the owners of most validators repeat it.
