@@ -77,6 +77,13 @@ pub(super) fn with_reads(table: ParamTable, bases: [&Path; 2]) -> Result<ParamTa
             }
         }
     }
+    let is_paired = found.iter().any(|(.., paths)| !paths[1].is_empty());
+    for (line, _, paths) in &found {
+        check_mates(paths, is_paired).map_err(|reason| {
+            Failure::usage(format!("line {line}: {}", text::escape(&reason)))
+                .next("copy the missing file there, or add columns with the paths of all files")
+        })?;
+    }
     let is_used =
         |read: &usize| *read < 2 || found.iter().any(|(.., paths)| !paths[*read].is_empty());
     let used: Vec<_> = (0..READS.len()).filter(is_used).collect();
@@ -85,6 +92,15 @@ pub(super) fn with_reads(table: ParamTable, bases: [&Path; 2]) -> Result<ParamTa
         (*line, row.iter().chain(used.iter().map(|read| &paths[*read])).cloned().collect())
     });
     Ok(ParamTable { names, rows: rows.collect() })
+}
+
+/// An incomplete copy of a paired run must not pass for single reads.
+fn check_mates(paths: &LaneFiles, is_paired: bool) -> Result<(), String> {
+    let missing = paths[..=usize::from(is_paired)].iter().position(String::is_empty);
+    match missing.zip(paths.iter().find(|path| !path.is_empty())) {
+        Some((read, present)) => Err(format!("there is no {} file for {present}", READS[read].0)),
+        None => Ok(()),
+    }
 }
 
 struct Sample<'a> {
@@ -210,12 +226,13 @@ mod tests {
 
     #[test]
     fn each_sample_gets_its_reads_lane_by_lane() {
-        let split = ["A_S1_L001_R1", "A_S1_L001_R2", "A_S1_L002_R1", "A_S1_S2_L001_R1"];
+        let split =
+            ["A_S1_L001_R1", "A_S1_L001_R2", "A_S1_L002_R1", "A_S1_L002_R2", "A_S1_S2_L001_R1"];
         assert_eq!(
             tasks("Sample_ID\nA", &split),
-            "A: A_S1_L001_R1,A_S1_L001_R2; A~2: A_S1_L002_R1,"
+            "A: A_S1_L001_R1,A_S1_L001_R2; A~2: A_S1_L002_R1,A_S1_L002_R2"
         );
-        assert_eq!(tasks("Lane,Sample_ID\n2,A", &split), "A: A_S1_L002_R1,");
+        assert_eq!(tasks("Lane,Sample_ID\n2,A", &split), "A: A_S1_L002_R1,A_S1_L002_R2");
         let merged = ["fq/A_S1_R1", "fq/A_S1_I1", "out/A_S1_R1", "out/.polity/x"];
         assert_eq!(tasks("Lane,Sample_ID\n1,A\n2,A", &merged), "A: fq/A_S1_R1,,fq/A_S1_I1");
         let by_name = ["1/a-b_S1_R1", "2/a-b_S2_R1"];
@@ -223,6 +240,15 @@ mod tests {
             tasks("Sample_ID,Sample_Name\n1,a_b\n2,a_b", &by_name),
             "1: 1/a-b_S1_R1,; 2: 2/a-b_S2_R1,"
         );
+    }
+
+    #[test]
+    fn a_missing_mate_is_refused() {
+        for (stem, missing) in [("B_S2_R1", "R2"), ("B_S2_R2", "R1"), ("B_S2_I1", "R1")] {
+            let error = tasks("Sample_ID\nA\nB", &["A_S1_R1", "A_S1_R2", stem]);
+            let expected = format!("line 6: there is no {missing} file for {stem}");
+            assert!(error.contains(&expected), "{error}");
+        }
     }
 
     #[test]
