@@ -18,8 +18,9 @@ import pickle
 import random
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
-from types import SimpleNamespace
+from types import BuiltinMethodType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
 _IN_TASK = sys.platform == "wasi"
@@ -27,13 +28,17 @@ _SEGMENT_FUEL = int(os.environ.get("POLITY_SEGMENT_FUEL", "0"))
 # About ten minutes. A task's clock counts a nanosecond for each unit of fuel.
 _INTERVAL_NS = min(_SEGMENT_FUEL // 2, 10**13) if _IN_TASK else 600 * 10**9
 _STARTED_NS = time.monotonic_ns()
+_SEARCH_DEPTH = 4
+# After this many items in a row without a generator, a list or dict counts as plain data.
+_LIST_GAP, _DICT_GAP = 10, 100
 
 
 class Checkpoint(SimpleNamespace):
     """Values that outlast a restart, as attributes. `pickle` must be able to save them.
 
     The generators of `random` and `numpy.random` are saved too, and so are those in variables that
-    the `with` statement can see. A script has one such statement.
+    the `with` statement can see, also inside lists, dicts and objects. A script has one such
+    statement.
     """
 
     __slots__ = ("_due_ns", "_generators", "_path")
@@ -45,7 +50,7 @@ class Checkpoint(SimpleNamespace):
         Checkpoint._was_entered = True
         caller = sys._getframe(1)
         variables = {**caller.f_globals, **caller.f_locals}
-        self._generators = {name: value for name, value in variables.items() if _is_random(value)}
+        self._generators = _find_generators(variables)
         self._path = _file().absolute()
         self._due_ns = _STARTED_NS + _INTERVAL_NS
         if self._path.exists():
@@ -119,15 +124,56 @@ def _file() -> Path:
     return Path(f".checkpoint-{hashlib.sha256(run).hexdigest()[:12]}")
 
 
-def _is_random(value: object) -> bool:
+def _find_generators(variables: dict[str, Any]) -> dict[str, Any]:
+    """The generators by their paths, which are the same each time the script starts."""
     numpy_random = sys.modules.get("numpy.random")
-    kinds = (numpy_random.Generator, numpy_random.RandomState) if numpy_random else ()
-    return isinstance(value, (random.Random, *kinds)) and not isinstance(value, random.SystemRandom)
+    names = ["Generator", "RandomState", "BitGenerator", "SeedSequence"] if numpy_random else []
+    kinds = (random.Random, *(getattr(numpy_random, name) for name in names))
+    found: dict[str, Any] = {}
+    searched: dict[int, int] = {}
+
+    def search(path: str, value: object, depth: int) -> None:
+        if isinstance(value, (int, float, str, type, ModuleType, random.SystemRandom)):
+            return
+        if isinstance(value, kinds):
+            found[path] = value
+        elif depth > searched.get(id(value), 0):
+            searched[id(value)] = depth
+            parts, gap = _parts_of(value)
+            last = -1
+            for at, (key, part) in enumerate(parts):
+                if at - last > gap:
+                    break
+                count = len(found)
+                search(f"{path}[{key if isinstance(key, str) else at!r}]", part, depth - 1)
+                if len(found) > count:
+                    last = at
+
+    for name, value in variables.items():
+        if not name.startswith("__"):
+            search(name, value, _SEARCH_DEPTH)
+    return found
+
+
+def _parts_of(value: object) -> tuple[Iterable[tuple[object, object]], int]:
+    if isinstance(value, (list, tuple)):
+        return enumerate(value), _LIST_GAP
+    if isinstance(value, (MethodType, BuiltinMethodType)):
+        return [("self", value.__self__)], 1
+    parts = value if isinstance(value, dict) else getattr(value, "__dict__", {})
+    return parts.items(), _DICT_GAP
 
 
 def _state_of(generator: Any) -> object:
+    if hasattr(generator, "n_children_spawned"):
+        return generator.n_children_spawned
     return getattr(generator, "bit_generator", generator).__getstate__()
 
 
-def _restore(generator: Any, state: object) -> None:
-    getattr(generator, "bit_generator", generator).__setstate__(state)
+def _restore(generator: Any, state: Any) -> None:
+    if hasattr(generator, "n_children_spawned"):
+        # The count of a SeedSequence is read-only.
+        for _ in range(generator.n_children_spawned, state):
+            generator.spawn(1)
+    else:
+        getattr(generator, "bit_generator", generator).__setstate__(state)

@@ -11,15 +11,20 @@ ROOT = Path(__file__).parents[2]
 # The small interpreter of the tests would write __pycache__.
 OPTIONS = {"env": {"PYTHONDONTWRITEBYTECODE": 1}, "verify": "single"}
 GENERATORS = """
-import os, random
+import os, random, types
 import numpy as np
 from polity_checkpoint import Checkpoint
 
 random.seed(1), np.random.seed(2)
 own, new, old = random.Random(3), np.random.default_rng(4), np.random.RandomState(5)
+seeds, bits, draw = np.random.SeedSequence(6), np.random.PCG64(7), random.Random(8).random
+model = types.SimpleNamespace(chains={"a": [np.random.default_rng(it) for it in seeds.spawn(12)]})
 with Checkpoint(draws=[], same=new) as state:
     while len(state.draws) < 3:
         state.draws.append([it.random() for it in (random, np.random, own, new, old, state.same)])
+        child = np.random.default_rng(seeds.spawn(1)[0])
+        state.draws[-1] += [it.random() for it in (child, *model.chains["a"])]
+        state.draws[-1] += [bits.random_raw(), draw()]
         state.save()
         if "CRASH" in os.environ:
             raise KeyboardInterrupt
