@@ -115,8 +115,14 @@ impl SpillFile {
         let page_bytes = PAGE_BYTES as u64;
         let numbers = range.start.div_ceil(page_bytes)..range.end / page_bytes;
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        for &slot in numbers.filter_map(|number| pages.slots.get(&number)) {
-            if let Err(error) = fallocate(file, hole, offset_of(slot), page_bytes) {
+        let mut slots: Vec<usize> =
+            numbers.filter_map(|number| pages.slots.get(&number).copied()).collect();
+        slots.sort_unstable();
+        // A hole frees only whole blocks, and those of ZFS are larger than a page.
+        for run in slots.chunk_by(|slot, next| slot + 1 == *next) {
+            if let Err(error) =
+                fallocate(file, hole, offset_of(run[0]), run.len() as u64 * page_bytes)
+            {
                 tracing::debug!(%error, "the file system keeps a task's files until all are stored");
                 return;
             }
