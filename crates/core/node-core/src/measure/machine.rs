@@ -42,15 +42,18 @@ fn limit_files(groups: &str, root: &Path) -> Vec<PathBuf> {
         else {
             continue;
         };
-        let (top, name) = match controllers {
-            "" => (root.to_path_buf(), "memory.max"),
+        let (top, names) = match controllers {
+            // Above `memory.high`, the kernel throttles the whole node.
+            "" => (root.to_path_buf(), vec!["memory.max", "memory.high"]),
             several if several.split(',').any(|one| one == "memory") => {
-                (root.join("memory"), "memory.limit_in_bytes")
+                (root.join("memory"), vec!["memory.limit_in_bytes"])
             }
             _ => continue,
         };
         let group = Path::new(path.trim_start_matches('/'));
-        files.extend(group.ancestors().map(|above| top.join(above).join(name)));
+        for name in names {
+            files.extend(group.ancestors().map(|above| top.join(above).join(name)));
+        }
     }
     files
 }
@@ -130,7 +133,8 @@ mod tests {
             files.iter().map(|path| path.display().to_string()).collect()
         };
         let unified = ["/cg/a/b/memory.max", "/cg/a/memory.max", "/cg/memory.max"];
-        assert_eq!(shown("0::/a/b\n"), unified);
+        let high = ["/cg/a/b/memory.high", "/cg/a/memory.high", "/cg/memory.high"];
+        assert_eq!(shown("0::/a/b\n"), [unified, high].concat());
         let old = "11:cpu,cpuacct:/x\n9:hugetlb,memory:/a\nnonsense\n";
         let expected = ["/cg/memory/a/memory.limit_in_bytes", "/cg/memory/memory.limit_in_bytes"];
         assert_eq!(shown(old), expected);
