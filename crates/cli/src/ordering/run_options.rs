@@ -136,7 +136,7 @@ pub(crate) struct ExecutionOptions {
     pub(crate) placement: Option<Placement>,
     /// How long each task may run: 30m, 3h. Sets --fuel, --wall and --timeout to match. A job that only
     /// your own machines can run has no limits, unless you set them
-    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    #[arg(long, value_name = "T", value_parser = parse_time)]
     pub(crate) time: Option<Duration>,
     /// Maximum work per task, at about one unit per instruction: 500G, 5T. Default on others'
     /// machines: 1T
@@ -415,4 +415,37 @@ pub(crate) struct RunOptions {
     pub(crate) private: bool,
     #[command(flatten)]
     pub(crate) result_options: ResultOptions,
+}
+
+/// Also reads Slurm's `H:M:S` and `D-H[:M[:S]]`. Its `M` and `M:S` are too easily meant as hours.
+fn parse_time(typed: &str) -> Result<Duration, String> {
+    let (days, clock) = typed.split_once('-').unwrap_or(("0", typed));
+    let parts: Vec<&str> = std::iter::once(days).chain(clock.split(':')).collect();
+    let is_clear = parts.len() == 4 || (parts.len() < 4 && typed.contains('-'));
+    let seconds = parts
+        .iter()
+        .zip([86_400_u64, 3_600, 60, 1])
+        .map(|(part, unit)| part.parse::<u32>().ok().map(|count| u64::from(count) * unit))
+        .sum::<Option<u64>>();
+    match seconds {
+        Some(seconds) if is_clear && seconds > 0 => Ok(Duration::from_secs(seconds)),
+        _ => text::parse_duration(typed),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_may_be_written_as_for_slurm() {
+        for (typed, same) in
+            [("48:01:02", "2d1m2s"), ("1-12", "36h"), ("1-0:30", "1d30m"), ("3h", "180m")]
+        {
+            assert_eq!(parse_time(typed).unwrap(), text::parse_duration(same).unwrap());
+        }
+        for typed in ["30", "1:30", "-1", "0:0:0", "1:2:3:4"] {
+            assert!(parse_time(typed).is_err(), "{typed}");
+        }
+    }
 }
