@@ -25,8 +25,10 @@ from typing import Any
 
 _IN_TASK = sys.platform == "wasi"
 _SEGMENT_FUEL = int(os.environ.get("POLITY_SEGMENT_FUEL", "0"))
-# About ten minutes. A task's clock counts a nanosecond for each unit of fuel.
-_INTERVAL_NS = min(_SEGMENT_FUEL // 2, 10**13) if _IN_TASK else 600 * 10**9
+# A task's clock counts a nanosecond for each unit of fuel. Python uses about 2T in ten minutes, a
+# fifth of what `--time` gives. So above the default of 1T, the wall time ends long before the fuel.
+_DUE_FUEL = _SEGMENT_FUEL // (2 if _SEGMENT_FUEL <= 10**12 else 20)
+_INTERVAL_NS = min(_DUE_FUEL, 2 * 10**12) if _IN_TASK else 600 * 10**9
 _STARTED_NS = time.monotonic_ns()
 _SEARCH_DEPTH = 4
 # After this many items in a row without a generator, a list or dict counts as plain data.
@@ -62,7 +64,7 @@ class Checkpoint(SimpleNamespace):
             self._path.unlink(missing_ok=True)
 
     def save_if_due(self) -> None:
-        """Calls `save` after about ten minutes, or after half of a segment's fuel."""
+        """Calls `save` after about ten minutes, or sooner if a segment's limits are low."""
         if time.monotonic_ns() >= self._due_ns:
             self.save()
 

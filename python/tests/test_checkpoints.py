@@ -65,6 +65,18 @@ def test_a_native_run_resumes_with_all_its_generators(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["draw.py"]
 
 
+def test_a_slow_core_reaches_a_checkpoint_within_the_wall_time(tmp_path):
+    script = (
+        "import importlib, sys, polity_checkpoint as module; sys.platform = 'wasi';"
+        "print(importlib.reload(module)._INTERVAL_NS)"
+    )
+    fuel_per_minute = 60 * 10**9
+    # The default limits, and those of --time.
+    for tera_fuel, minutes in [(1, 10), (2, 2), (30, 30), (180, 180)]:
+        ran = natively(tmp_path, "-c", script, POLITY_SEGMENT_FUEL=str(tera_fuel * 10**12))
+        assert 1 < int(ran.stdout) / fuel_per_minute < minutes
+
+
 def test_the_markov_chain_is_the_same_in_segments_unbroken_and_natively(node, tmp_path):
     script = ROOT / "examples/markov_chain.py"
     natively(tmp_path, script, "50000").check_returncode()
