@@ -1,6 +1,7 @@
 //! Unpacks a model file or a tar file of a model's folder, compressed with gzip, lz4 or zstd.
 
 use crate::{Error, onnx, source};
+use flate2::bufread::GzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use model_format::MAX_MODEL_BYTES;
 use std::{
@@ -10,12 +11,14 @@ use std::{
 };
 use tar::EntryType;
 
-const EXTENSIONS: [&str; 6] = ["gz", "lz4", "tar", "tgz", "zst", "zstd"];
+const EXTENSIONS: [&str; 7] = ["gz", "lz4", "tar", "tgz", "tzst", "zst", "zstd"];
 /// Weights hardly compress, so a file that grows more than this is not a model.
 const MAX_RATIO: u64 = 100;
 /// The largest model in `int4` comes from a source in `fp32` of this size.
 const MAX_BYTES: u64 = 8 * MAX_MODEL_BYTES;
 const MAX_ENTRIES: usize = 100_000;
+/// The largest window of `zstd --long`: 2 GiB.
+const MAX_WINDOW_LOG: u32 = 31;
 const ADVICE: &str = "unpack it yourself, and add the result";
 
 /// Whether the name is that of a compressed file or a tar file.
@@ -29,7 +32,8 @@ pub(crate) fn unpack(path: &Path, into: &Path) -> Result<PathBuf, Error> {
     let max_bytes = size_bytes.saturating_mul(MAX_RATIO).clamp(source::MAX_TEXT_BYTES, MAX_BYTES);
     let mut content = decoder(file).map_err(Error::io(path))?.take(max_bytes + 1);
     let target = into.join(source::name(&path.with_extension("")));
-    let is_tar = |path: &Path| ["tar", "tgz"].iter().any(|end| source::has_extension(path, end));
+    let is_tar =
+        |path: &Path| ["tar", "tgz", "tzst"].iter().any(|end| source::has_extension(path, end));
     let unpacked = if is_tar(path) || is_tar(&target) {
         extract(path, &mut content, &target)
     } else if source::has_extension(&target, "onnx") && onnx::has_configuration(path)? {
@@ -47,16 +51,39 @@ pub(crate) fn unpack(path: &Path, into: &Path) -> Result<PathBuf, Error> {
 fn decoder(file: File) -> io::Result<Box<dyn Read>> {
     let mut file = BufReader::new(file);
     Ok(match file.fill_buf()? {
-        [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
+        [0x1f, 0x8b, ..] => Box::new(GzipMembers(Some(GzDecoder::new(file)))),
         [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => {
             Box::new(Lz4Frames(FrameDecoder::new(file)))
         }
         // pzstd begins with a skippable frame.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            Box::new(zstd::Decoder::with_buffer(file)?)
+            let mut frames = zstd::Decoder::with_buffer(file)?;
+            frames.window_log_max(MAX_WINDOW_LOG)?;
+            Box::new(frames)
         }
         _ => Box::new(file),
     })
+}
+
+/// Unlike `MultiGzDecoder`, this accepts the zeros that the tar of macOS appends on stdout.
+struct GzipMembers(Option<GzDecoder<BufReader<File>>>);
+
+impl Read for GzipMembers {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let count = member.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            let next = member.get_mut().fill_buf()?.first().copied();
+            match next {
+                None => break,
+                Some(0) => member.get_mut().consume(1),
+                Some(_) => self.0 = self.0.take().map(|ended| GzDecoder::new(ended.into_inner())),
+            }
+        }
+        Ok(0)
+    }
 }
 
 /// Continues after a frame, where the decoder reports the end of the file.
@@ -77,6 +104,8 @@ fn extract(path: &Path, content: impl Read, folder: &Path) -> Result<PathBuf, Er
     let damaged = |cause: io::Error| Error::damaged(path, cause);
     let mut archive = tar::Archive::new(content);
     let mut shared_folder: Option<PathBuf> = None;
+    // The folder that was packed, which may lie in a hidden one such as `.cache`.
+    let mut root: Option<PathBuf> = None;
     for (count, entry) in archive.entries().map_err(damaged)?.enumerate() {
         if count == MAX_ENTRIES {
             return Err(refused(path, "has too many files"));
@@ -85,11 +114,18 @@ fn extract(path: &Path, content: impl Read, folder: &Path) -> Result<PathBuf, Er
         let name = entry.path().map_err(damaged)?.into_owned();
         let is_inside =
             name.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+        let kind = entry.header().entry_type();
+        if kind.is_dir() && root.is_none() {
+            root = Some(name.clone());
+        }
+        let below = root.as_ref().and_then(|root| name.strip_prefix(root).ok()).unwrap_or(&name);
         // Such as `.git`, or the file that macOS adds beside each file and folder.
-        let is_hidden = name.iter().any(|part| matches!(part.as_encoded_bytes(), [b'.', _, ..]));
-        match entry.header().entry_type() {
+        let is_hidden = below.iter().any(|part| matches!(part.as_encoded_bytes(), [b'.', _, ..]));
+        let is_sparse = kind.is_gnu_sparse() || name.to_string_lossy().contains("GNUSparseFile.");
+        match kind {
             EntryType::Directory | EntryType::XGlobalHeader => continue,
             _ if is_inside && is_hidden => continue,
+            _ if is_sparse => return Err(refused(path, &format!("has {name:?}, a sparse file"))),
             EntryType::Regular if is_inside => {}
             _ => return Err(refused(path, &format!("has {name:?}, a link or an outside file"))),
         }
@@ -102,7 +138,7 @@ fn extract(path: &Path, content: impl Read, folder: &Path) -> Result<PathBuf, Er
     }
     // The checksum of a compressed file is at its end.
     io::copy(&mut archive.into_inner(), &mut io::sink()).map_err(damaged)?;
-    shared_folder.ok_or_else(|| Error::damaged(path, "it has no files"))
+    shared_folder.ok_or_else(|| refused(path, "has no files, or only hidden ones"))
 }
 
 /// Unlike `io::copy`, this tells a damaged source from a full disk.

@@ -61,6 +61,22 @@ fn gzip_lz4_and_zstd_give_the_model_of_the_plain_files() -> Outcome<()> {
 }
 
 #[test]
+fn padding_a_long_window_and_a_hidden_parent_folder_change_nothing() -> Outcome<()> {
+    let folder = files::folder(json!({}));
+    let expected = import(folder.path(), None)?;
+    let archive = tar_of(folder.path(), "home/.cache/tiny")?;
+    let padded = [compress("gz", &archive)?, vec![0; 10_000]].concat();
+    let mut long = zstd::Encoder::new(Vec::new(), 1)?;
+    long.window_log(28)?;
+    long.write_all(&archive)?;
+    for (name, bytes) in [("padded.tgz", padded), ("long.tzst", long.finish()?)] {
+        files::write(folder.path(), name, bytes);
+        assert!(import(&folder.path().join(name), None)?.shard == expected.shard, "{name}");
+    }
+    Ok(())
+}
+
+#[test]
 fn links_outside_files_bombs_and_graphs_without_their_configuration_are_refused() -> Outcome<()> {
     let folder = files::folder(json!({}));
     std::os::unix::fs::symlink("config.json", folder.path().join("README.md"))?;
@@ -71,6 +87,7 @@ fn links_outside_files_bombs_and_graphs_without_their_configuration_are_refused(
     for (name, bytes, cause) in [
         ("link.tar", tar_of(folder.path(), ".")?, "a link or an outside file"),
         ("outside.tar", outside.as_bytes().to_vec(), "a link or an outside file"),
+        ("sparse.tar", tar_of(folder.path(), "GNUSparseFile.0")?, "a sparse file"),
         ("empty.tar", Vec::new(), "has no files"),
         ("bomb.gguf.zst", compress("zst", &vec![0; 1 << 20])?.repeat(65), "more than 64 MiB"),
         ("model.onnx.gz", compress("gz", b"graph")?, "configuration files"),
