@@ -42,10 +42,12 @@ const FLAGS: [&str; 18] = [
 const SHORT_FLAGS: [char; 5] = ['H', 'O', 'Q', 's', 'v'];
 const MIN_WALLTIME_MS: u64 = 120_000;
 
+/// The walltime, and the shortest one that Slurm may grant instead because of `--time-min`.
+///
 /// # Errors
 /// What is wrong with the arguments.
-pub(crate) fn walltime_ms(arguments: &[String]) -> Result<u64, String> {
-    let mut time = None;
+pub(crate) fn walltimes_ms(arguments: &[String]) -> Result<(u64, u64), String> {
+    let (mut time, mut shortest_ms) = (None, None);
     let mut words = arguments.iter().map(String::as_str).peekable();
     while let Some(argument) = words.next() {
         // `sbatch` would run any other word as the script, instead of the worker.
@@ -68,6 +70,9 @@ pub(crate) fn walltime_ms(arguments: &[String]) -> Result<u64, String> {
             }
             (_, Some(long)) => return Err(format!("an allocator cannot use --{long}")),
             ("t" | "time", _) => time = Some(value),
+            _ if name.starts_with("time-") && "time-min".starts_with(name) => {
+                shortest_ms = parse_time(value).filter(|ms| *ms > 0);
+            }
             ("N" | "nodes", _) if !matches!(value, "1" | "1-1") => {
                 return Err("an allocation has one machine; use --max for more".into());
             }
@@ -75,10 +80,11 @@ pub(crate) fn walltime_ms(arguments: &[String]) -> Result<u64, String> {
         }
     }
     let time = time.ok_or("the options for sbatch lack --time")?;
-    parse_time(time).filter(|ms| *ms >= MIN_WALLTIME_MS).ok_or_else(|| {
+    let walltime_ms = parse_time(time).filter(|ms| *ms >= MIN_WALLTIME_MS).ok_or_else(|| {
         let time = protocol::printable(time, 40);
         format!("--time '{time}' is not a limit of two minutes or more")
-    })
+    })?;
+    Ok((walltime_ms, shortest_ms.unwrap_or(walltime_ms).min(walltime_ms)))
 }
 
 /// The name of an option, and its value if that is in the same word.
@@ -118,7 +124,14 @@ mod tests {
 
     fn minutes(line: &str) -> Result<u64, String> {
         let arguments: Vec<_> = line.split(' ').map(String::from).collect();
-        walltime_ms(&arguments).map(|ms| ms / 60_000)
+        walltimes_ms(&arguments).map(|(ms, _)| ms / 60_000)
+    }
+
+    #[test]
+    fn time_min_is_the_shortest_walltime() {
+        for (option, expected_ms) in [("--time-min=2", 120_000), ("--time-min=0", 600_000)] {
+            assert_eq!(walltimes_ms(&["-t10".into(), option.into()]), Ok((600_000, expected_ms)));
+        }
     }
 
     #[test]

@@ -50,13 +50,15 @@ impl Allocators {
 
     async fn add(&self, settings: AllocatorSettings) -> Result<(), ApiError> {
         check(&settings)?;
-        let walltime_ms = arguments::walltime_ms(&settings.arguments).map_err(|reason| {
-            refused(reason).next("for example: polity slurm add --max 20 -- --time 2:00:00")
-        })?;
-        let spare_ms = walltime_ms.saturating_sub(TOLERANCE_MS + OVERHEAD_MS);
+        let (walltime_ms, shortest_ms) =
+            arguments::walltimes_ms(&settings.arguments).map_err(|reason| {
+                refused(reason).next("for example: polity slurm add --max 20 -- --time 2:00:00")
+            })?;
+        let spare_ms = shortest_ms.saturating_sub(TOLERANCE_MS + OVERHEAD_MS);
         if settings.ahead_ms.is_some_and(|ahead_ms| ahead_ms >= spare_ms) {
-            return Err(refused("an early worker could end before its tasks arrive")
-                .next("make --time longer than --ahead plus 16 minutes and the time of a task"));
+            return Err(refused("an early worker could end before its tasks arrive").next(
+                "make --time and any --time-min longer than --ahead plus 16 minutes and one task",
+            ));
         }
         check_room(&self.snapshot(), &settings.name)?;
         self.context.owner_key()?;
