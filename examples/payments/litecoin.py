@@ -37,6 +37,15 @@ def transaction(client: list[str], txid: str) -> Any:
     return json.loads(done.stdout, parse_float=Decimal)
 
 
+def is_received(output: dict[str, Any]) -> bool:
+    """Whether an entry of a transaction's `details` counts.
+
+    Coins that leave MWEB arrive in the last transaction of a block, as `hogex`. A wallet that was
+    running also lists them under the sender's id, with an `mweb_out` of zeros.
+    """
+    return output["category"] in ("receive", "hogex") and output.get("mweb_out") != "0" * 64
+
+
 def main() -> None:
     """Exits with 0 only if the wallet has received exactly the reported amount."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -59,7 +68,7 @@ def main() -> None:
         sys.exit(f"another transaction has spent the coins of {txid}")
     if found["confirmations"] < options.confirmations:
         sys.exit(f"{txid} has {found['confirmations']} of {options.confirmations} confirmations")
-    received = [output for output in found["details"] if output["category"] == "receive"]
+    received = [output for output in found["details"] if is_received(output)]
     coins = sum(output["amount"] for output in received if output.get("label") == debtor)
     paid = (coins * options.rate).quantize(SMALLEST_AMOUNT, ROUND_DOWN)
     if paid != amount:

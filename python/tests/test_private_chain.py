@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import runpy
 import shutil
 import sys
 from pathlib import Path
@@ -108,6 +109,13 @@ def test_the_index_of_a_flow_is_that_of_the_winning_chain(namespace, nodes):
     namespace.polity("stream", "resume", "live")
     assert payment not in indexed()
     assert namespace.polity("stream", "read", "live/transactions.dead") == ""
+
+
+def test_coins_that_leave_mweb_count_under_one_id():
+    is_received = runpy.run_path(str(EXAMPLES / "payments/litecoin.py"))["is_received"]
+    assert is_received({"category": "hogex", "vout": 1})
+    assert not is_received({"category": "immature", "vout": 1})
+    assert not is_received({"category": "receive", "mweb_out": "0" * 64})
 
 
 def start_owners(namespace, confirm):
