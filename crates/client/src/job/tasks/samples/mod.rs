@@ -66,6 +66,14 @@ pub fn read(path: &Path, dir: &Path, earlier: &mut EarlierResults) -> Result<Inp
     let with_files = names.iter().zip(&sheet.has_files).filter(|(_, has_files)| **has_files);
     let with_files: Vec<_> = with_files.map(|(name, _)| name.as_str()).collect();
     if with_files.is_empty() {
+        let is_directory = |value: &&String| {
+            Path::new(value).file_name().is_some() && bases.iter().any(|it| it.join(value).is_dir())
+        };
+        if let Some(value) = rows.iter().flat_map(|(_, row)| row).find(is_directory) {
+            let value = text::escape(value);
+            return Err(Failure::usage(format!("{shown}: no column names a file"))
+                .next(format!("write directories with a slash, such as {value}/")));
+        }
         return Err(Failure::usage(format!("{shown}: no column names a file that exists"))
             .next(format!("{PATHS_ADVICE}; for a table without files, use --param-file")));
     }
@@ -272,6 +280,8 @@ mod tests {
             let failure = read_sheet(text).unwrap_err();
             assert!(failure.message.contains(expected) && failure.next.is_some(), "{failure}");
         }
+        let advice = read_sheet("id,folder\n1,A\n").unwrap_err().next.unwrap();
+        assert!(advice.ends_with("such as A/"), "{advice}");
         let notes = read_sheet("id,r1,r2\nA,fq/a1,gone.fq\n").unwrap().notes;
         assert!(notes[0].contains("no file gone.fq"), "{notes:?}");
     }
