@@ -33,7 +33,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return fleet::control::run(&node, &info, api::CommandChange::Cancel, context).await;
     }
     let short = text::short_id(job);
-    let before = node.job(job, TaskIndex(0)).await?.summary;
+    let detail = node.job(job, TaskIndex(0)).await?;
+    let has_checkpoint = detail.tasks.iter().any(|task| task.segment > Some(1));
+    let before = detail.summary;
     if before.state == JobState::Finished {
         return Err(Failure::new(Exit::Refused, format!("job {short} has already finished"))
             .next(format!("fetch its results with: polity job get {short}")));
@@ -54,5 +56,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             format!("Job {short} is cancelled: {given_up} will have no result.")
         }
     });
+    if has_checkpoint && given_up > 0 {
+        context.out.print_message(format!(
+            "'polity run' would start over. To go on from the checkpoints, run:\n  \
+             polity rerun {short} --resume"
+        ));
+    }
     Ok(Exit::Success)
 }

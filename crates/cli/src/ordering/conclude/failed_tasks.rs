@@ -188,13 +188,17 @@ fn retry_advice(run: &RunContext<'_>, job: JobId, options: &str) -> String {
     // With results that were known before, the job has only a part of the run in the directory. A
     // rerun knows where the rest is.
     let is_whole = run.known.is_empty() || Reruns::of(run.data).original(&job).is_some();
-    if !is_whole || run.table.private().is_some() {
-        return format!("To retry with a higher limit, repeat your command with: {options}");
-    }
-    if run.table.has_checkpoints() {
+    let is_private = run.table.private().is_some();
+    if run.table.has_checkpoints() && !is_private {
         let words = format!("rerun {} --resume {options}", text::short_id(job));
         let command = command_line(run.data, &words, &[]);
-        return format!("To go on from the last checkpoint with a higher limit, run:\n  {command}");
+        let rest = if is_whole { "" } else { "\nIts directory will lack the known results." };
+        return format!(
+            "To go on from the last checkpoint with a higher limit, run:\n  {command}{rest}"
+        );
+    }
+    if !is_whole || is_private {
+        return format!("To retry with a higher limit, repeat your command with: {options}");
     }
     let words = format!("rerun {} --failed {options} -o", text::short_id(job));
     let command = command_line(run.data, &words, &[path_arg(run.results.requested_dir())]);
