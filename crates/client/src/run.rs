@@ -49,7 +49,8 @@ pub enum Reuse {
     Nothing,
     /// All results that the node knows.
     Known,
-    /// Only these results. The other tasks failed in the job `rerun_of`.
+    /// Only these results. The other tasks failed in the job `rerun_of`. Tasks in segments also use
+    /// known results.
     Only { known: KnownResults, rerun_of: JobId },
 }
 
@@ -125,7 +126,16 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
             _ if whole.kind.is_private() => (KnownResults::default(), None),
             // A receipt shows neither the trust in its nodes nor their boot values.
             Reuse::Known if whole.terms.needs.asks_for_trust() => (KnownResults::default(), None),
-            Reuse::Known => (find_known(session, &request.plan, &whole, observer).await?, None),
+            Reuse::Known => {
+                let none = KnownResults::default();
+                (find_known(session, &request.plan, &whole, none, observer).await?, None)
+            }
+            // The same command may have resumed these tasks before.
+            Reuse::Only { known, rerun_of }
+                if whole.has_checkpoints() && !whole.terms.needs.asks_for_trust() =>
+            {
+                (find_known(session, &request.plan, &whole, known, observer).await?, Some(rerun_of))
+            }
             Reuse::Only { known, rerun_of } => (known, Some(rerun_of)),
         };
         Ok(Self { session, request, whole, known, is_fresh, rerun_of })
@@ -323,11 +333,11 @@ async fn find_known<N: NodeApi>(
     session: &Session<N>,
     plan: &Plan,
     whole: &Job,
+    mut known: KnownResults,
     observer: &mut dyn Observer,
 ) -> Result<KnownResults, Failure> {
     let table = &plan.table;
     let pins = NetworkPins::one(session.home.genesis.network(), "data directory");
-    let mut known = KnownResults::default();
     // A task that succeeded under lower limits does not need the higher ones.
     let mut lower = session.used_limits.lower_than(whole, table);
     let status = &session.home.status;

@@ -106,7 +106,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     waves.refuse_for_sweep()?;
     let mut observer = context.out;
-    let history = match failed {
+    let history = match failed || resume {
         true => RunHistory::of_run(&node, job, &genesis, &data, &mut observer).await?,
         false => RunHistory::of_job(&node, job, &genesis).await?,
     };
@@ -127,12 +127,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
     }
-    let table = if resume {
-        history.resumed_table(&node, &mut observer).await?
+    let (table, ends) = if resume {
+        history.resumed(&node, &mut observer).await?
     } else {
-        history.table().clone()
+        (history.table_with(Vec::new()), history.ends())
     };
-    if table.is_empty() {
+    let unfinished = ends.iter().filter(|end| !matches!(end, LastEnd::Successful(..))).count();
+    if resume && unfinished == 0 {
         context.out.print_message("All tasks of this job have succeeded.");
         return Ok(Exit::Success);
     }
@@ -146,7 +147,6 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     execution.placement = execution.placement.or(Some(ordered.placement));
     let short = text::short_id(job);
     let reuse = if failed {
-        let ends = history.ends();
         let Some(summary) = summary(&ends) else {
             let tasks = text::plural(ends.len(), "task");
             context.out.print_message(format!("job …{short}: none of its {tasks} failed"));
@@ -159,6 +159,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                  --time, --memory, --output-limit",
             );
         }
+        if ordered.has_checkpoints() {
+            context.out.print_message("They start over. To keep their progress, use --resume.");
+        }
         if let Some(dir) = &result_options.output {
             check_directory(dir, &plan, &job)?;
         }
@@ -166,11 +169,17 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     } else if resume {
         // The earlier receipt proves the states, so its directory must stay.
         if let Some(dir) = &result_options.output {
-            results::check(dir, &plan.run())?;
+            results::check(dir, &plan.run()).map_err(|failure| match results::job_in(dir) {
+                Some(_) => failure.next(
+                    "name a new directory with -o DIR, and keep the old one: its receipt proves \
+                     the checkpoints",
+                ),
+                None => failure,
+            })?;
         }
-        let tasks = text::plural(plan.table.len(), "task");
+        let tasks = text::plural(unfinished, "task");
         context.out.print_message(format!("job …{short}: resuming {tasks}"));
-        Reuse::Known
+        Reuse::Only { known: history.successful_results(&ends, &genesis), rerun_of: job }
     } else {
         let tasks = text::plural(plan.table.len(), "task");
         context.out.print_message(format!("job …{short}: running {tasks} again"));

@@ -21,7 +21,7 @@ use crate::{
 use api::{Code, EvidenceInfo, NodeApi, Status};
 use protocol::{Body, Cause, Checkpoints, Outcome, Placement, Report, TaskIndex, TaskTable};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     fs,
 };
 
@@ -117,10 +117,12 @@ pub async fn refuted(
 }
 
 /// The tasks that did not succeed or have a refuted segment, each with its last usable state.
+/// Leaves out the `superseded` tasks, which a later job has run.
 pub async fn resumed_table(
     node: &impl NodeApi,
     body: &Body,
     report: &Report,
+    superseded: &HashSet<String>,
     observer: &mut dyn Observer,
 ) -> Result<TaskTable, Failure> {
     let refuted = refuted(node, body, report).await?;
@@ -128,6 +130,9 @@ pub async fn resumed_table(
     let mut rows = Vec::new();
     for task in (0..body.order.payload.tasks).map(TaskIndex) {
         let name = table.name(task.0 as usize).unwrap_or_default();
+        if superseded.contains(&*name) {
+            continue;
+        }
         let name = text::escape(&name);
         let mut states = report.checkpoints_of(body, task);
         if let Some(&number) = refuted.get(&task) {

@@ -13,8 +13,11 @@ use crate::{
 };
 use api::NodeApi;
 use bytes::Bytes;
-use protocol::{Genesis, Job, JobId, Receipt, Report, TaskIndex, TaskTable};
-use std::collections::HashMap;
+use protocol::{Checkpoints, Genesis, Job, JobId, Receipt, Report, TaskIndex, TaskSpec, TaskTable};
+use std::{
+    borrow::Cow,
+    collections::{HashMap, HashSet},
+};
 
 /// The maximum number of jobs of one run.
 const JOBS: usize = 64;
@@ -64,7 +67,7 @@ impl PastJob {
         &self.receipt.body.table
     }
 
-    /// Whether all tasks of this job are also tasks of `whole`.
+    /// Whether all tasks of this job are also tasks of `whole`, from whatever checkpoint.
     fn is_part_of(&self, whole: &Self) -> bool {
         let one = self.order();
         let other = whole.order();
@@ -78,9 +81,16 @@ impl PastJob {
             && is_same_command
             && self.table().task_rows().all(|spec| {
                 let at = by_name.get(spec.name.as_str()).copied();
-                at.and_then(|at| whole.table().row_of(at)) == Some(spec)
+                at.and_then(|at| whole.table().row_of(at)).map(without_state)
+                    == Some(without_state(spec))
             })
     }
+}
+
+fn without_state(spec: Cow<'_, TaskSpec>) -> TaskSpec {
+    let mut spec = spec.into_owned();
+    spec.inputs.retain(|input| Checkpoints::state_path(&input.name).is_none());
+    spec
 }
 
 impl RunHistory {
@@ -135,14 +145,46 @@ impl RunHistory {
         self.original().table()
     }
 
-    /// See [`segments::resumed_table`], for the latest job.
-    pub async fn resumed_table(
+    /// All tasks of the run, each with the state from which it last began, unless `newer` has it.
+    pub fn table_with(&self, newer: Vec<TaskSpec>) -> TaskTable {
+        let whole = self.table();
+        if !whole.has_checkpoints() {
+            return whole.clone();
+        }
+        let ran = self.0.iter().rev().flat_map(|past| past.table().task_rows());
+        let latest: HashMap<String, TaskSpec> =
+            ran.map(Cow::into_owned).chain(newer).map(|row| (row.name.clone(), row)).collect();
+        // A grid that is listed row by row would count as another run.
+        if whole.task_rows().all(|row| latest[&row.name] == *row) {
+            return whole.clone();
+        }
+        let rows = whole.task_rows().map(|row| latest[&row.name].clone()).collect();
+        TaskTable::of(whole.args.clone(), rows).with_common(whole.common().clone())
+    }
+
+    /// All tasks of the run, and their ends. Those of [`segments::resumed_table`] have their last
+    /// usable state, and no result.
+    pub async fn resumed(
         &self,
         node: &impl NodeApi,
         observer: &mut dyn Observer,
-    ) -> Result<TaskTable, Failure> {
-        let PastJob { receipt, report, .. } = &self.0[0];
-        segments::resumed_table(node, &receipt.body, report, observer).await
+    ) -> Result<(TaskTable, Vec<LastEnd>), Failure> {
+        let mut superseded = HashSet::new();
+        let mut rows: Vec<TaskSpec> = Vec::new();
+        for PastJob { receipt, report, .. } in &self.0 {
+            let body = &receipt.body;
+            let again = segments::resumed_table(node, body, report, &superseded, observer).await?;
+            rows.extend_from_slice(again.rows());
+            superseded.extend(body.table.task_rows().map(|row| row.name.clone()));
+        }
+        let names: HashSet<String> = rows.iter().map(|row| row.name.clone()).collect();
+        let mut ends = self.ends();
+        for (end, row) in ends.iter_mut().zip(self.table().task_rows()) {
+            if names.contains(&row.name) {
+                *end = LastEnd::NotAgreed;
+            }
+        }
+        Ok((self.table_with(rows), ends))
     }
 
     /// How each task of the run ended.

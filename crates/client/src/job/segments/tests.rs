@@ -4,6 +4,7 @@
 mod fixture;
 
 use super::*;
+use crate::job::run_history::{LastEnd, RunHistory};
 use api::{
     ApiError, ClusterApi, Reply, StorageApi,
     request::{AnyAnswer, AnyRequest, Caller, RequestHandler},
@@ -15,7 +16,7 @@ use fixture::{
 };
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{Finding, Height, Receipt, Time};
+use protocol::{Finding, Height, JobId, Receipt, Time};
 
 #[derive(Default)]
 struct Node {
@@ -37,6 +38,11 @@ impl NodeApi for Node {
         Box::pin(async { Ok(self.evidence.clone()) })
     }
 
+    fn receipt(&self, _: JobId) -> Reply<'_, Bytes> {
+        let bytes = Receipt::seal(body(&GENUINE[..3]), network(), &key(101)).encode();
+        Box::pin(async move { Ok(Bytes::from(bytes)) })
+    }
+
     fn blob(&self, cid: Cid) -> Reply<'_, Bytes> {
         let state = state_of(cid).filter(|state| Some(*state) != self.lost_state);
         let block = state.map(|state| Bytes::from(vec![state]));
@@ -51,7 +57,7 @@ fn state_of(cid: Cid) -> Option<u8> {
 /// The state of each task that runs again.
 async fn resumed(node: Node, body: &Body) -> Vec<Option<u8>> {
     let report = Receipt::seal(body.clone(), network(), &key(101)).verify(None).unwrap();
-    let table = resumed_table(&node, body, &report, &mut ()).await.unwrap();
+    let table = resumed_table(&node, body, &report, &HashSet::new(), &mut ()).await.unwrap();
     let state =
         |input: &protocol::Input| Checkpoints::state_path(&input.name).and(state_of(input.cid));
     table.rows().iter().map(|row| row.inputs.iter().find_map(state)).collect()
@@ -88,4 +94,17 @@ async fn a_task_resumes_before_its_first_refuted_segment_even_if_it_succeeded() 
         resumed(refuting(104, &[2]), &body).await.is_empty(),
         "its result was not the final one"
     );
+}
+
+#[tokio::test]
+async fn a_resumed_run_keeps_the_tasks_that_have_finished() {
+    let node = Node::default();
+    let body = body(&GENUINE[..3]);
+    let history = RunHistory::of_job(&node, body.order.payload.id(), &body.genesis).await.unwrap();
+    let (table, ends) = history.resumed(&node, &mut ()).await.unwrap();
+    assert_eq!(ends, [LastEnd::NotAgreed, LastEnd::Successful(0, TaskIndex(1))]);
+    let unfinished = body.table.segment(TaskIndex(0), &body.outcomes[4].outputs);
+    assert_eq!(table.row_of(0), unfinished.row_of(0));
+    assert_eq!(table.row_of(1), body.table.row_of(1));
+    assert_eq!(history.successful_results(&ends, &body.genesis).missing(2), [0]);
 }
