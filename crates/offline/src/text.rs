@@ -44,6 +44,27 @@ pub fn plural(count: usize, noun: &str) -> String {
     }
 }
 
+/// The first `max` items, and a count of the rest: `["a", "b", "3 more"]`.
+pub fn abridge(mut items: Vec<String>, max: usize) -> Vec<String> {
+    if let more @ 1.. = items.len().saturating_sub(max) {
+        items.truncate(max);
+        items.push(format!("{} more", format_number(more as u64)));
+    }
+    items
+}
+
+/// Joins items as in a sentence: `a, b and c`.
+pub fn join_with_and(mut items: Vec<String>) -> String {
+    let last = items.pop().unwrap_or_default();
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+}
+
+/// Lists at most `max` names: `a, b`, or `a, b and 3 more`.
+pub fn short_list(names: impl IntoIterator<Item = impl Into<String>>, max: usize) -> String {
+    let names: Vec<String> = names.into_iter().map(Into::into).collect();
+    if names.len() > max { join_with_and(abridge(names, max)) } else { names.join(", ") }
+}
+
 /// Formats a number with a comma before every three digits: `2,000`.
 pub fn format_number(number: u64) -> String {
     let digits = number.to_string();
@@ -307,6 +328,15 @@ pub fn reason_text(why: &NotAgreed) -> &'static str {
 mod tests {
     use super::*;
     use std::os::unix::ffi::OsStrExt;
+
+    #[test]
+    fn a_short_list_counts_the_names_that_it_omits() {
+        for (count, expected) in
+            [(0, ""), (2, "a, a"), (3, "a, a and 1 more"), (1002, "a, a and 1,000 more")]
+        {
+            assert_eq!(short_list(vec!["a"; count], 2), expected);
+        }
+    }
 
     #[test]
     fn words_are_quoted_for_the_shell() {

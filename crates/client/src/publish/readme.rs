@@ -7,7 +7,7 @@ use super::{
 use crate::{
     job::interpreter::published_name,
     model::program::ModelProgram,
-    text::{escape, plural},
+    text::{abridge, escape, join_with_and, plural},
     verify::{
         Verdict,
         study::{Signer, Step, StepKind},
@@ -248,24 +248,14 @@ fn owners<'a>(signers: impl IntoIterator<Item = &'a Signer>) -> String {
     )
 }
 
-fn abridged(mut items: impl Iterator<Item = String>) -> Vec<String> {
-    let mut first: Vec<_> = items.by_ref().take(MAX_LISTED).collect();
-    if let more @ 1.. = items.count() {
-        first.push(format!("{more} more"));
-    }
-    first
-}
-
 fn listed(items: impl Iterator<Item = String>) -> String {
-    match abridged(items).as_slice() {
-        [] => "none".into(),
-        [only] => only.clone(),
-        [others @ .., last] => format!("{} and {last}", others.join(", ")),
-    }
+    let items = abridge(items.collect(), MAX_LISTED);
+    if items.is_empty() { "none".into() } else { join_with_and(items) }
 }
 
 fn bullets(items: impl Iterator<Item = String>) -> String {
-    abridged(items).iter().map(|item| format!("- {item}")).collect::<Vec<_>>().join("\n")
+    let items = abridge(items.collect(), MAX_LISTED);
+    items.iter().map(|item| format!("- {item}")).collect::<Vec<_>>().join("\n")
 }
 
 /// Users' text within a line of Markdown.

@@ -316,11 +316,9 @@ fn name(info: &NodeInfo) -> String {
 }
 
 fn listed(names: &[String]) -> String {
-    let more = names.len().saturating_sub(NAMED);
     let mut names = names.to_vec();
     names.sort();
-    let named = names[..names.len() - more].join(", ");
-    if more > 0 { format!("{named} and {more} more") } else { named }
+    text::short_list(names, NAMED)
 }
 
 #[cfg(test)]

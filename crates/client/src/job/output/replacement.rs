@@ -241,11 +241,7 @@ pub(super) fn undo_interrupted(requested: &Path) -> Result<(), Failure> {
 }
 
 fn names(files: &[PathBuf]) -> String {
-    let mut named: Vec<_> = files.iter().take(NAMED).map(|path| text::path(path)).collect();
-    if files.len() > NAMED {
-        named.push(format!("and {} more", text::format_number((files.len() - NAMED) as u64)));
-    }
-    named.join(", ")
+    text::short_list(files.iter().map(|path| text::path(path)), NAMED)
 }
 
 #[cfg(test)]

@@ -496,9 +496,7 @@ pub(in crate::verify) fn listed(
     items: impl IntoIterator<Item = String>,
     is_detailed: bool,
 ) -> String {
-    let mut items = abridged(items, is_detailed);
-    let last = items.pop().unwrap_or_default();
-    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+    text::join_with_and(abridged(items, is_detailed))
 }
 
 /// The items, or the first few and the number of the others.
@@ -506,12 +504,12 @@ pub(in crate::verify) fn abridged(
     items: impl IntoIterator<Item = String>,
     is_detailed: bool,
 ) -> Vec<String> {
-    let mut items: Vec<_> = items.into_iter().collect();
-    if !is_detailed && items.len() > MAX_ITEMS {
-        let others = items.split_off(MAX_ITEMS - 2).len();
-        items.push(format!("{} more", text::format_number(others as u64)));
+    let items: Vec<_> = items.into_iter().collect();
+    if is_detailed || items.len() <= MAX_ITEMS {
+        items
+    } else {
+        text::abridge(items, MAX_ITEMS - 2)
     }
-    items
 }
 
 /// A sentence, unless the list is empty.

@@ -63,8 +63,7 @@ impl JobFacts<'_> {
             let mut disconnected: Vec<_> =
                 self.validators(false).map(|node| self.owner(node)).collect();
             disconnected.sort();
-            disconnected.truncate(NAMED);
-            let disconnected = disconnected.join(", ");
+            let disconnected = text::short_list(disconnected, NAMED);
             let itself = if self.status.validator { " (itself included)" } else { "" };
             return Explanation::new(format!(
                 "The ledger has stalled: a new block needs {quorum} of the {all} validators, and \

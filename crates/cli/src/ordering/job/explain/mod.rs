@@ -154,17 +154,14 @@ impl<'a> JobFacts<'a> {
 
     fn held(&self) -> Explanation {
         let after = &self.detail.after;
-        let named: Vec<_> = after.iter().take(NAMED).map(text::short_id).collect();
-        let more = after.len() - named.len();
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let named = text::short_list(after.iter().map(text::short_id), NAMED);
         let (noun, verb) = if after.len() == 1 { ("job", "has") } else { ("jobs", "have") };
         let expires = text::format_time(self.detail.order.payload.expires);
         Explanation::new(format!(
-            "Waiting until {noun} {}{more} {verb} succeeded, which means that every task ended \
-             with exit 0. This job expires at {expires}.",
-            named.join(", "),
+            "Waiting until {noun} {named} {verb} succeeded, which means that every task ended \
+             with exit 0. This job expires at {expires}."
         ))
-        .next(format!("polity job explain {}", named[0]))
+        .next(format!("polity job explain {}", text::short_id(after[0])))
     }
 
     fn audits(&self) -> Option<Explanation> {

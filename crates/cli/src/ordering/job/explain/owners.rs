@@ -38,14 +38,14 @@ impl JobFacts<'_> {
         let has = match available.len() {
             0 => "none is connected".to_string(),
             1 => format!("only {} is connected", available[0]),
-            count => format!("{count} are connected ({})", listed(&available)),
+            count => format!("{count} are connected ({})", text::short_list(&available, NAMED)),
         };
         let required_agreement = capitalized(&self.required_agreement());
         let owners = text::plural(all.len(), word);
         let mut text = format!("{required_agreement}, and of {owners} {has}.");
         let mut next = None;
         if !disconnected.is_empty() {
-            text.push_str(&format!(" Not connected: {}.", listed(&disconnected)));
+            text.push_str(&format!(" Not connected: {}.", text::short_list(&disconnected, NAMED)));
             next = Some(
                 "start them with 'polity up' on their machines; see which are connected with: \
                  polity node list"
@@ -267,18 +267,11 @@ impl JobFacts<'_> {
 
     /// Formats a list of nodes with their owners.
     pub(super) fn list(&self, nodes: &[PublicKey]) -> String {
-        listed(&nodes.iter().map(|node| self.names.node(node)).collect::<Vec<_>>())
+        text::short_list(nodes.iter().map(|node| self.names.node(node)), NAMED)
     }
 }
 
 /// Whether a replica in this state no longer counts.
 fn is_over(state: ReplicaState) -> bool {
     matches!(state, ReplicaState::Lost | ReplicaState::Refuted)
-}
-
-/// Formats a list: `a, b and 3 more`.
-fn listed(names: &[String]) -> String {
-    let more = names.len().saturating_sub(NAMED);
-    let named = names.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{named} and {more} more") } else { named }
 }

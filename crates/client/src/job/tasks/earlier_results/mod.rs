@@ -189,7 +189,10 @@ impl EarlierResults {
             left_out.iter().filter(|other| !matches!(other.role, Role::Own | Role::Failed));
         let others: Vec<_> = others.map(|other| text::path(other.path)).collect();
         if !others.is_empty() {
-            self.notes.insert(format!("Left out, because no task wrote them: {}", names(&others)));
+            self.notes.insert(format!(
+                "Left out, because no task wrote them: {}",
+                text::short_list(&others, MAX_NAMES)
+            ));
         }
         Ok(left_out.iter().map(|candidate| candidate.index).collect())
     }
@@ -228,7 +231,11 @@ impl EarlierResults {
         if files.is_empty() {
             return Ok(());
         }
-        let message = format!("results of {} {problem}: {}", source.shown, names(&files));
+        let message = format!(
+            "results of {} {problem}: {}",
+            source.shown,
+            text::short_list(&files, MAX_NAMES)
+        );
         let advice = "run that step again to restore them, or continue with --allow-unverified";
         self.refuse(Failure::usage(message).next(advice), policy)
     }
@@ -298,13 +305,4 @@ fn cids_of(paths: &[&Path]) -> Result<Vec<Cid>, Failure> {
 /// The absolute path without links. The empty path is the working directory.
 fn real(path: &Path) -> Option<PathBuf> {
     Path::new(".").join(path).canonicalize().ok()
-}
-
-fn names(all: &[String]) -> String {
-    match all.len().saturating_sub(MAX_NAMES) {
-        0 => all.join(", "),
-        more => {
-            format!("{} and {} more", all[..MAX_NAMES].join(", "), text::format_number(more as u64))
-        }
-    }
 }

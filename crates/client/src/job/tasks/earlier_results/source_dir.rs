@@ -1,7 +1,7 @@
 //! What the receipts in a directory of results say about its files. Reading a job's directory
 //! hashes no result, so a step that takes one file of a large sweep pays for that file alone.
 
-use super::{InputPolicy, collected_tables, names, real};
+use super::{InputPolicy, MAX_NAMES, collected_tables, real};
 use crate::{
     exit::Exit,
     failure::Failure,
@@ -205,8 +205,13 @@ impl SourceDir {
     pub(super) fn failed_tasks(&self) -> Option<String> {
         let count = text::format_number(self.failed.len() as u64);
         let all = text::plural(self.tasks.len(), "task");
-        (!self.failed.is_empty())
-            .then(|| format!("{count} of {all} in {} failed: {}", self.shown, names(&self.failed)))
+        (!self.failed.is_empty()).then(|| {
+            format!(
+                "{count} of {all} in {} failed: {}",
+                self.shown,
+                text::short_list(&self.failed, MAX_NAMES)
+            )
+        })
     }
 
     pub(super) fn missing_below(&self, below: &Path) -> Vec<String> {
