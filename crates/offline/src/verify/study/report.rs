@@ -23,8 +23,6 @@ const MAX_PROBLEMS: usize = 12;
 /// The extensions of files that a reader takes for figures and tables.
 const RESULT_EXTENSIONS: [&str; 13] =
     ["png", "jpg", "jpeg", "gif", "webp", "svg", "pdf", "eps", "tif", "tiff", "csv", "tsv", "xlsx"];
-/// The facts of a job that decide its results, besides its files.
-const SETTINGS: [&str; 5] = ["Model", "Prompt", "Arguments", "Variables", "Seed"];
 const UNPINNED: &str = "anybody may have founded this network";
 const UNPROVEN: &str = "\
     The raw data is the author's word, and other runs may exist that are not shown here. Polity \
@@ -425,13 +423,8 @@ impl StudyWording<'_> {
             ("  reads", self.files(raw)),
         ];
         facts.extend(abridged(links, self.is_detailed).into_iter().map(|link| ("  takes", link)));
-        let of_job =
-            step.check.summary.iter().flat_map(|summary| summary.overview(self.is_detailed).facts);
-        let settings = of_job.filter(|(label, fact)| {
-            SETTINGS.contains(label)
-                && fact != "the default"
-                && !fact.starts_with("each task's name")
-        });
+        let settings =
+            step.check.summary.iter().flat_map(|summary| summary.settings(self.is_detailed));
         for (label, fact) in settings.chain(step.check.facts.iter().cloned()) {
             facts.push(match label {
                 "Variables" => ("  with", fact),

@@ -40,6 +40,29 @@ impl Summary {
         Overview { verdict: self.verdict, headline: wording.headline(), doubts, facts, is_detailed }
     }
 
+    /// What the author chose besides the files. Defaults are left out.
+    pub(in crate::verify) fn settings(&self, is_detailed: bool) -> Vec<(&'static str, String)> {
+        if self.verdict == Verdict::Failed {
+            return Vec::new();
+        }
+        let wording = Wording { summary: self, is_detailed };
+        let mut settings = vec![("Model", wording.model()), ("Prompt", wording.prompts())];
+        if !self.passes_only_task_names() {
+            settings.push(("Arguments", wording.arguments()));
+        }
+        settings.push(("Variables", wording.variables()));
+        if !self.computation.seeds.iter().all(is_default_seed) {
+            settings.push(("Seed", wording.seeds()));
+        }
+        settings.retain(|(_, setting)| !setting.is_empty());
+        settings
+    }
+
+    fn passes_only_task_names(&self) -> bool {
+        let arguments = self.computation.arguments.iter().flatten().map(String::as_str);
+        self.computation.variables.contains_key("{}") && arguments.eq(["{}"])
+    }
+
     /// The doubts that belong in a headline.
     pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
         let Self { computation, inputs, .. } = self;
@@ -290,35 +313,18 @@ impl Wording<'_> {
         if computation.with_role(Role::Script).any(|script| script.name.ends_with(".ipynb")) {
             script.push_str("; this covers the cells that ran, but no stored output");
         }
-        let prompts = inputs.texts.iter().filter(|(name, _)| name.starts_with("items/"));
-        let mut prompts = self.names(prompts.map(|(_, prompt)| prompt));
-        let items = computation.inputs.iter().filter(|input| input.name.starts_with("items/"));
-        if let count @ 2.. = items.count()
-            && !prompts.is_empty()
-        {
-            prompts = format!("{}, including {prompts}", plural(count, "prompt"));
-        }
-        let arguments = computation.arguments.iter().filter(|args| !args.is_empty());
-        let arguments = arguments
-            .map(|args| args.iter().map(|arg| self.quote(arg)).collect::<Vec<_>>().join(" "));
-        let mut arguments = self.list(arguments);
-        if let Some(names) = computation.variables.get("{}") {
-            let names = self.names(names.iter().map(|(_, name)| name));
-            let lead = if arguments == "{}" { String::new() } else { arguments + ", where {} is " };
-            arguments = format!("{lead}each task's name: {names}");
-        }
         let mut facts = vec![
             ("You trust", self.summary.trust(self.summary.verdict)),
             ("Author", format!("{authors} ran {tasks} on {}", date(signers.recorded))),
             ("Script", script),
             ("Program", program),
             ("Model", self.model()),
-            ("Prompt", prompts),
+            ("Prompt", self.prompts()),
             ("Data", self.inputs(Role::Data)),
             ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
-            ("Arguments", arguments),
+            ("Arguments", self.arguments()),
             ("Variables", self.variables()),
-            ("Seed", self.list(computation.seeds.iter().map(seed_text))),
+            ("Seed", self.seeds()),
             ("Results", self.results()),
             ("Checks", self.checks()),
             ("Unproven", "Polity never checks for fake data, wrong code or omitted runs.".into()),
@@ -336,6 +342,39 @@ impl Wording<'_> {
         }
         facts.retain(|(_, fact)| !fact.is_empty());
         facts
+    }
+
+    fn prompts(&self) -> String {
+        let Summary { computation, inputs, .. } = self.summary;
+        let prompts = inputs.texts.iter().filter(|(name, _)| name.starts_with("items/"));
+        let mut prompts = self.names(prompts.map(|(_, prompt)| prompt));
+        let items = computation.inputs.iter().filter(|input| input.name.starts_with("items/"));
+        if let count @ 2.. = items.count()
+            && !prompts.is_empty()
+        {
+            prompts = format!("{}, including {prompts}", plural(count, "prompt"));
+        }
+        prompts
+    }
+
+    fn arguments(&self) -> String {
+        let computation = &self.summary.computation;
+        let arguments = computation.arguments.iter().filter(|args| !args.is_empty());
+        let arguments = arguments
+            .map(|args| args.iter().map(|arg| self.quote(arg)).collect::<Vec<_>>().join(" "));
+        let arguments = self.list(arguments);
+        let Some(names) = computation.variables.get("{}") else { return arguments };
+        let names = self.names(names.iter().map(|(_, name)| name));
+        let lead = if self.summary.passes_only_task_names() {
+            String::new()
+        } else {
+            arguments + ", where {} is "
+        };
+        format!("{lead}each task's name: {names}")
+    }
+
+    fn seeds(&self) -> String {
+        self.list(self.summary.computation.seeds.iter().map(seed_text))
     }
 
     /// The inputs with a role, and whether the reader has them.
@@ -517,13 +556,17 @@ fn introduced((introduction, list): (&str, String)) -> Option<String> {
     (!list.is_empty()).then(|| format!("{introduction}: {list}."))
 }
 
+/// Models default to the empty text.
+fn is_default_seed(seed: &Digest) -> bool {
+    [None, Some("")].into_iter().any(|text| api::defaults::seed(text) == *seed)
+}
+
 fn seed_text(seed: &Digest) -> String {
-    let is_from = |text: Option<&str>| api::defaults::seed(text) == *seed;
-    // The default of models is the empty text.
-    if is_from(None) || is_from(Some("")) {
+    let is_from = |text: &str| api::defaults::seed(Some(text)) == *seed;
+    if is_default_seed(seed) {
         return "the default".into();
     }
-    match (0..=MAX_GUESSED_SEED).find(|number| is_from(Some(&number.to_string()))) {
+    match (0..=MAX_GUESSED_SEED).find(|number| is_from(&number.to_string())) {
         Some(number) => format!("{number}, chosen by the author"),
         None => format!("chosen by the author (hash …{})", text::short_id(seed)),
     }
