@@ -102,6 +102,7 @@ pub(super) async fn follow_up(
     }
     waves.apply(&mut command);
     let limits = execution.limits(order.limits);
+    limit_options::warn_of_tiny_memory(execution.memory, context.out);
     limit_options::check(&limits)?;
     let name = if command.is_rollback() { "rollback" } else { "rerun" };
     let (program, table, timeout) = (order.program, order.table, execution.timeout);

@@ -70,6 +70,7 @@ pub(crate) fn plan_of(
         results::check_inputs_are_elsewhere(dir, read.into_iter())?;
     }
     let limits = execution.limits(Limits::default());
+    limit_options::warn_of_tiny_memory(execution.memory, out);
     limit_options::check(&limits)?;
     let seed = order::seed(tasks.seed.as_deref());
     let plan = Plan::of(program, tasks.args.0, inputs, limits, seed)?;

@@ -4,7 +4,7 @@ use crate::{
     context::Context,
     local_node::connect,
     lookup::{device_names::DeviceNames, owner_lookup},
-    ordering::scheduling_options,
+    ordering::{job::limit_options, scheduling_options},
     terminal::out,
 };
 use api::{ClusterApi, ClusterChange, ClusterInfo, NodeApi, Reservation};
@@ -60,6 +60,7 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    limit_options::warn_of_tiny_memory(args.memory, context.out);
     let api = connect::node(&context.data()?)?;
     let Some(name) = args.name.clone() else {
         let cluster = api.cluster().await?;

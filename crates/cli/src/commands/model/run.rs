@@ -157,6 +157,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         plan = Plan { limits: private_job::rounded_up(plan.limits), ..plan }.into_private(true)?;
     }
     let plan = Plan { limits: args.execution.limits(plan.limits), ..plan };
+    limit_options::warn_of_tiny_memory(args.execution.memory, out);
     limit_options::check(&plan.limits)?;
     let (run, name_base) = (plan.run(), stem(Path::new(&model.name)));
     let dir = args.output.unwrap_or_else(|| results::default_dir(&name_base, run));

@@ -4,7 +4,7 @@ use super::{Node, change, control, pack::find_or_pack};
 use crate::{
     context::Context,
     lookup::device_names::DeviceNames,
-    ordering::{program_args::ProgramArgs, scheduling_options},
+    ordering::{job::limit_options, program_args::ProgramArgs, scheduling_options},
 };
 use api::{
     Code, NodeApi, ServiceChange, ServiceOrder,
@@ -161,6 +161,7 @@ async fn program_to_run(
 }
 
 pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Result<Exit, Failure> {
+    limit_options::warn_of_tiny_memory(args.memory, context.out);
     let name = args.name.map_or_else(|| default_name(&args.source), Ok)?;
     let [memory_bytes, millicores, disk_bytes] =
         [args.memory, args.cpus, args.disk].map(Option::unwrap_or_default);

@@ -10,6 +10,7 @@ use crate::{
     context::Context,
     diagnosis::flow_summary,
     local_node::connect,
+    ordering::job::limit_options,
     terminal::{interruption::Interruption, out::Out, pipes::stdout_closed},
 };
 use api::{
@@ -123,6 +124,7 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    limit_options::warn_of_tiny_memory(args.memory, context.out);
     let kept = args.name.clone();
     let prepared = start::prepare(draft(args)?, context)?;
     let node = connect::node(&context.data()?)?;

@@ -1,5 +1,6 @@
 //! Chooses the limits of a job, and names the option that raises a limit which a task has hit.
 
+use crate::terminal::out::Out;
 use api::{NodeApi, defaults};
 use client::{
     Session,
@@ -18,6 +19,8 @@ use std::time::Duration;
 const NEXT_WALL_MS: u64 = 1_800_000;
 /// The longest lifetime of a job in most networks.
 const MAX_WALL_MS: u64 = 7 * DAY_MS;
+/// One page of WebAssembly memory.
+const MIN_USEFUL_MEMORY_BYTES: u64 = 64 << 10;
 
 /// What to do before raising the limit of fuel or time.
 pub(crate) const FIRST_SEE_WHETHER_IT_ENDS: &str =
@@ -30,6 +33,20 @@ pub(crate) fn check(limits: &Limits) -> Result<(), Failure> {
             .next("leave out the option to get the default"));
     }
     caps::check_limits(limits, &Limits { wall_ms: u64::MAX, ..Limits::max_for(Kind::Sweep, true) })
+}
+
+/// `--memory 4000` means megabytes in Slurm, but bytes here.
+pub(crate) fn warn_of_tiny_memory(bytes: Option<u64>, out: Out) {
+    if let Some(hint) = bytes.and_then(unit_hint) {
+        out.print_message(hint);
+    }
+}
+
+fn unit_hint(memory_bytes: u64) -> Option<String> {
+    (memory_bytes < MIN_USEFUL_MEMORY_BYTES).then(|| {
+        let size = text::plural(memory_bytes as usize, "byte");
+        format!("--memory is only {size}. For more, use a unit, as in 512M or 4G.")
+    })
 }
 
 /// [`defaults::is_unlimited`], which lists the nodes only if the status leaves the answer open.
@@ -126,6 +143,13 @@ mod tests {
             assert!(failure.message.starts_with(option), "{failure}");
             assert_eq!(failure.next.as_deref(), Some(next));
         }
+    }
+
+    #[test]
+    fn less_than_a_page_of_memory_is_accepted_with_a_hint() {
+        assert_eq!(check(&Limits { memory_bytes: 4000, ..Limits::default() }), Ok(()));
+        assert!(unit_hint(4000).unwrap().starts_with("--memory is only 4,000 bytes."));
+        assert_eq!(unit_hint(64 << 10), None);
     }
 
     #[test]
