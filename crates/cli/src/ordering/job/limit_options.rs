@@ -22,8 +22,8 @@ const MAX_WALL_MS: u64 = 7 * DAY_MS;
 /// One page of WebAssembly memory.
 const MIN_USEFUL_MEMORY_BYTES: u64 = 64 << 10;
 
-/// What to do before raising the limit of fuel or time.
-pub(crate) const FIRST_SEE_WHETHER_IT_ENDS: &str =
+/// What to do before raising the fuel or time limit.
+pub(crate) const ENDLESS_LOOP_ADVICE: &str =
     "first check that the program ends at all, for example with a smaller input";
 
 /// Refuses limits that no network allows. The maximum wall time depends on the network.
@@ -92,7 +92,7 @@ pub(crate) fn describe(limits: &Limits) -> String {
 pub(crate) fn raised(end: End, limits: &Limits) -> Option<String> {
     let Limits { fuel, memory_bytes, output_bytes, .. } = *limits;
     match end {
-        // More fuel alone would only lead to the limit of wall time.
+        // More fuel alone would only run into the time limit.
         End::OutOfFuel => match next_wall_ms(limits) {
             Some(ms) if (Limits::default().fuel..limits.with_time(ms).fuel).contains(&fuel) => {
                 raised_wall(limits)
@@ -123,8 +123,8 @@ fn next_wall_ms(limits: &Limits) -> Option<u64> {
     Some(higher(limits.wall_ms, 3, max_ms)?.max(NEXT_WALL_MS))
 }
 
-fn higher(limit: u64, times: u64, most: u64) -> Option<u64> {
-    (limit < most).then(|| limit.saturating_mul(times).min(most))
+fn higher(limit: u64, factor: u64, max: u64) -> Option<u64> {
+    (limit < max).then(|| limit.saturating_mul(factor).min(max))
 }
 
 #[cfg(test)]

@@ -61,7 +61,7 @@ impl LiveTask {
         }
     }
 
-    /// For the only task of a run. A stdout that is apart from the messages is data, and gets only
+    /// For the only task of a run. A stdout that is separate from stderr is data, and gets only
     /// what the nodes have agreed on.
     pub(crate) fn of_run() -> Self {
         let file = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);

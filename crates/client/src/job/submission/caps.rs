@@ -14,7 +14,7 @@ use objects::{Cid, Codec};
 use protocol::{Input, Kind, Limits, SizeCaps, TaskSpec, TaskTable, limits};
 use std::time::Duration;
 
-const SPLIT: &str = "split the data, and run one task for each part: --each 'parts/*'";
+const SPLIT_ADVICE: &str = "split the data, and run one task for each part: --each 'parts/*'";
 
 /// # Errors
 /// The first limit that is above `max`, by its option.
@@ -57,8 +57,9 @@ pub fn check(table: &TaskTable, limits: &Limits, kind: Kind, home: &Status) -> R
 /// # Errors
 /// The first file or task that exceeds `caps`.
 pub fn check_inputs(table: &TaskTable, caps: SizeCaps) -> Result<(), Failure> {
-    caps.check_inputs(table)
-        .map_err(|reason| Failure::usage(format!("{reason}, the maximum for one task")).next(SPLIT))
+    caps.check_inputs(table).map_err(|reason| {
+        Failure::usage(format!("{reason}, the maximum for one task")).next(SPLIT_ADVICE)
+    })
 }
 
 /// Refuses files that are too large or too many for every network, without the minutes that it
@@ -102,8 +103,8 @@ fn checked_size(content: &Content) -> Result<u64, Failure> {
     let size_bytes = path.metadata().map_err(|error| Failure::file(path, &error))?.len();
     if size_bytes > max_bytes {
         let [size, max] = [size_bytes, max_bytes].map(text::format_size);
-        let message = format!("{} has {size}; a task can read at most {max}", text::path(path));
-        return Err(Failure::usage(message).next(SPLIT));
+        let message = format!("{} is {size}; a task can read at most {max}", text::path(path));
+        return Err(Failure::usage(message).next(SPLIT_ADVICE));
     }
     Ok(size_bytes)
 }

@@ -3,7 +3,7 @@
 use super::{Explanation, JobFacts, NAMED, capitalized, private::NOT_NAMED};
 use crate::{
     diagnosis::reachability::{self, Reached},
-    ordering::job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS},
+    ordering::job::limit_options::{self, ENDLESS_LOOP_ADVICE},
 };
 use api::{NodeInfo, ReplicaState, TaskDetail};
 use client::text;
@@ -212,7 +212,7 @@ impl JobFacts<'_> {
                     true => format!("polity rerun {} --failed {option}", self.id()),
                     false => format!("polity run … {option}"),
                 };
-                format!("{FIRST_SEE_WHETHER_IT_ENDS}; then allow more time: {command}")
+                format!("{ENDLESS_LOOP_ADVICE}; then allow more time: {command}")
             }
             NoResult::HostOutOfMemory => {
                 "make the program use less memory, or run it on a larger machine".into()

@@ -1,7 +1,7 @@
 //! Explains tasks that are running, or that ended with agreement.
 
 use super::{Explanation, JobFacts, capitalized};
-use crate::ordering::job::limit_options::{self, FIRST_SEE_WHETHER_IT_ENDS};
+use crate::ordering::job::limit_options::{self, ENDLESS_LOOP_ADVICE};
 use api::{ReplicaDetail, ReplicaState, TaskDetail, TaskState};
 use client::text;
 use identity::PublicKey;
@@ -199,7 +199,7 @@ impl JobFacts<'_> {
                     false => format!("raise the limit: polity rerun {id} --failed {option}"),
                 };
                 match end {
-                    End::OutOfFuel => format!("{FIRST_SEE_WHETHER_IT_ENDS}; then {command}"),
+                    End::OutOfFuel => format!("{ENDLESS_LOOP_ADVICE}; then {command}"),
                     _ => command,
                 }
             }

@@ -37,7 +37,7 @@ pub(super) fn read(
     let range = section.clone().unwrap_or(start..lines.len());
     lines.truncate(range.end);
     let header_at = range.start + header_position(&lines[range.start..], is_file);
-    // Empty lines keep the numbers of the others.
+    // Blanking these lines preserves the line numbers.
     lines[start..header_at].fill("");
 
     let mut records = csv::records(&lines.join("\n"));
@@ -64,11 +64,11 @@ pub(super) fn read(
                     .next("begin with the names of the columns, such as: sample,reads"));
             }
             let name = param_name(written, at);
-            renamed.push(format!("{written:?} as {name}"));
+            renamed.push(format!("{written:?} to {name}"));
             field.text = name;
         }
         if !renamed.is_empty() {
-            notes.push(format!("Tasks get the column {}", renamed.join(", ")));
+            notes.push(format!("Renamed columns: {}", renamed.join(", ")));
         }
     }
     let table = param_file::table_of(path, records)?;
@@ -100,7 +100,7 @@ fn data_section(lines: &[&str]) -> Result<Option<Range<usize>>, Failure> {
         let mut found = sections.iter().filter(|(_, name)| name.eq_ignore_ascii_case(wanted));
         let Some(&(start, _)) = found.next() else { continue };
         if let Some((again, _)) = found.next() {
-            return Err(Failure::usage(format!("line {}: a second section [{wanted}]", again + 1))
+            return Err(Failure::usage(format!("line {}: [{wanted}] appears twice", again + 1))
                 .next("put all samples into one section"));
         }
         let end = sections.iter().map(|(at, _)| *at).find(|at| *at > start);
