@@ -388,3 +388,10 @@ fn a_long_chain_has_a_short_report() {
     let study = project.expect(0, &["40/out: AGREED made by next.py from 0/out", "32 more steps"]);
     assert!(study.text(false).lines().count() < 40);
 }
+
+#[test]
+fn a_step_shows_its_variables_but_not_the_default_seed() {
+    let study = Project::new().with_three_steps().check();
+    let text = study.text(false);
+    assert!(text.contains("k = 1 and 2") && !text.contains("seed:"), "{text}");
+}
