@@ -25,6 +25,10 @@ fn opinions_travel_to_another_network_and_stay_on_the_ledger() {
         shell(&dir, "rm -rf sent.bee*");
         (export("sent.bee") == 2).then_some(())
     });
+    let described = node.polity(&["service", "export", &cid, "-o", "bare.json"]).ok();
+    assert!(described.err.contains(&format!("export {cid} -o FILE.car")), "{described:?}");
+    let bare = node.polity(&["service", "import", "bare.json", "--genesis", "genesis.polity"]);
+    assert!(bare.err.contains("no directory bare.json.opinions"), "{bare:?}");
     check_in_another_network(&dir);
     check_wrong_proofs(node, &dir);
 
@@ -46,6 +50,8 @@ fn check_in_another_network(dir: &Path) {
     let mut other = nodes(1);
     let [package, genesis] =
         ["sent.bee", "genesis.polity"].map(|name| dir.join(name).display().to_string());
+    let bare = other.polity(0, &["service", "import", dir.join("bare.json").to_str().unwrap()]);
+    assert!(bare.err.contains("import FILE.car"), "{bare:?}");
     let unpinned = other.polity(0, &["service", "import", &package]).ok().err;
     assert_eq!(unpinned.matches("UNCONFIRMED").count(), 2, "{unpinned}");
     let pinned = ["service", "import", &package, "--genesis", &genesis, "--json"];

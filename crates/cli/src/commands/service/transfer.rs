@@ -5,6 +5,7 @@ use crate::{
     context::Context, lookup::service_lookup, options::local_path, terminal::out::Out,
     verifying::trusted_networks::load_pins,
 };
+use api::Code;
 use client::{
     exit::Exit,
     failure::Failure,
@@ -29,10 +30,12 @@ const DESCRIPTION_BYTES: u64 = 8 << 20;
 const AFTER_EXPORT: &str = "\
 The file extension selects the format: .celaut.bee is a CEL-AUT package,
 and .json and .cbor are the description, which names its content by CID.
-'polity export CID' writes the service with all its content.
+'polity export CID' writes the service with all its content. Opinions need
+.json or .cbor, unless the service came as a CEL-AUT package.
 
 Examples:
   polity service export bafy… -o shop.celaut.bee
+  polity service export shop --opinions -o shop.json
   polity service export shop --state 0/db.0 -o data";
 
 #[derive(Debug, clap::Args)]
@@ -104,7 +107,13 @@ pub(super) async fn import(
     let out = context.out;
     let ImportedFile { packed, blocks, opinions } =
         read(&file, genesis.as_deref(), node, context).await?;
-    pack::keep(node, packed.cid, name).await?;
+    pack::keep(node, packed.cid, name).await.map_err(|failure| match failure.code {
+        Some(Code::ObjectUnavailable) => failure.next(
+            "unless a connected node has the content, get it from the sender as a CAR file, and \
+             first run: polity import FILE.car",
+        ),
+        _ => failure,
+    })?;
     pack::print_notes(&packed, out);
     packed
         .service
@@ -149,7 +158,11 @@ pub(super) async fn read(
         }
     };
     let dir = opinions::dir_beside(file);
-    let opinions = match dir.is_dir() || genesis.is_some() {
+    if genesis.is_some() && !dir.is_dir() {
+        return Err(Failure::usage(format!("there is no directory {}", text::path(&dir)))
+            .next("put the sender's opinions there, or leave out --genesis"));
+    }
+    let opinions = match dir.is_dir() {
         true => {
             let mut pins = load_pins(genesis, context)?;
             // Packages usually come from another network.
@@ -209,6 +222,11 @@ pub(super) async fn export(
                 let count = text::plural(proofs.len(), "opinion");
                 out.print_message(format!("Wrote {count} to {}.", text::path(dir)));
                 report["opinions"] = json!(proofs.len());
+            }
+            if !matches!(format, ServiceFormat::Package) {
+                out.print_advice(format!(
+                    "Another network also needs its content: polity export {cid} -o FILE.car"
+                ));
             }
         }
     }
