@@ -39,6 +39,8 @@ fn a_job_waits_for_trusted_owners_and_takes_no_known_results() {
     };
     explain("Trusted less than --min-trust 2");
     home.polity(&["trust", "block", "owner 3"]).ok();
+    let described = home.polity(&["trust", "describe", "owner 3"]).ok();
+    assert!(described.err.contains("trust unblock"), "{described:?}");
     explain("Of owners that you blocked");
 
     home.polity(&["trust", "set", "owner 2", "2"]).ok();

@@ -1,6 +1,6 @@
 //! `polity trust set`, `block` and `unblock`
 
-use super::{load, print_warnings, subject};
+use super::{load, print_warnings, subject, unblock_advice};
 use crate::{context::Context, diagnosis::trust};
 use api::{
     NodeApi, TrustChange, TrustInfo,
@@ -64,7 +64,12 @@ pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Fa
         Some(grade) => format!("Your opinion of {name} is {grade} of 3. Every member can read it."),
         None => format!("You have no opinion of {name}."),
     };
-    if let (Subject::Owner(owner), Some(Grade::DISTRUSTED)) = (subject, grade) {
+    if let Subject::Owner(owner) = subject
+        && let Some(excluded) = info.owner(&owner).filter(|it| it.status.level.is_excluded())
+    {
+        message += &format!("\nIt stays {}. ", excluded.status.level);
+        message += &context.advice(&unblock_advice(&owner));
+    } else if let (Subject::Owner(owner), Some(Grade::DISTRUSTED)) = (subject, grade) {
         message += "\nIt can still be drawn for your tasks. To prevent that: ";
         message += &context.advice(&format!("polity trust block {}", owner.short()));
     }
@@ -93,8 +98,8 @@ pub(super) async fn block(args: BlockArgs, context: &Context<'_>) -> Result<Exit
         .map_or("until you unblock it".into(), |it| format!("for {}", text::duration_arg(it)));
     let message = format!(
         "{name} is blocked {how_long}. It gets no new tasks, services or shards from you, and \
-         your machines refuse its orders. It can still audit your jobs, and so read their data. \
-         Every member can see the block."
+         your machines refuse its orders and reads. It can still audit your jobs, and so read \
+         their data. Every member can see the block."
     );
     finish(&info, None, &message, context)
 }

@@ -17,6 +17,7 @@ use api::{
     },
 };
 use client::{exit::Exit, failure::Failure};
+use identity::PublicKey;
 use protocol::trust::Subject;
 use std::sync::Arc;
 
@@ -100,12 +101,19 @@ async fn describe(args: DescribeArgs, context: &Context<'_>) -> Result<Exit, Fai
     };
     let assessment = call(&*node, GetOwnerTrust { owner }).await?;
     context.out.data(&assessment, || report::describe(&info, &assessment))?;
+    if assessment.status.level.is_excluded() {
+        context.out.print_advice(unblock_advice(&owner));
+    }
     if assessment.strikes > 0 {
         context
             .out
             .print_message(context.advice("Save a proof with: polity ledger evidence ID -o FILE"));
     }
     Ok(Exit::Success)
+}
+
+fn unblock_advice(owner: &PublicKey) -> String {
+    format!("To work with it again: polity trust unblock {}", owner.short())
 }
 
 fn print_warnings(info: &TrustInfo, context: &Context<'_>) {
