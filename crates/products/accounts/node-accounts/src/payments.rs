@@ -122,8 +122,8 @@ impl AccountService {
             let why = printable(&reason, 200);
             let (debtor, quoted) = (store.owner, reference.replace('\'', r#"'"'"'"#));
             let next = format!(
-                "check the amount and the reference, or ask that owner to run: polity account \
-                 settle {debtor} {amount} --reference='{quoted}'"
+                "check the amount and the reference, try again once the payment has arrived, or \
+                 ask that owner to run: polity account settle {debtor} {amount} --reference='{quoted}'"
             );
             failure =
                 refused(format!("the other owner has not settled the payment: {why}")).next(next);
