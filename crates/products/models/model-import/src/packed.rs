@@ -12,6 +12,7 @@ use std::{
 use tar::EntryType;
 
 const EXTENSIONS: [&str; 7] = ["gz", "lz4", "tar", "tgz", "tzst", "zst", "zstd"];
+const UNSUPPORTED_EXTENSIONS: [&str; 7] = ["7z", "bz2", "rar", "tbz2", "txz", "xz", "zip"];
 /// Weights hardly compress, so a file that grows more than this is not a model.
 const MAX_RATIO: u64 = 100;
 /// The largest model in `int4` comes from a source in `fp32` of this size.
@@ -23,11 +24,15 @@ const ADVICE: &str = "unpack it yourself, and add the result";
 
 /// Whether the name is that of a compressed file or a tar file.
 pub fn is_packed(path: &Path) -> bool {
-    !path.is_dir() && EXTENSIONS.iter().any(|end| source::has_extension(path, end))
+    let mut extensions = EXTENSIONS.iter().chain(&UNSUPPORTED_EXTENSIONS);
+    !path.is_dir() && extensions.any(|end| source::has_extension(path, end))
 }
 
 /// Unpacks into an empty directory, and returns the model's file or folder.
 pub(crate) fn unpack(path: &Path, into: &Path) -> Result<PathBuf, Error> {
+    if UNSUPPORTED_EXTENSIONS.iter().any(|end| source::has_extension(path, end)) {
+        return Err(refused(path, "is not packed with tar, gzip, lz4 or zstd"));
+    }
     let (file, size_bytes) = source::open(path)?;
     let max_bytes = size_bytes.saturating_mul(MAX_RATIO).clamp(source::MAX_TEXT_BYTES, MAX_BYTES);
     let mut content = decoder(file).map_err(Error::io(path))?.take(max_bytes + 1);
@@ -50,19 +55,31 @@ pub(crate) fn unpack(path: &Path, into: &Path) -> Result<PathBuf, Error> {
 /// The first bytes decide, because a browser may unpack a download and keep its name.
 fn decoder(file: File) -> io::Result<Box<dyn Read>> {
     let mut file = BufReader::new(file);
-    Ok(match file.fill_buf()? {
+    Ok(match peek_frame(&mut file)?.as_slice() {
         [0x1f, 0x8b, ..] => Box::new(GzipMembers(Some(GzDecoder::new(file)))),
         [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => {
             Box::new(Lz4Frames(FrameDecoder::new(file)))
         }
-        // pzstd begins with a skippable frame.
-        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => {
             let mut frames = zstd::Decoder::with_buffer(file)?;
             frames.window_log_max(MAX_WINDOW_LOG)?;
             Box::new(frames)
         }
         _ => Box::new(file),
     })
+}
+
+/// Passes skippable frames, which look the same in lz4 and zstd, and shows the bytes that follow.
+fn peek_frame(file: &mut BufReader<File>) -> io::Result<Vec<u8>> {
+    loop {
+        let mut start = Vec::new();
+        let count = file.by_ref().take(8).read_to_end(&mut start)?;
+        let [0x50..=0x5f, 0x2a, 0x4d, 0x18, a, b, c, d] = start[..] else {
+            file.seek_relative(-(count as i64))?;
+            return Ok(start);
+        };
+        file.seek_relative(i64::from(u32::from_le_bytes([a, b, c, d])))?;
+    }
 }
 
 /// Unlike `MultiGzDecoder`, this accepts the zeros that the tar of macOS appends on stdout.
@@ -93,7 +110,7 @@ impl Read for Lz4Frames {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let count = self.0.read(buffer)?;
-            if count > 0 || buffer.is_empty() || self.0.get_mut().fill_buf()?.is_empty() {
+            if count > 0 || buffer.is_empty() || peek_frame(self.0.get_mut())?.is_empty() {
                 return Ok(count);
             }
         }

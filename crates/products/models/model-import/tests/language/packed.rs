@@ -6,10 +6,15 @@ use std::{error::Error, fs, io::Write, path::Path};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
+const SKIPPABLE_FRAME: &[u8] = b"\x50\x2a\x4d\x18\x04\0\0\0size";
+
 /// Makes several frames, as parallel compressors do.
 fn compress(codec: &str, bytes: &[u8]) -> Outcome<Vec<u8>> {
     let mut packed = Vec::new();
     for part in bytes.chunks(bytes.len().div_ceil(2)) {
+        if codec != "gz" {
+            packed.extend_from_slice(SKIPPABLE_FRAME);
+        }
         match codec {
             "gz" => {
                 let mut encoder = flate2::write::GzEncoder::new(&mut packed, Default::default());
@@ -88,6 +93,7 @@ fn links_outside_files_bombs_and_graphs_without_their_configuration_are_refused(
         ("link.tar", tar_of(folder.path(), ".")?, "a link or an outside file"),
         ("outside.tar", outside.as_bytes().to_vec(), "a link or an outside file"),
         ("sparse.tar", tar_of(folder.path(), "GNUSparseFile.0")?, "a sparse file"),
+        ("model.zip", b"PK\x03\x04".to_vec(), "unpack it yourself"),
         ("empty.tar", Vec::new(), "has no files"),
         ("bomb.gguf.zst", compress("zst", &vec![0; 1 << 20])?.repeat(65), "more than 64 MiB"),
         ("model.onnx.gz", compress("gz", b"graph")?, "configuration files"),
