@@ -10,12 +10,13 @@ use client::machine;
 use identity::Digest;
 use protocol::Time;
 use rustix::{
-    fs::{CWD, Mode, OFlags, ResolveFlags, SeekFrom},
+    fs::{Advice, CWD, Mode, OFlags, ResolveFlags, SeekFrom},
     io::Errno,
 };
 use std::{
     fs::{File, Metadata},
     io::{self, Read},
+    num::NonZeroU64,
     os::unix::fs::MetadataExt,
     path::Path,
 };
@@ -109,6 +110,15 @@ pub(super) fn next_data(file: &File, at: u64, size: u64) -> io::Result<(u64, u64
     };
     seek(SeekFrom::Start(start))?;
     Ok((start, end))
+}
+
+/// Asks the disk for a small file without waiting, so that it works on many files at once. This is
+/// only a hint: [`read_small`] reports what is wrong with the file.
+pub(super) fn prefetch_small(path: &Path) {
+    if let Ok(OpenFile { file, .. }) = OpenFile::open(path) {
+        let length = NonZeroU64::new(SMALL_FILE_BYTES);
+        rustix::fs::fadvise(&file, 0, length, Advice::WillNeed).unwrap_or_default();
+    }
 }
 
 pub(super) fn read_small(path: &Path, parts: &mut Vec<Bytes>) -> io::Result<ReadFile> {

@@ -5,7 +5,7 @@ use super::{
     SnapshotPlan, Source,
     cutter::{Cutter, FILE_PIECES, SMALL_FILE_BYTES},
     disks::{self, Anchor, Guard},
-    file::{OpenFile, PENDING, ReadFile, read_small},
+    file::{OpenFile, PENDING, ReadFile, prefetch_small, read_small},
     hooks,
     packer::{BUNDLE_BYTES, BUNDLE_PIECES, Packer},
     parent::Parent,
@@ -171,6 +171,7 @@ fn work(
             pieces.push(piece);
         }
         ReadWork::SmallFiles(files) => {
+            files.iter().for_each(|(_, path)| prefetch_small(path));
             for (item, path) in files {
                 let mut parts = Vec::new();
                 let read = read_small(&path, &mut parts);
