@@ -1,11 +1,10 @@
 //! Reads a whole snapshot, and checks every byte without writing any.
 
-use crate::{Problem, ProgressCallback, Snapshot, blocks::CHUNKS_AT_ONCE};
+use crate::{Problem, ProgressCallback, Snapshot, blocks::CHUNKS_AT_ONCE, format::SegmentHasher};
 use client::Failure;
 use concurrency::try_blocking;
 use identity::Digest;
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, HashSet};
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -36,7 +35,7 @@ pub async fn verify(
         let mut intact = HashSet::<&Digest>::new();
         for (at, (cid, segment)) in (0..).zip(&snapshot.segments) {
             snapshot.prefetch([at])?;
-            let (mut hasher, mut chunk) = (Sha256::new(), 0);
+            let (mut hasher, mut chunk) = (SegmentHasher::default(), 0);
             for cids in segment.chunks.chunks(CHUNKS_AT_ONCE) {
                 for sealed in snapshot.blocks.get(cids)? {
                     // Damage to a chunk shows in the hash, and in the files that need it.
@@ -49,8 +48,7 @@ pub async fn verify(
                     chunk += 1;
                 }
             }
-            damaged_segments
-                .extend((hasher.finalize()[..] != segment.sha256.0).then(|| cid.to_string()));
+            damaged_segments.extend((hasher.finish() != segment.sha256).then(|| cid.to_string()));
         }
         let files = || snapshot.items.iter().filter_map(|item| Some((item, item.file()?)));
         let broken = files().filter(|(_, content)| !content.pieces().all(|id| intact.contains(id)));

@@ -7,7 +7,8 @@ use super::{
 use crate::{
     codec::{ChunkCodec, Sealer},
     format::{
-        FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment, Table,
+        FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment,
+        SegmentHasher, Table,
     },
 };
 use api::StateCost;
@@ -18,7 +19,6 @@ use identity::{Digest, canonical};
 use objects::{Block, Cid, Hash, NODE_BYTES};
 use protocol::transient::{TRAILER_BYTES, trailer};
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 use std::{collections::HashSet, sync::Mutex};
 
 /// Small pieces gather in a chunk until it has this many bytes or pieces.
@@ -53,7 +53,7 @@ struct Segments {
 struct OpenSegment {
     chunks: Vec<Cid>,
     table: Table,
-    hasher: Sha256,
+    hasher: SegmentHasher,
     size_bytes: u64,
     pieces: usize,
 }
@@ -185,11 +185,10 @@ impl<'a> Packer<'a> {
             return Ok(());
         }
         let table = raw_block(self.seal(sealer, &canonical::encode(&table))?);
-        let sha256 = Digest(hasher.finalize().into());
         let segment = Segment {
             series: self.series,
             chunks,
-            sha256,
+            sha256: hasher.finish(),
             size_bytes,
             table: table.cid,
             transient_trailer: self.blank_trailer(),
