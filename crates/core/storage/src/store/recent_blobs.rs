@@ -11,8 +11,8 @@ use std::{
 
 /// Size of all blobs in the cache.
 const MAX_BYTES: usize = 32 << 20;
-/// Size of the largest blob that is cached.
-const SMALL_BYTES: usize = 64 << 10;
+/// Size of the largest blob that is cached. Every Python call has an input of 95 kB.
+pub(super) const SMALL_BYTES: usize = 128 << 10;
 
 /// The most recent small blobs. They are durable and were checked. When the cache is full, the
 /// oldest ones are dropped.
