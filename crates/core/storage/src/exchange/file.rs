@@ -10,6 +10,8 @@ use std::{collections::HashMap, ops::Range};
 /// The blocks of one file, or of the files of one task: 64 GiB in blocks of 64 KiB. A few blocks
 /// that link to each other many times could otherwise cause any amount of work.
 pub const MAX_FILE_BLOCKS: usize = 1 << 20;
+/// The most memory that is reserved for a file because its root states that size.
+const RESERVED_BYTES: u64 = 16 << 20;
 
 impl Fetcher {
     /// Makes sure that all blocks of a file of at most `limit_bytes` are in the store. Returns the
@@ -25,7 +27,8 @@ impl Fetcher {
         limit_bytes: u64,
     ) -> Result<u64, FetchError> {
         let mut size_bytes = 0;
-        self.read_blocks(root, from, limit_bytes, |part| size_bytes += part.len() as u64).await?;
+        self.read_blocks(root, from, limit_bytes, |part, _| size_bytes += part.len() as u64)
+            .await?;
         Ok(size_bytes)
     }
 
@@ -134,16 +137,23 @@ impl Fetcher {
         limit_bytes: u64,
     ) -> Result<Bytes, FetchError> {
         let mut content = BytesMut::new();
-        self.read_blocks(root, from, limit_bytes, |part| content.extend_from_slice(part)).await?;
+        let append = |part: &Bytes, size_bytes: u64| {
+            if content.is_empty() {
+                content.reserve(size_bytes.min(RESERVED_BYTES) as usize);
+            }
+            content.extend_from_slice(part);
+        };
+        self.read_blocks(root, from, limit_bytes, append).await?;
         Ok(content.freeze())
     }
 
+    /// `on_part` also gets the size of the whole file.
     async fn read_blocks(
         &self,
         root: Cid,
         from: &[PublicKey],
         limit_bytes: u64,
-        mut on_part: impl FnMut(&Bytes),
+        mut on_part: impl FnMut(&Bytes, u64),
     ) -> Result<(), FetchError> {
         let mut session = Session::new(self, from);
         let mut walker = FileWalker::new(root, limit_bytes);
@@ -159,7 +169,8 @@ impl Fetcher {
                 session.is_bulk = cid != root;
                 ready = session.get(&wants, Goal::Read).await?;
             }
-            on_part(&walker.give_unchecked(cid, ready[&cid].clone())?);
+            let part = walker.give_unchecked(cid, ready[&cid].clone())?;
+            on_part(&part, walker.size_bytes().expect("the root has the size"));
         }
         Ok(())
     }
