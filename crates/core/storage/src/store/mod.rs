@@ -8,6 +8,7 @@
 
 mod age;
 mod api;
+mod checked_digests;
 mod cold;
 mod compact;
 mod gc;
@@ -172,8 +173,9 @@ impl Blobs for Store {
             inner.check_sizes(blobs.iter().map(|(_, bytes)| bytes))?;
             blobs.iter().for_each(|(_, bytes)| inner.shared.transient.note_put(bytes));
             let small = recent_blobs::copy_small(blobs.iter().map(|(cid, bytes)| (cid, bytes)));
-            let make = |(cid, bytes)| PreparedBlob::check(cid, bytes);
-            let blobs = inner.prepare(blobs, |(_, bytes)| bytes.len(), make).await?;
+            let check =
+                |(cid, bytes)| Checked::check(cid, bytes).map_err(|_| BlobError::Mismatch(cid));
+            let blobs = inner.prepare(blobs, |(_, bytes)| bytes.len(), check).await?;
             store.write(Put { blobs, small }).await
         })
     }
@@ -187,7 +189,7 @@ impl Blobs for Store {
             blocks().for_each(|block| inner.shared.transient.note_put(&block.bytes));
             let small = recent_blobs::copy_small(blocks().map(|block| (&block.cid, &block.bytes)));
             let cost_bytes = |blob: &Checked| blob.block().bytes.len() / CHECKSUM_SPEEDUP;
-            let blobs = inner.prepare(blobs, cost_bytes, |blob| Ok(PreparedBlob::of(blob))).await?;
+            let blobs = inner.prepare(blobs, cost_bytes, Ok).await?;
             store.write(Put { blobs, small }).await
         })
     }
@@ -278,19 +280,27 @@ impl Inner {
         &self,
         blobs: Vec<B>,
         cost_bytes: fn(&B) -> usize,
-        make: fn(B) -> Result<PreparedBlob, BlobError>,
+        check: fn(B) -> Result<Checked, BlobError>,
     ) -> Result<Vec<PreparedBlob>, BlobError> {
-        let make_all = move |blobs: Vec<B>| blobs.into_iter().map(make).collect();
+        let make_all =
+            move |packs: &Packs, blobs: Vec<B>| -> Result<Vec<PreparedBlob>, BlobError> {
+                let make = |blob: Checked| {
+                    packs.checked.remember(&blob);
+                    PreparedBlob::of(blob)
+                };
+                blobs.into_iter().map(|blob| check(blob).map(make)).collect()
+            };
         let all_bytes: usize = blobs.iter().map(cost_bytes).sum();
         if all_bytes <= CHECK_BYTES {
-            return make_all(blobs);
+            return make_all(&self.shared.packs, blobs);
         }
         let checkers = (all_bytes / CHECK_SHARE_BYTES).clamp(1, self.shared.config.checkers);
         let shares = shares(blobs, all_bytes.div_ceil(checkers), cost_bytes);
         let checks = shares.into_iter().map(|share| async {
+            let shared = self.shared.clone();
             // The caller may be gone.
             let check = |reply: oneshot::Sender<_>| -> Check {
-                Box::new(move || drop(reply.send(make_all(share))))
+                Box::new(move || drop(reply.send(make_all(&shared.packs, share))))
             };
             self.checks.ask(check).await.unwrap_or_else(thread_died)
         });

@@ -5,7 +5,10 @@
 //! header is damaged, the salt follows from the magic number of the first frame, which is why it
 //! has only 32 bits.
 
-use super::record::{CID_BYTES, Record};
+use super::{
+    checked_digests::CheckedDigests,
+    record::{CID_BYTES, Record},
+};
 use crate::{
     Error,
     frame::{FILE_HEADER_BYTES, FileHeader, Framing, HEADER_BYTES},
@@ -65,6 +68,7 @@ pub(super) struct Packs {
     limit_bytes: u64,
     /// Open packs, the most recently used last.
     open: Mutex<VecDeque<(u32, Arc<Pack>)>>,
+    pub(super) checked: CheckedDigests,
 }
 
 #[derive(Debug)]
@@ -104,7 +108,8 @@ impl Packs {
         disk.sync_dir(dir).map_err(&io)?;
         // Older records may have been written with a larger limit.
         let limit_bytes = (max_blob_bytes as u64).max(1 << 30) + CID_BYTES as u64;
-        Ok(Self { disk, dir: dir.to_path_buf(), limit_bytes, open: Mutex::default() })
+        let checked = CheckedDigests::for_this_processor();
+        Ok(Self { disk, dir: dir.to_path_buf(), limit_bytes, open: Mutex::default(), checked })
     }
 
     /// The numbers of all packs, in order.
@@ -223,7 +228,7 @@ impl Packs {
         let bytes = body.slice(CID_BYTES..);
         let is_valid = body[..CID_BYTES] == cid.to_bytes()
             && match check {
-                IntegrityCheck::Cid => cid.check(&bytes).is_ok(),
+                IntegrityCheck::Cid => self.checked.matches(cid, &bytes),
                 IntegrityCheck::Checksum => framing.is_valid(&header, &body),
             };
         Ok(is_valid.then_some(bytes))

@@ -184,6 +184,17 @@ async fn a_damaged_blob_is_detected_and_another_put_repairs_it() {
 }
 
 #[tokio::test]
+async fn damage_to_a_large_blob_is_detected_right_after_its_put() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = open(dir.path(), small()).expect("a new store");
+    let Block { cid, bytes } = Block::of(Codec::Raw, vec![7; 2 * recent_blobs::SMALL_BYTES]);
+    store.put(vec![(cid, bytes.clone())]).await.expect("kept");
+    assert_eq!(store.get(cid).await, Ok(Some(bytes)));
+    flip(&pack(&dir, 0), offset_of(&pack(&dir, 0), &cid) + 1_000);
+    assert_eq!(store.get(cid).await, Err(BlobError::Corrupt(cid)));
+}
+
+#[tokio::test]
 async fn a_damaged_blob_is_not_sent_and_a_checked_one_replaces_it() {
     let ((cid, bytes), other) = (blob(0), blob(1));
     // The magic number only matters when a reader searches for records.
