@@ -120,15 +120,16 @@ pub(crate) async fn receive_transactions(
         elapsed_ms += last.since_ms(before);
         let sender = convert::public(&peer);
         for bytes in unpack(Bytes::from(message)) {
-            let known = bytes.as_ref().is_some_and(|bytes| mempool.contains(&Tx::digest_of(bytes)));
-            if known {
+            let digest = bytes.as_deref().map(Tx::digest_of);
+            if digest.is_some_and(|digest| mempool.contains(&digest)) {
                 continue;
             }
             if bytes.as_ref().is_some_and(|bytes| !mempool.charge(sender, bytes, elapsed_ms)) {
                 // The sender repeats its transactions, and proposes them in its own turn.
                 break;
             }
-            let Some(tx) = bytes.and_then(|bytes| HashedTx::decode(bytes).ok()) else {
+            let decode = |(bytes, digest)| HashedTx::decode_with_digest(bytes, digest).ok();
+            let Some(tx) = bytes.zip(digest).and_then(decode) else {
                 tracing::warn!(peer = %sender.short(), "a validator sent an invalid transaction");
                 blocker.block(peer);
                 break;

@@ -4,7 +4,7 @@ use crate::effort;
 use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
-    ValidatorsVote, Verdicts, catalog::Attestation, kv::KvTx, merkle,
+    ValidatorsVote, Verdicts, catalog::Attestation, kv::KvTx,
 };
 use std::sync::Arc;
 
@@ -16,8 +16,6 @@ const MIN_SPLIT: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedTx {
     hashed: Arc<HashedTx>,
-    /// The transaction's leaf in the Merkle tree of a block.
-    leaf: Digest,
     effort: u64,
     result: CheckResult,
 }
@@ -60,8 +58,8 @@ impl CheckedTx {
         Job::check(&agreements.order, network)?;
         let job = agreements.order.payload.id();
         let result = CheckResult::Certified(job, agreements.settled(&job)?);
-        let (leaf, effort) = (merkle::leaf(tx.bytes()), effort::within_block(tx.tx())?);
-        Ok(Self { hashed: tx, leaf, effort, result })
+        let effort = effort::within_block(tx.tx())?;
+        Ok(Self { hashed: tx, effort, result })
     }
 
     /// Checks many transactions, and verifies the signatures of all of them together. The results
@@ -130,8 +128,7 @@ impl CheckedTx {
                 result = CheckResult::Proven(accusation.payload.check(network).ok());
             }
         }
-        let leaf = merkle::leaf(hashed.bytes());
-        Ok(Self { hashed, leaf, effort, result })
+        Ok(Self { hashed, effort, result })
     }
 
     pub fn tx(&self) -> &Tx {
@@ -145,7 +142,7 @@ impl CheckedTx {
 
     /// The transaction's leaf in the Merkle tree of a block.
     pub(crate) fn leaf(&self) -> Digest {
-        self.leaf
+        self.hashed.leaf()
     }
 
     /// Length of the encoding.

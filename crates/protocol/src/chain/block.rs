@@ -216,6 +216,7 @@ pub struct HashedTx {
     pub(super) tx: Tx,
     pub(super) bytes: Bytes,
     pub(super) digest: Digest,
+    pub(super) leaf: Digest,
 }
 
 impl HashedTx {
@@ -223,7 +224,7 @@ impl HashedTx {
     pub fn new(tx: Tx) -> Self {
         let bytes = Bytes::from(tx.encode());
         let digest = Tx::digest_of(&bytes);
-        Self { tx, bytes, digest }
+        Self { tx, leaf: merkle::leaf(&bytes), bytes, digest }
     }
 
     /// Reads a transaction and hashes it.
@@ -231,9 +232,16 @@ impl HashedTx {
     /// # Errors
     /// If it is too large or not canonical.
     pub fn decode(bytes: Bytes) -> Result<Self, Error> {
-        let tx = Tx::decode(&bytes)?;
         let digest = Tx::digest_of(&bytes);
-        Ok(Self { tx, bytes, digest })
+        Self::decode_with_digest(bytes, digest)
+    }
+
+    /// As [`Self::decode`], for a caller that has computed [`Tx::digest_of`] these bytes.
+    ///
+    /// # Errors
+    /// If it is too large or not canonical.
+    pub fn decode_with_digest(bytes: Bytes, digest: Digest) -> Result<Self, Error> {
+        Ok(Self { tx: Tx::decode(&bytes)?, leaf: merkle::leaf(&bytes), bytes, digest })
     }
 
     pub fn tx(&self) -> &Tx {
@@ -247,6 +255,11 @@ impl HashedTx {
     /// The stored [`Tx::digest`].
     pub fn digest(&self) -> Digest {
         self.digest
+    }
+
+    /// The transaction's leaf in the Merkle tree of a block.
+    pub fn leaf(&self) -> Digest {
+        self.leaf
     }
 }
 

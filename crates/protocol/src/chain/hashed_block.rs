@@ -6,20 +6,28 @@ use bytes::Bytes;
 use identity::{Digest, canonical};
 use std::{
     ops::{Deref, Range},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 /// A block with its canonical bytes and the digests of its transactions. Clones share everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashedBlock(Arc<Inner>);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Eq)]
 struct Inner {
     block: Block,
     bytes: Bytes,
     /// Where each transaction is in `bytes`.
     tx_ranges: Vec<Range<usize>>,
     tx_digests: Vec<Digest>,
+    /// Computed on first use: the proposer and most readers of the journal never need them.
+    tx_leaves: OnceLock<Vec<Digest>>,
+}
+
+impl PartialEq for Inner {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
 }
 
 impl HashedBlock {
@@ -42,7 +50,7 @@ impl HashedBlock {
         bytes.extend(b"\x66header");
         bytes.extend(canonical::encode(&block.header));
         let bytes = bytes.into_boxed_slice().into();
-        Self(Arc::new(Inner { block, bytes, tx_ranges, tx_digests }))
+        Self(Arc::new(Inner { block, bytes, tx_ranges, tx_digests, tx_leaves: OnceLock::new() }))
     }
 
     /// Reads a block as [`Block::decode`] does, and hashes its transactions.
@@ -62,7 +70,7 @@ impl HashedBlock {
     /// # Errors
     /// [`Error::Invalid`].
     pub fn check_root(&self) -> Result<(), Error> {
-        match merkle::root(self.tx_bytes()) == self.header.tx_root {
+        match merkle::root_of(self.tx_leaves()) == self.header.tx_root {
             true => Ok(()),
             false => Err(Error::invalid("block", TXS_MISMATCH)),
         }
@@ -78,15 +86,31 @@ impl HashedBlock {
         [&array_head(2), &self.0.bytes[..], &canonical::encode(&certificate)].concat()
     }
 
-    fn tx_bytes(&self) -> impl Iterator<Item = &[u8]> {
-        self.0.tx_ranges.iter().map(|range| &self.0.bytes[range.clone()])
+    fn tx_bytes(&self, index: usize) -> &[u8] {
+        &self.0.bytes[self.0.tx_ranges[index].clone()]
+    }
+
+    fn tx_leaves(&self) -> &[Digest] {
+        let leaf = |index| merkle::leaf(self.tx_bytes(index));
+        self.0.tx_leaves.get_or_init(|| (0..self.txs.len()).map(leaf).collect())
     }
 
     /// Copies of the transactions, which do not keep the block in memory.
     pub fn hashed_txs(&self) -> impl Iterator<Item = HashedTx> {
-        self.txs.iter().zip(self.tx_bytes()).zip(self.tx_digests()).map(|((tx, bytes), digest)| {
-            HashedTx { tx: tx.clone(), bytes: Bytes::copy_from_slice(bytes), digest: *digest }
-        })
+        (0..self.txs.len()).map(|index| self.hashed_tx(index))
+    }
+
+    /// One of [`Self::hashed_txs`].
+    ///
+    /// # Panics
+    /// If the block has no transaction at this index.
+    pub fn hashed_tx(&self, index: usize) -> HashedTx {
+        HashedTx {
+            tx: self.txs[index].clone(),
+            bytes: Bytes::copy_from_slice(self.tx_bytes(index)),
+            digest: self.0.tx_digests[index],
+            leaf: self.tx_leaves()[index],
+        }
     }
 
     /// The digests of the transactions, in order.

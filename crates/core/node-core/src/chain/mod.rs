@@ -489,13 +489,21 @@ impl Chain {
 
     /// Checks transactions independently of the state, all unknown ones together.
     fn check_all(&self, txs: &[Arc<HashedTx>]) -> Vec<Result<Arc<CheckedTx>, protocol::Error>> {
+        self.check_uncached(txs.iter().map(|tx| tx.digest()), |index| txs[index].clone())
+    }
+
+    /// As [`Self::check_all`]. It calls `tx_at` only for the transactions that the cache lacks.
+    fn check_uncached(
+        &self,
+        digests: impl Iterator<Item = Digest>,
+        tx_at: impl Fn(usize) -> Arc<HashedTx>,
+    ) -> Vec<Result<Arc<CheckedTx>, protocol::Error>> {
         let known: Vec<_> = {
             let state = self.state();
-            txs.iter().map(|tx| state.checked.get(&tx.digest())).collect()
+            digests.map(|digest| state.checked.get(&digest)).collect()
         };
-        let is_new =
-            |(tx, known): (&Arc<HashedTx>, &Option<_>)| known.is_none().then(|| tx.clone());
-        let new: Vec<_> = txs.iter().zip(&known).filter_map(is_new).collect();
+        let new: Vec<_> =
+            (0..known.len()).filter(|index| known[*index].is_none()).map(tx_at).collect();
         let found = CheckedTx::many(&new, self.0.network);
         let mut found = found.into_iter().map(|checked| checked.map(Arc::new));
         let mut state = self.state();
@@ -512,15 +520,8 @@ impl Chain {
     }
 
     fn check_block(&self, block: &HashedBlock) -> Result<Vec<Arc<CheckedTx>>, protocol::Error> {
-        let known: Option<Vec<_>> = {
-            let state = self.state();
-            block.tx_digests().iter().map(|name| state.checked.get(name)).collect()
-        };
-        if let Some(known) = known {
-            return Ok(known);
-        }
-        let txs: Vec<_> = block.hashed_txs().map(Arc::new).collect();
-        self.check_all(&txs).into_iter().collect()
+        let tx_at = |index| Arc::new(block.hashed_tx(index));
+        self.check_uncached(block.tx_digests().iter().copied(), tx_at).into_iter().collect()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
