@@ -47,7 +47,7 @@ impl CheckedTx {
 
     /// As [`Self::new`], for a transaction of a block whose certificate the caller has checked. In
     /// agreements it verifies only the signature of the order, and relies on the validators for
-    /// those of the home and the executors, and for the draw.
+    /// those of the home and the executors, for the commitments, and for the draw.
     ///
     /// # Errors
     /// The first check that fails.
@@ -57,7 +57,7 @@ impl CheckedTx {
         };
         Job::check(&agreements.order, network)?;
         let job = agreements.order.payload.id();
-        let result = CheckResult::Certified(job, agreements.settled(&job)?);
+        let result = CheckResult::Certified(job, agreements.settled_by_certificate(&job)?);
         let effort = effort::within_block(tx.tx())?;
         Ok(Self { hashed: tx, effort, result })
     }

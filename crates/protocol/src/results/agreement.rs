@@ -368,6 +368,33 @@ impl Agreements {
     pub fn settled(&self, id: &JobId) -> Result<Vec<Settled>, Error> {
         let ids = self.checked_ids(id)?;
         let statements = self.collect()?;
+        self.settle_all(id, &ids, |agreed, id| self.checked_executors(agreed, id, &statements))
+    }
+
+    /// What [`Self::settled`] returns for valid agreements, without a look at the commitments. Only
+    /// for a transaction that validators have certified.
+    ///
+    /// # Errors
+    /// If the tasks are not those of the job, or have too few executors.
+    pub fn settled_by_certificate(&self, id: &JobId) -> Result<Vec<Settled>, Error> {
+        let mut revealers = BTreeMap::new();
+        for batch in &self.reveals {
+            let by = batch.statement.by;
+            revealers.extend(batch.leaves.iter().map(|leaf| ((leaf.task, leaf.attempt), by)));
+        }
+        self.settle_all(id, &self.checked_ids(id)?, |agreed, _| {
+            let of_task = (agreed.task, Attempt(0))..=(agreed.task, Attempt(u16::MAX));
+            let nodes = revealers.range(of_task).map(|(_, node)| *node);
+            Ok(nodes.filter(|node| agreed.skipped.iter().all(|skip| skip.node != *node)).collect())
+        })
+    }
+
+    fn settle_all(
+        &self,
+        id: &JobId,
+        ids: &StatementIds,
+        executors: impl Fn(&Agreed, &JobId) -> Result<Vec<PublicKey>, AgreementError>,
+    ) -> Result<Vec<Settled>, Error> {
         let sorted = self.tasks.windows(2).all(|pair| pair[0].task < pair[1].task);
         let inside = |agreed: &Agreed| self.order.payload.may_have(agreed.task);
         if self.tasks.is_empty() || !sorted || !self.tasks.iter().all(inside) {
@@ -379,7 +406,7 @@ impl Agreements {
                 let is_added = self.order.payload.is_added(agreed.task);
                 let found = ids.get(agreed.task).filter(|found| (found != id) == is_added);
                 let id = found.ok_or(AgreementError::Additions)?;
-                self.settle(agreed, id, &statements).map_err(Error::from)
+                self.settle(agreed, id, executors(agreed, &id)?).map_err(Error::from)
             })
             .collect()
     }
@@ -414,14 +441,14 @@ impl Agreements {
         Ok(statements)
     }
 
-    fn settle(
+    fn checked_executors(
         &self,
         agreed: &Agreed,
-        statement_id: JobId,
+        statement_id: &JobId,
         statements: &Statements,
-    ) -> Result<Settled, AgreementError> {
+    ) -> Result<Vec<PublicKey>, AgreementError> {
         let task = agreed.task;
-        let sets = self.sets_of(agreed, &statement_id, statements)?;
+        let sets = self.sets_of(agreed, statement_id, statements)?;
         let of_task = (task, Attempt(0))..=(task, Attempt(u16::MAX));
         let mut executors = Vec::new();
         for ((_, attempt), (by, reveal)) in statements.reveals.range(of_task) {
@@ -444,6 +471,16 @@ impl Agreements {
             }
             executors.push(by);
         }
+        Ok(executors)
+    }
+
+    fn settle(
+        &self,
+        agreed: &Agreed,
+        statement_id: JobId,
+        executors: Vec<PublicKey>,
+    ) -> Result<Settled, AgreementError> {
+        let task = agreed.task;
         let distinct: BTreeSet<_> = executors.iter().collect();
         let needed = if agreed.decided { 1 } else { self.order.payload.verification.k };
         if distinct.len() != executors.len() || executors.len() < usize::from(needed) {
