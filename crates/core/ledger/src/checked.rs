@@ -1,6 +1,6 @@
 //! Transactions whose signatures and proofs have been checked.
 
-use crate::effort;
+use crate::{effort, fair_draw::FairDraw};
 use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
@@ -27,7 +27,7 @@ pub(crate) enum CheckResult {
     /// The id of the ordered job.
     Ordered(JobId),
     /// The job and its settled tasks.
-    Settled(JobId, Vec<Settled>),
+    Settled(JobId, Vec<Settled>, FairDraw),
     /// The same, where a certificate covers the signatures and the draw.
     Certified(JobId, Vec<Settled>),
     /// The claims of a dispute.
@@ -116,7 +116,11 @@ impl CheckedTx {
             Tx::Validators(vote) => ValidatorsVote::check(vote, network)?,
             Tx::Agree(agreements) => {
                 let settled = agreements.check_by(network, verifier)?;
-                result = CheckResult::Settled(agreements.order.payload.id(), settled);
+                result = CheckResult::Settled(
+                    agreements.order.payload.id(),
+                    settled,
+                    FairDraw::default(),
+                );
             }
             Tx::Dispute(dispute) => {
                 result = CheckResult::Claimed(Dispute::check(dispute, network)?)

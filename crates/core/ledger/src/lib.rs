@@ -16,6 +16,7 @@ mod effect;
 mod effort;
 mod election;
 mod error;
+mod fair_draw;
 mod fleet;
 mod handle;
 mod hashed;

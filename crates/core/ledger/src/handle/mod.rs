@@ -47,8 +47,12 @@ pub(crate) fn tx(
         (Tx::Rules(adoption), _) => adopt_rules::apply(ledger, height, time, adoption, effects),
         (Tx::Validators(vote), _) => elect::apply(ledger, height, time, vote, effects),
         (Tx::Verdict(verdicts), _) => verdict::apply(ledger, at, verdicts, effects),
-        (Tx::Agree(agreements), CheckResult::Settled(id, settled)) => {
-            agree::apply(ledger, at, id, agreements, settled, agree::Draw::Unchecked, effects)
+        (Tx::Agree(agreements), CheckResult::Settled(id, settled, fair_draw)) => {
+            let is_checked = fair_draw.holds(ledger, agreements);
+            let draw = if is_checked { agree::Draw::Certified } else { agree::Draw::Unchecked };
+            agree::apply(ledger, at, id, agreements, settled, draw, effects)?;
+            fair_draw.record(ledger, agreements);
+            Ok(())
         }
         (Tx::Agree(agreements), CheckResult::Certified(id, settled)) => {
             agree::apply(ledger, at, id, agreements, settled, agree::Draw::Certified, effects)

@@ -170,3 +170,20 @@ fn a_job_can_be_drawn_with_a_block_that_is_weeks_old() {
     let tx = agree(polity.agreed_at(&order, &[0], polity.ledger.next_draw().0));
     polity.block_at(now, vec![tx]);
 }
+
+#[test]
+fn a_draw_that_was_fair_is_checked_again_with_another_beacon_or_roster() {
+    let mut polity = Polity::new();
+    let now = polity.time().after_ms(100);
+    let admission = polity.checked(polity.admission(InvitationKind::Machine, 2, 2, 106));
+    let other_beacon = polity.ledger.draft_with_state(&key(102), now, &[]).2;
+    let other_roster = polity.ledger.draft_with_state(&key(101), now, [&admission]).2;
+    polity.block(vec![]);
+    assert_eq!(other_roster.tip().beacon, polity.ledger.tip().beacon);
+    let order = polity.order_with(|job| job.tasks = 40);
+    let tx = polity.checked(agree(polity.agreed(&order, &Vec::from_iter(0..40))));
+    for fork in [other_beacon, other_roster] {
+        assert_eq!(polity.ledger.check_tx(&tx, now), Ok(()));
+        assert!(matches!(fork.check_tx(&tx, now), Err(Refusal::Unfair(_))));
+    }
+}
