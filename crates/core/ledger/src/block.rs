@@ -1,8 +1,8 @@
 //! Proposing and applying blocks.
 
 use crate::{
-    CheckedTx, Effect, Error, Ledger, PastEpoch, Refusal, effort, handle, handle::verdict,
-    tx_stamp::TxStamp,
+    CheckedTx, Effect, Error, Ledger, PastEpoch, Refusal, checked::CheckResult, effort, handle,
+    handle::verdict, tx_stamp::TxStamp,
 };
 use identity::{Digest, PublicKey, SecretKey};
 use protocol::{
@@ -105,6 +105,12 @@ impl Ledger {
     /// Why the transaction does not apply.
     pub fn check_tx_at(&self, tx: &CheckedTx, now: Time) -> Result<(), Refusal> {
         let (height, time) = (self.tip.height.next(), self.next_time(now));
+        if let (Tx::Order(order), CheckResult::Ordered(id)) = (tx.tx(), tx.result())
+            && order.payload.command.is_none()
+            && self.rules_of_next_block() == self.rules()
+        {
+            return handle::order::dry_run(self, time, id, order);
+        }
         let mut next = self.clone();
         next.rules.start_block(height);
         handle::tx(&mut next, height, time, tx, &mut Vec::new())

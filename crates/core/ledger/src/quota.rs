@@ -140,19 +140,15 @@ impl Ledger {
     /// How much of a quota `actor` can use now, as `owner` or as the holder of one of its grants.
     pub fn quota_left(&self, actor: &PublicKey, owner: &PublicKey, quota: Quota) -> u64 {
         let (account, time) = (self.account_on_behalf(actor, owner), self.tip.time);
-        let refill_ms = self.full_at(account, quota, time).since_ms(time);
+        let refill_ms = self.full_at(&account.key(quota), quota, time).since_ms(time);
         (quota.period_ms() - refill_ms) * quota.capacity() / quota.period_ms()
     }
 
     /// When a quota is full again: at `time`, or at most one period later.
-    fn full_at(&self, account: Account, quota: Quota, time: Time) -> Time {
+    fn full_at(&self, key: &Digest, quota: Quota, time: Time) -> Time {
         // Anything later was stored before the block time went back.
         let possible = time..=time.after_ms(quota.period_ms());
-        self.spent
-            .get(&account.key(quota))
-            .copied()
-            .filter(|at| possible.contains(at))
-            .unwrap_or(time)
+        self.spent.get(key).copied().filter(|at| possible.contains(at)).unwrap_or(time)
     }
 
     /// Takes all of `costs` from the quotas of an account, or nothing. A handler calls this after
@@ -163,22 +159,35 @@ impl Ledger {
         costs: &[(Quota, u64)],
         time: Time,
     ) -> Result<(), Refusal> {
+        for (key, full_at) in self.check_quotas(account, costs, time)? {
+            self.spent.insert(key, full_at);
+        }
+        Ok(())
+    }
+
+    /// The entries that [`Self::charge`] would store.
+    pub(crate) fn check_quotas(
+        &self,
+        account: Account,
+        costs: &[(Quota, u64)],
+        time: Time,
+    ) -> Result<Vec<(Digest, Time)>, Refusal> {
         // The only owner of a network fills only its own machines.
         if self.rules() < PARTY_RULES || (account.group == Group::Head && self.has_one_owner()) {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let mut buckets = Vec::new();
         for &(quota, amount) in costs.iter().filter(|(_, amount)| *amount > 0) {
             let refill_ms = amount.saturating_mul(quota.period_ms()).div_ceil(quota.capacity());
-            let full_at = self.full_at(account, quota, time).after_ms(refill_ms);
+            let key = account.key(quota);
+            let full_at = self.full_at(&key, quota, time).after_ms(refill_ms);
             let latest = time.after_ms(quota.period_ms());
             if full_at > latest {
                 let until = time.after_ms(full_at.since_ms(latest));
                 return Err(Refusal::OverQuota { party: account.party, quota, until });
             }
-            buckets.push((account.key(quota), full_at));
+            buckets.push((key, full_at));
         }
-        buckets.into_iter().for_each(|(key, full_at)| self.spent.insert(key, full_at));
-        Ok(())
+        Ok(buckets)
     }
 }

@@ -5,6 +5,8 @@ use crate::{Effect, Ledger, Quota, Refusal, jobs::RECORD_BYTES};
 use identity::{PublicKey, Signed};
 use protocol::{Addition, Height, Job, JobId, Time};
 
+const COSTS: &[(Quota, u64)] = &[(Quota::JobBytes, RECORD_BYTES)];
+
 pub(crate) fn apply(
     ledger: &mut Ledger,
     height: Height,
@@ -14,6 +16,26 @@ pub(crate) fn apply(
     effects: &mut Vec<Effect>,
 ) -> Result<(), Refusal> {
     let job = &order.payload;
+    check_new(ledger, time, id, order)?;
+    ledger.charge(ledger.account(&Job::submitter(order)), COSTS, time)?;
+    ledger.orders.place(id, job, height);
+    effects.push(Effect::Ordered { job: *id, home: job.home, height });
+    Ok(())
+}
+
+/// The result of [`apply`], without the cost of changing a copy of the state.
+pub(crate) fn dry_run(
+    ledger: &Ledger,
+    time: Time,
+    id: &JobId,
+    order: &Signed<Job>,
+) -> Result<(), Refusal> {
+    check_new(ledger, time, id, order)?;
+    ledger.check_quotas(ledger.account(&Job::submitter(order)), COSTS, time).map(drop)
+}
+
+fn check_new(ledger: &Ledger, time: Time, id: &JobId, order: &Signed<Job>) -> Result<(), Refusal> {
+    let job = &order.payload;
     check(ledger, order, time)?;
     ledger.check_order_is_live(order)?;
     if !job.is_ordered_first() {
@@ -22,10 +44,6 @@ pub(crate) fn apply(
     if ledger.orders.height(id).is_some() {
         return Err(Refusal::Ordered(*id));
     }
-    let account = ledger.account(&Job::submitter(order));
-    ledger.charge(account, &[(Quota::JobBytes, RECORD_BYTES)], time)?;
-    ledger.orders.place(id, job, height);
-    effects.push(Effect::Ordered { job: *id, home: job.home, height });
     Ok(())
 }
 
