@@ -35,6 +35,9 @@ use std::{
 /// The maximum number of blocks that may wait for finality. If there are more, the chain has a
 /// fault that further blocks would only make worse.
 const MAX_PENDING_BLOCKS: usize = 1_024;
+/// Validators must decode and apply a proposal within the timeout of its view. A full block has
+/// 7,000 orders, which take a slow core about as long as the default timeout.
+const MAX_PROPOSAL_TXS: usize = 1_024;
 /// Space in a block for everything except transactions.
 const HEADER_BYTES: usize = 64 << 10;
 
@@ -104,7 +107,7 @@ impl Bridge {
             let mut candidates = Vec::new();
             let mut size_bytes = 0;
             for tx in self.mempool.candidates(&pending, budget) {
-                if size_bytes >= target_bytes {
+                if size_bytes >= target_bytes || candidates.len() == MAX_PROPOSAL_TXS {
                     break;
                 }
                 size_bytes += tx.bytes().len();

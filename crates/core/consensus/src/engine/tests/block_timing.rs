@@ -1,6 +1,7 @@
 //! Blocks are made at once when there is work, and otherwise once for each heartbeat.
 
 use super::world::simulate;
+use crate::tests::tx;
 use std::time::Duration;
 
 #[test]
@@ -33,6 +34,23 @@ fn a_flapping_connection_does_not_keep_an_idle_chain_busy() {
         }
         let made = world.heights()[0] - before;
         assert!(made < 300, "{made} blocks in ten minutes");
+        world
+    });
+}
+
+#[test]
+fn a_burst_of_small_transactions_is_divided_among_blocks() {
+    simulate(3, |world| async move {
+        // Gossip arrives in parts, so each possible leader gets the whole burst directly.
+        for tx in (0..1_100).map(tx) {
+            for validator in &world.validators {
+                validator.submit_tx(tx.clone());
+            }
+        }
+        world.wait_for_all(tx(1_099).digest()).await;
+        let blocks = world.validators[0].chain.blocks();
+        let sizes: Vec<_> = blocks.iter().map(|entry| entry.block.txs.len()).collect();
+        assert_eq!(sizes.iter().max(), Some(&1_024), "{sizes:?}");
         world
     });
 }

@@ -212,7 +212,7 @@ impl World {
         let key = convert::key(&secret.public()).unwrap();
         let config = self.scenario.config.clone();
         let mempool = Arc::new(Mempool::new(&config));
-        let (submissions, submission_receiver) = mpsc::channel(64);
+        let (submissions, submission_receiver) = mpsc::channel(2_048);
         let (floors, floor_receiver) = mpsc::channel(4);
         let progress = watch::Sender::new(ValidatorProgress::default());
         let seen = progress.subscribe();
