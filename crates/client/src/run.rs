@@ -19,7 +19,7 @@ use crate::{
     text,
     verify::NetworkPins,
 };
-use api::NodeApi;
+use api::{JobState, NodeApi};
 use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
@@ -160,6 +160,7 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
     ) -> Result<(Run, RemainingWork), Failure> {
         let session = self.session;
         let rerun_of = self.rerun_of;
+        let may_be_repeated = rerun_of.is_none() && !self.is_fresh;
         let plan = &self.request.plan;
         let digest = plan.run();
         let table = plan.table.clone();
@@ -173,6 +174,12 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
         };
         let job = job.ok_or_else(|| Failure::internal("a run without tasks"))?;
         let waits = !matches!(work, Remainder::Nothing);
+        if waits && whole.has_checkpoints() && !whole.kind.is_private() {
+            if may_be_repeated && let Some(earlier) = session.reruns.latest_job(&digest) {
+                suggest_resuming(&session.node, earlier, observer).await?;
+            }
+            session.reruns.remember_run(&digest, &job, &table, &known)?;
+        }
         if let Some(original) = rerun_of.filter(|_| waits) {
             session.reruns.remember(&job, &original)?;
         }
@@ -371,6 +378,24 @@ async fn find_known<N: NodeApi>(
         observer.message(&known.summary(table.len()));
     }
     Ok(known)
+}
+
+/// Says how to keep the progress of an earlier job of the same run, if it left tasks unfinished.
+async fn suggest_resuming(
+    node: &impl NodeApi,
+    earlier: JobId,
+    observer: &mut dyn Observer,
+) -> Result<(), Failure> {
+    let jobs = node.jobs().await?;
+    let ended = jobs.iter().find(|it| it.job == earlier && it.state == JobState::Finished);
+    if ended.is_some_and(|it| it.unsettled > 0 || it.failed > 0) {
+        let short = text::short_id(earlier);
+        observer.message(&format!(
+            "The unfinished tasks of job …{short} start over. To go on from their checkpoints, \
+             cancel the new job and run this with your new limits: polity rerun {short} --resume"
+        ));
+    }
+    Ok(())
 }
 
 async fn find_running<N: NodeApi>(

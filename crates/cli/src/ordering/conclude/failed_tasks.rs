@@ -192,10 +192,7 @@ fn retry_advice(run: &RunContext<'_>, job: JobId, options: &str) -> String {
     if run.table.has_checkpoints() && !is_private {
         let words = format!("rerun {} --resume {options}", text::short_id(job));
         let command = command_line(run.data, &words, &[]);
-        let rest = if is_whole { "" } else { "\nIts directory will lack the known results." };
-        return format!(
-            "To go on from the last checkpoint with a higher limit, run:\n  {command}{rest}"
-        );
+        return format!("To go on from the last checkpoint with a higher limit, run:\n  {command}");
     }
     if !is_whole || is_private {
         return format!("To retry with a higher limit, repeat your command with: {options}");

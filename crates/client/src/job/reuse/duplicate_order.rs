@@ -29,7 +29,7 @@ impl RecentOrders {
         Self(dir)
     }
 
-    fn path(&self, digest: &Digest) -> PathBuf {
+    pub(super) fn path(&self, digest: &Digest) -> PathBuf {
         self.0.join(&digest.to_string()[..FILE_NAME_CHARS])
     }
 

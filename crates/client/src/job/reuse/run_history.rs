@@ -30,9 +30,15 @@ struct PastJob {
     report: Report,
 }
 
-/// The jobs of a run, the latest first. Each has the failed tasks of the next one, and the last has
-/// all tasks.
-pub struct RunHistory(Vec<PastJob>);
+/// The jobs of a run.
+pub struct RunHistory {
+    /// The latest first. Each has the failed tasks of the next one.
+    jobs: Vec<PastJob>,
+    /// All tasks, if the original job lacks those with known results.
+    whole: Option<TaskTable>,
+    /// The jobs with those results, by index in `whole`. Their positions follow those of `jobs`.
+    known: Vec<(PastJob, Vec<(usize, TaskIndex)>)>,
+}
 
 /// How a task ended in the latest job that ran it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +93,10 @@ impl PastJob {
     }
 }
 
+fn not_used(job: JobId, failure: &Failure) -> String {
+    format!("the results of the earlier job …{} are not used: {failure}", text::short_id(job))
+}
+
 fn without_state(spec: Cow<'_, TaskSpec>) -> TaskSpec {
     let mut spec = spec.into_owned();
     spec.inputs.retain(|input| Checkpoints::state_path(&input.name).is_none());
@@ -100,7 +110,8 @@ impl RunHistory {
         job: JobId,
         genesis: &Genesis,
     ) -> Result<Self, Failure> {
-        Ok(Self(vec![PastJob::load(node, job, genesis).await?]))
+        let jobs = vec![PastJob::load(node, job, genesis).await?];
+        Ok(Self { jobs, whole: None, known: Vec::new() })
     }
 
     /// This job, and the earlier ones whose failed tasks it has. A message names an earlier job
@@ -114,17 +125,25 @@ impl RunHistory {
     ) -> Result<Self, Failure> {
         let reruns = Reruns::of(data);
         let mut history = Self::of_job(node, job, genesis).await?;
-        while history.0.len() < JOBS {
+        while history.jobs.len() < JOBS {
             let Some(original) = reruns.original(&history.original().job) else { break };
             match PastJob::load(node, original, genesis).await {
-                Ok(earlier) if history.original().is_part_of(&earlier) => history.0.push(earlier),
+                Ok(earlier) if history.original().is_part_of(&earlier) => {
+                    history.jobs.push(earlier)
+                }
                 Ok(_) => break,
                 Err(failure) => {
-                    let original = text::short_id(original);
-                    observer.message(&format!(
-                        "the results of the earlier job …{original} are not used: {failure}"
-                    ));
+                    observer.message(&not_used(original, &failure));
                     break;
+                }
+            }
+        }
+        if let Some((whole, known)) = reruns.run_of(&history.original().job) {
+            history.whole = Some(whole);
+            for (job, tasks) in known {
+                match PastJob::load(node, job, genesis).await {
+                    Ok(past) => history.known.push((past, tasks)),
+                    Err(failure) => observer.message(&not_used(job, &failure)),
                 }
             }
         }
@@ -133,16 +152,16 @@ impl RunHistory {
 
     /// The order of the latest job, whose limits and requirements the next one keeps.
     pub fn latest_order(&self) -> &Job {
-        self.0[0].order()
+        self.jobs[0].order()
     }
 
     fn original(&self) -> &PastJob {
-        self.0.last().expect("a history begins with a job")
+        self.jobs.last().expect("a history begins with a job")
     }
 
     /// All tasks of the run.
     pub fn table(&self) -> &TaskTable {
-        self.original().table()
+        self.whole.as_ref().unwrap_or_else(|| self.original().table())
     }
 
     /// All tasks of the run, each with the state from which it last began, unless `newer` has it.
@@ -151,9 +170,9 @@ impl RunHistory {
         if !whole.has_checkpoints() {
             return whole.clone();
         }
-        let ran = self.0.iter().rev().flat_map(|past| past.table().task_rows());
-        let latest: HashMap<String, TaskSpec> =
-            ran.map(Cow::into_owned).chain(newer).map(|row| (row.name.clone(), row)).collect();
+        let ran = self.jobs.iter().rev().flat_map(|past| past.table().task_rows());
+        let all = whole.task_rows().chain(ran).map(Cow::into_owned).chain(newer);
+        let latest: HashMap<String, TaskSpec> = all.map(|row| (row.name.clone(), row)).collect();
         // A grid that is listed row by row would count as another run.
         if whole.task_rows().all(|row| latest[&row.name] == *row) {
             return whole.clone();
@@ -171,7 +190,7 @@ impl RunHistory {
     ) -> Result<(TaskTable, Vec<LastEnd>), Failure> {
         let mut superseded = HashSet::new();
         let mut rows: Vec<TaskSpec> = Vec::new();
-        for PastJob { receipt, report, .. } in &self.0 {
+        for PastJob { receipt, report, .. } in &self.jobs {
             let body = &receipt.body;
             let again = segments::resumed_table(node, body, report, &superseded, observer).await?;
             rows.extend_from_slice(again.rows());
@@ -190,7 +209,7 @@ impl RunHistory {
     /// How each task of the run ended.
     pub fn ends(&self) -> Vec<LastEnd> {
         let mut latest: HashMap<String, LastEnd> = HashMap::new();
-        for (place, past) in self.0.iter().enumerate() {
+        for (place, past) in self.jobs.iter().enumerate() {
             for (spec, task) in past.table().task_rows().zip((0..).map(TaskIndex)) {
                 let end = || {
                     if known::successful_outcome(&past.receipt, &past.report, task).is_some() {
@@ -204,7 +223,14 @@ impl RunHistory {
                 latest.entry(spec.into_owned().name).or_insert_with(end);
             }
         }
-        self.table().task_rows().map(|spec| latest[&spec.name]).collect()
+        for (place, (_, tasks)) in (self.jobs.len()..).zip(&self.known) {
+            for (at, task) in tasks {
+                let name = self.table().name(*at).unwrap_or_default().into_owned();
+                latest.entry(name).or_insert(LastEnd::Successful(place, *task));
+            }
+        }
+        let rows = self.table().task_rows();
+        rows.map(|spec| latest.get(&spec.name).copied().unwrap_or(LastEnd::NotAgreed)).collect()
     }
 
     /// The results of the successful tasks, with their receipts.
@@ -223,7 +249,8 @@ impl RunHistory {
             let bytes = past.bytes.clone();
             (!tasks.is_empty()).then_some(KnownReceipt { job, bytes, time: None, tasks, shows })
         };
-        let mut parts: Vec<_> = self.0.iter().enumerate().filter_map(part).collect();
+        let jobs = self.jobs.iter().chain(self.known.iter().map(|(past, _)| past));
+        let mut parts: Vec<_> = jobs.enumerate().filter_map(part).collect();
         parts.sort_by_key(|part| std::cmp::Reverse(part.tasks.len()));
         KnownResults { parts, refused: Vec::new() }
     }

@@ -4,7 +4,13 @@
 mod fixture;
 
 use super::*;
-use crate::job::run_history::{LastEnd, RunHistory};
+use crate::{
+    data::DataDir,
+    job::{
+        reruns::Reruns,
+        run_history::{LastEnd, RunHistory},
+    },
+};
 use api::{
     ApiError, ClusterApi, Reply, StorageApi,
     request::{AnyAnswer, AnyRequest, Caller, RequestHandler},
@@ -107,4 +113,24 @@ async fn a_resumed_run_keeps_the_tasks_that_have_finished() {
     assert_eq!(table.row_of(0), unfinished.row_of(0));
     assert_eq!(table.row_of(1), body.table.row_of(1));
     assert_eq!(history.successful_results(&ends, &body.genesis).missing(2), [0]);
+}
+
+#[tokio::test]
+async fn a_resumed_run_keeps_the_results_that_were_known_before_its_job() {
+    let node = Node::default();
+    let Body { order, genesis, .. } = body(&GENUINE[..3]);
+    let job = order.payload.id();
+    let alone = RunHistory::of_job(&node, job, &genesis).await.unwrap();
+    let mut known = alone.successful_results(&alone.ends(), &genesis);
+    known.parts[0].tasks[0].0 = 2;
+    let whole = fixture::standing::table(&["a", "b", "known", "lost"]).with_checkpoints();
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataDir::at(dir.path());
+    Reruns::of(&data).remember_run(&Digest::default(), &job, &whole, &known).unwrap();
+    assert_eq!(Reruns::of(&data).latest_job(&Digest::default()), Some(job));
+
+    let history = RunHistory::of_run(&node, job, &genesis, &data, &mut ()).await.unwrap();
+    let (table, ends) = history.resumed(&node, &mut ()).await.unwrap();
+    assert_eq!(table.row_of(2), whole.row_of(2));
+    assert_eq!(history.successful_results(&ends, &genesis).missing(table.len()), [0, 3]);
 }
