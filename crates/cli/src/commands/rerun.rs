@@ -123,6 +123,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Err(Failure::new(Exit::Refused, message).next("rerun the program that added them"));
     }
     let limits = execution.limits(ordered.limits);
+    limit_options::warn_of_tiny_memory(execution.memory, context.out);
     limit_options::check(&limits)?;
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
