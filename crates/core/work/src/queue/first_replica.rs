@@ -94,6 +94,10 @@ impl Work {
         step: &StepContext<'_>,
     ) {
         let Some(record) = self.jobs.get(&job) else { return };
+        // Earlier run times say nothing about a segment, whose length the program chooses.
+        if record.order.payload.has_checkpoints() {
+            return;
+        }
         let alone = record.order.payload.verification.k == 1;
         let Some(expected_ms) = self.expected_ms(record, node).filter(|_| alone) else { return };
         let due = step.now.after_ms(expected_ms.saturating_mul(SLOW_FACTOR).max(MIN_SLOW_MS));

@@ -5,7 +5,10 @@ use crate::{
     world::{Message, World, key},
 };
 use identity::PublicKey;
-use protocol::{JobId, NoResult, NotAgreed, Profile, Speed, TaskIndex, ToHome, ToWorker};
+use protocol::{
+    Checkpoints, JobId, NoResult, NotAgreed, Profile, Scheduling, Speed, TaskIndex, ToHome,
+    ToWorker,
+};
 use std::collections::BTreeSet;
 use work::{Config, Input, Weights};
 
@@ -202,6 +205,21 @@ fn a_slow_replica_gets_a_copy_and_the_first_to_commit_counts() {
         assert_eq!(world.work.counts().copies_paid, u64::from(paid));
         let slots: u32 = world.work.nodes().map(|node| node.load.used).sum();
         assert_eq!(slots, 0, "no slot is in use");
+    }
+}
+
+#[test]
+fn a_long_segment_gets_no_copy() {
+    for (checkpoints, copies) in [(None, 1), (Some(Checkpoints::new(9, None)), 0)] {
+        let (mut world, others) = start(3, Config::default());
+        let warm = world.submit(60, "single");
+        world.finish(warm);
+        world.store(warm);
+        set_speed(&mut world, others[0], 1 << 40);
+        world.submit_as(0, 1, "single", Scheduling { checkpoints, ..Scheduling::default() });
+        world.messages.clear();
+        world.tick();
+        assert_eq!(world.work.counts().copies, copies);
     }
 }
 
