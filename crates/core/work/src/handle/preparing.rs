@@ -4,7 +4,7 @@
 use super::heartbeat::WALL_TIME_FACTOR;
 use crate::{REPORT_INTERVAL_MS, Work, step::StepContext};
 use identity::PublicKey;
-use protocol::{Attempt, JobId, TaskIndex, draw::SkipReason, limits};
+use protocol::{Attempt, JobId, SizeCaps, TaskIndex, draw::SkipReason};
 
 /// How long a replica may compile, or fetch from other nodes, while the home sends no blocks.
 const MAX_UNEXPLAINED_MS: u64 = 300_000;
@@ -33,7 +33,7 @@ impl Work {
             let kind = record.order.payload.kind;
             // The log does not have the inputs of a private job, whose author has named its owners.
             let size_bytes = match kind.is_private() {
-                true => limits::TASK_INPUT_BYTES,
+                true => SizeCaps::of(kind, true).input_bytes,
                 false => self.locality.input_bytes(&job, task),
             };
             let Some(replica) = self.replica_mut(&job, task, &node) else { continue };
