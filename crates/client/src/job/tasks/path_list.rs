@@ -86,12 +86,7 @@ impl ListBase {
                 if (one.dev(), one.ino()) != (two.dev(), two.ino()) =>
             {
                 let whole = std::path::absolute(&first).unwrap_or(first);
-                let one = text::path(&whole);
-                let two = text::path(&path);
-                Err(Failure::usage(format!(
-                    "the path can mean two different files: {one} and {two}"
-                ))
-                .next(
+                Err(ambiguous_path(&whole, &path).next(
                     "name the directory of the paths in the job file; directory = \".\" is that of \
                      the job file",
                 ))
@@ -101,6 +96,12 @@ impl ListBase {
             (Err(failure), _) => Err(failure),
         }
     }
+}
+
+pub(super) fn ambiguous_path(one: &Path, other: &Path) -> Failure {
+    let one = text::path(one);
+    let other = text::path(other);
+    Failure::usage(format!("the path can mean two different files: {one} and {other}"))
 }
 
 fn file_metadata(path: &Path) -> Result<Metadata, Failure> {

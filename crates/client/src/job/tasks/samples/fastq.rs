@@ -119,6 +119,15 @@ impl Sample<'_> {
         // Converters differ in the column that they use. If both match, the files conflict below.
         let mut own: Vec<_> = [id, name].into_iter().filter_map(named).flatten().collect();
         own.retain(|file| file.lane.zip(lane).is_none_or(|(own, wanted)| own == wanted));
+        let is_ora = |file: &FastqFile| file.path.extension().is_some_and(|it| it == "ora");
+        let is_unpacked = |ora: &FastqFile| {
+            own.iter().any(|file| !is_ora(file) && (file.lane, file.read) == (ora.lane, ora.read))
+        };
+        if let Some(file) = own.iter().find(|file| is_ora(file) && !is_unpacked(file)) {
+            let path = file.path.display();
+            return Err(format!("{path} is in DRAGEN's ORA format; decompress it with orad"));
+        }
+        own.retain(|file| !is_ora(file));
         for directory in [project, id] {
             let is_inside = |file: &&FastqFile| file.path.iter().any(|part| part == directory);
             if own.iter().any(is_inside) {
@@ -139,7 +148,7 @@ impl Sample<'_> {
             return Err(format!("there is no file like {id}_S1_L{lane:03}_R1_001.fastq.gz"));
         }
         if lanes.len() > 1 && lanes.contains_key(&None) {
-            return Err(format!("{id} has files for single lanes, and merged ones too"));
+            return Err(format!("{id} has both per-lane and merged files"));
         }
         Ok(lanes.into_values().collect())
     }
@@ -187,7 +196,8 @@ fn may_have_reads(path: &Path, name: &str) -> bool {
 
 /// The sample, lane and read of a file.
 fn parse_name(name: &str) -> Option<(&str, Option<u32>, usize)> {
-    let stem = name.strip_suffix(".gz").unwrap_or(name).strip_suffix("_001.fastq")?;
+    let plain = name.strip_suffix(".gz").or_else(|| name.strip_suffix(".ora"));
+    let stem = plain.unwrap_or(name).strip_suffix("_001.fastq")?;
     let (rest, read) = stem.rsplit_once('_')?;
     let read = READS.iter().position(|(known, _)| *known == read)?;
     let (before_lane, last) = rest.rsplit_once('_')?;
@@ -243,6 +253,17 @@ mod tests {
     }
 
     #[test]
+    fn ora_files_must_be_decompressed() {
+        let dir = dir_with(&["A_S1_R1_001.fastq.ora"]);
+        let path = dir.path().join("SampleSheet.csv");
+        std::fs::write(&path, "[Header]\n[Data]\nSample_ID\nA\n").unwrap();
+        let read = || samples::read(&path, dir.path(), &mut Default::default());
+        assert!(read().unwrap_err().message.contains("decompress it with orad"));
+        std::fs::write(dir.path().join("A_S1_R1_001.fastq.gz"), "reads").unwrap();
+        assert_eq!(read().unwrap().tasks[0].inputs[0].0, "A_S1_R1_001.fastq.gz");
+    }
+
+    #[test]
     fn a_missing_mate_is_refused() {
         for (stem, missing) in [("B_S2_R1", "R2"), ("B_S2_R2", "R1"), ("B_S2_I1", "R1")] {
             let error = tasks("Sample_ID\nA\nB", &["A_S1_R1", "A_S1_R2", stem]);
@@ -256,7 +277,7 @@ mod tests {
         for (rows, stems, expected) in [
             ("A,", ["old/A_S1_R1", "new/A_S1_R1"], "line 5: both "),
             ("A,B", ["A_S1_R1", "B_S2_R1"], "line 5: both "),
-            ("A,", ["A_S1_R1", "A_S1_L001_R1"], "merged ones too"),
+            ("A,", ["A_S1_R1", "A_S1_L001_R1"], "both per-lane and merged files"),
             ("1,A\n2,A", ["A_S1_R1", "A_S1_R2"], "line 6: 1 and 2 match the same files"),
         ] {
             let error = tasks(&format!("Sample_ID,Sample_Name\n{rows}"), &stems);

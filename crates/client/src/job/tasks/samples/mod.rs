@@ -8,6 +8,7 @@ use super::{
     earlier_results::{EarlierResults, Selection},
     files,
     inputs::{self, Inputs, TaskDraft},
+    path_list::ambiguous_path,
     places::{READ_ONLY, first_name, plain},
 };
 use crate::{
@@ -55,7 +56,8 @@ pub fn read(path: &Path, dir: &Path, earlier: &mut EarlierResults) -> Result<Inp
     for (column, name) in names.iter().enumerate() {
         let mut values = rows.iter().map(|(_, row)| &row[column]);
         let has_files = values.clone().any(|value| sheet.names_file(value));
-        if let Some(value) = values.find(|value| !has_files && looks_like_file(value)) {
+        let is_path = |value: &str| looks_like_file(value) || looks_like_directory(value);
+        if let Some(value) = values.find(|value| !has_files && is_path(value)) {
             let value = text::escape(value);
             sheet.inputs.notes.push(format!(
                 "{shown}: there is no file {value}, so tasks get the column {name} only as text"
@@ -148,12 +150,8 @@ impl Sheet<'_> {
     fn locate(&self, written: &Path) -> Result<PathBuf, Failure> {
         let [beside, here] = self.bases.map(|base| base.join(written));
         match (beside.canonicalize(), here.canonicalize()) {
-            (Ok(one), Ok(other)) if one != other => Err(Failure::usage(format!(
-                "the path can mean two different files: {} and {}",
-                text::path(&one),
-                text::path(&other)
-            ))
-            .next("run the command in the sheet's directory, or give absolute paths")),
+            (Ok(one), Ok(other)) if one != other => Err(ambiguous_path(&one, &other)
+                .next("run the command in the sheet's directory, or give absolute paths")),
             (Ok(_), _) => Ok(beside),
             (_, Ok(_)) => Ok(here),
             (Err(error), _) => {
@@ -214,6 +212,13 @@ fn looks_like_file(value: &str) -> bool {
     value.rsplit_once('.').is_some_and(|(_, ending)| {
         (2..=7).contains(&ending.len()) && ending.starts_with(|c: char| c.is_ascii_lowercase())
     })
+}
+
+/// Dates, `N/A` and units such as `mg/dl` do not count.
+fn looks_like_directory(value: &str) -> bool {
+    let written = with_slashes(value);
+    let letters = written.chars().filter(|c| c.is_alphabetic()).count();
+    written.ends_with('/') || (written.contains('/') && letters > 4)
 }
 
 #[cfg(test)]
@@ -284,5 +289,10 @@ mod tests {
         assert!(advice.ends_with("such as A/"), "{advice}");
         let notes = read_sheet("id,r1,r2\nA,fq/a1,gone.fq\n").unwrap().notes;
         assert!(notes[0].contains("no file gone.fq"), "{notes:?}");
+        for (value, is_path) in [("B/", true), ("raeds/A", true), ("N/A", false), ("1/2/26", false)]
+        {
+            let notes = read_sheet(&format!("id,r1,more\nA,fq/a1,{value}\n")).unwrap().notes;
+            assert_eq!(notes[0].contains("only as text"), is_path, "{notes:?}");
+        }
     }
 }
