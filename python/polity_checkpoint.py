@@ -39,11 +39,11 @@ class Checkpoint(SimpleNamespace):
     """Values that outlast a restart, as attributes. `pickle` must be able to save them.
 
     The generators of `random` and `numpy.random` are saved too, and so are those in variables that
-    the `with` statement can see, also inside lists, dicts and objects. A script has one such
-    statement.
+    the `with` statement can see or in imported modules beside the script, also inside lists, dicts
+    and objects. A script has one such statement.
     """
 
-    __slots__ = ("_due_ns", "_generators", "_path")
+    __slots__ = ("_due_ns", "_generators", "_modules", "_path")
     _was_entered = False
 
     def __enter__(self) -> Checkpoint:
@@ -51,7 +51,8 @@ class Checkpoint(SimpleNamespace):
             raise RuntimeError("a script has one Checkpoint; put all its loops into that block")
         Checkpoint._was_entered = True
         caller = sys._getframe(1)
-        variables = {**caller.f_globals, **caller.f_locals}
+        self._modules = set(sys.modules)
+        variables = {**caller.f_globals, **caller.f_locals, **_own_globals(self._modules)}
         self._generators = _find_generators(variables)
         self._path = _file().absolute()
         self._due_ns = _STARTED_NS + _INTERVAL_NS
@@ -76,6 +77,9 @@ class Checkpoint(SimpleNamespace):
         numpy_random = sys.modules.get("numpy.random")
         of_numpy = numpy_random.get_state() if numpy_random else None
         names = {id(value): name for name, value in self._generators.items()}
+        for name, late in _find_generators(_own_globals(set(sys.modules) - self._modules)).items():
+            if id(late) not in names:
+                print(f"{name} is not saved; import its module above `with`.", file=sys.stderr)
 
         class Pickler(pickle.Pickler):
             # A generator that is both a variable and a value stays one object.
@@ -124,6 +128,20 @@ def _file() -> Path:
     script = Path(sys.argv[0])
     run = repr(sys.argv[1:]).encode() + (script.read_bytes() if script.is_file() else b"")
     return Path(f".checkpoint-{hashlib.sha256(run).hexdigest()[:12]}")
+
+
+def _own_globals(modules: set[str]) -> dict[str, Any]:
+    """The variables of those modules and packages that lie beside the script."""
+    directory = Path(sys.argv[0]).resolve().parent
+    found: dict[str, Any] = {}
+    for module in sorted(modules - {__name__}):
+        own = module.partition(".")[0]
+        if own in sys.stdlib_module_names:
+            continue
+        if (directory / f"{own}.py").is_file() or (directory / own).is_dir():
+            variables = getattr(sys.modules[module], "__dict__", {}).items()
+            found |= {f"{module}.{key}": it for key, it in variables if not key.startswith("__")}
+    return found
 
 
 def _find_generators(variables: dict[str, Any]) -> dict[str, Any]:

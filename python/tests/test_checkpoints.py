@@ -1,6 +1,7 @@
 """Scripts with checkpoints give the results of unbroken runs, on a real node and natively."""
 
 import os
+import random
 import subprocess
 import sys
 from pathlib import Path
@@ -29,6 +30,16 @@ with Checkpoint(draws=[], same=new) as state:
         if "CRASH" in os.environ:
             raise KeyboardInterrupt
 print(state.draws)
+"""
+MODULES = """
+import early
+from polity_checkpoint import Checkpoint
+
+with Checkpoint() as state:
+    import late
+    print(early.rng.random())
+    state.save()
+    raise SystemExit
 """
 FILES = """
 import os
@@ -63,6 +74,16 @@ def test_a_native_run_resumes_with_all_its_generators(tmp_path):
     assert "Resuming" in resumed.stderr
     assert resumed.stdout == unbroken.stdout
     assert [path.name for path in tmp_path.iterdir()] == ["draw.py"]
+
+
+def test_generators_of_the_scripts_own_modules_are_saved(tmp_path):
+    for name in ("early", "late"):
+        (tmp_path / f"{name}.py").write_text("import random\nrng = random.Random(1)")
+    (tmp_path / "draw.py").write_text(MODULES)
+    first, resumed = natively(tmp_path, "draw.py"), natively(tmp_path, "draw.py")
+    unbroken = random.Random(1)
+    assert [float(first.stdout), float(resumed.stdout)] == [unbroken.random(), unbroken.random()]
+    assert "late.rng is not saved" in first.stderr
 
 
 def test_a_slow_core_reaches_a_checkpoint_within_the_wall_time(tmp_path):
