@@ -72,6 +72,11 @@ pub fn candidates(
     ranked("polity draw", beacon, job, task, roster).collect()
 }
 
+/// Whether a node is among the [`candidates`], which are the same for all tasks.
+pub fn is_candidate(roster: &Roster, node: &PublicKey) -> bool {
+    roster.eligible_parties().any(|(_, nodes)| nodes.contains(node))
+}
+
 /// The first candidates of a task, until all `named` nodes are among them. They are enough to check
 /// whether the named nodes were chosen fairly.
 pub fn first_candidates(
@@ -113,7 +118,8 @@ fn ranked(
     };
     let parties = roster.eligible_parties().map(|(party, nodes)| (rank(party), party, nodes));
     ascending(parties.collect()).flat_map(move |(_, party, nodes)| {
-        let nodes = nodes.iter().map(|node| (rank(node), *node)).collect();
+        let has_several = nodes.len() > 1;
+        let nodes = nodes.iter().map(|node| (has_several.then(|| rank(node)), *node)).collect();
         ascending(nodes).map(|(_, node)| Candidate { party: *party, node })
     })
 }
@@ -355,6 +361,8 @@ mod tests {
         let before = roster.clone();
         roster.bar(&key(2), Some(crate::Time(5)));
         assert!(!parties(&roster).contains(&key(2)));
+        let listed = [21, 12, 30].map(|node| is_candidate(&roster, &key(node)));
+        assert_eq!(listed, [true, false, false]);
         roster.set_node(key(30), NodeRecord { owner: key(9), since: Height(1) });
         assert!(parties(&roster).contains(&key(9)));
         assert_eq!(parties(&before).len(), 4);

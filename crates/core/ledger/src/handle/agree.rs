@@ -51,7 +51,7 @@ pub(crate) fn apply(
             check_dispute(ledger, task)?;
         }
         check_owners(&roster, &agreements.order, task)?;
-        if draw == Draw::Certified {
+        if draw == Draw::Certified || needs_no_draw(&roster, task) {
             continue;
         }
         let skipped = task.skipped.iter().map(|skip| skip.node);
@@ -135,6 +135,12 @@ fn check_owners(roster: &Roster, order: &Signed<Job>, settled: &Settled) -> Resu
         Some(node) => Err(Refusal::NotEligible { task: settled.task, node: *node }),
         None => Ok(()),
     }
+}
+
+/// Whether the home chose the only executor by score, which is fair in any order of the candidates.
+fn needs_no_draw(roster: &Roster, settled: &Settled) -> bool {
+    let is_alone = |first| settled.executors == [first] && settled.skipped.is_empty();
+    settled.first.is_some_and(|first| is_alone(first) && draw::is_candidate(roster, &first))
 }
 
 /// Checks that the executors follow from the draw. If a score chose the first one, it must only
