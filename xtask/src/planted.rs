@@ -75,8 +75,8 @@ const BUGS: &[PlantedBug] = &[
     PlantedBug {
         effect: "a task becomes final twice",
         file: "core/ledger/src/handle/agree.rs",
-        original: "find(|task| ledger.is_final(id, task.task))",
-        replacement: "find(|_| false)",
+        original: "find_final(id, settled.iter().map(|task| task.task))",
+        replacement: "find_final(id, [])",
     },
     PlantedBug {
         effect: "a thief keeps its recovery key",

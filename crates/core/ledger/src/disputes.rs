@@ -174,6 +174,10 @@ fn key(job: &JobId, task: TaskIndex) -> String {
 
 impl Disputes {
     pub(crate) fn get(&self, job: &JobId, task: TaskIndex) -> Option<&DisputeRecord> {
+        // Every agreed task is looked up, and its key costs more than the search.
+        if self.records.is_empty() {
+            return None;
+        }
         self.records.get(&key(job, task)).map(Arc::as_ref)
     }
 

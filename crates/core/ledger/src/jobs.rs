@@ -91,7 +91,16 @@ impl Jobs {
     }
 
     pub(crate) fn is_final(&self, job: &JobId, task: TaskIndex) -> bool {
-        self.records.get(&key(job)).is_some_and(|record| {
+        self.find_final(job, [task]).is_some()
+    }
+
+    pub(crate) fn find_final(
+        &self,
+        job: &JobId,
+        tasks: impl IntoIterator<Item = TaskIndex>,
+    ) -> Option<TaskIndex> {
+        let record = self.records.get(&key(job))?;
+        tasks.into_iter().find(|task| {
             let byte = record.settled.get(task.0 as usize / 8).copied().unwrap_or(0);
             byte >> (task.0 % 8) & 1 == 1
         })

@@ -32,8 +32,8 @@ pub(crate) fn apply(
     order::check_drawn(ledger, id, job, drawn, height)?;
     order::check_additions(ledger, job, &agreements.additions)?;
     // This comes first: a home that repeats final results must not learn that they are refused.
-    if let Some(task) = settled.iter().find(|task| ledger.is_final(id, task.task)) {
-        return Err(Refusal::Final { job: *id, task: task.task });
+    if let Some(task) = ledger.jobs.find_final(id, settled.iter().map(|task| task.task)) {
+        return Err(Refusal::Final { job: *id, task });
     }
     ledger.check_order_is_live(&agreements.order)?;
     check_signer(ledger, agreements)?;
