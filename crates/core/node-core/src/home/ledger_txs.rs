@@ -25,51 +25,50 @@ impl Home {
         let job = agreements.order.payload.id();
         let home = agreements.order.payload.home;
         let me = self.key.public();
-        let digest = agreements.unsigned_digest();
         if self.chain.ledger().rules_of_next_block() >= PROOF_RULES {
             agreements.sign(&self.key);
         }
         let tx = Tx::Agree(agreements);
-        match self.refusal_of(&tx) {
-            Some(Refusal::Final { .. }) => {
-                tracing::debug!(%job, %digest, "the agreement is on the ledger already");
-                return Ok(());
+        if let (Some(refusal), Tx::Agree(agreements)) = (self.refusal_of(&tx), &tx) {
+            let digest = agreements.unsigned_digest();
+            match refusal {
+                Refusal::Final { .. } => {
+                    tracing::debug!(%job, %digest, "the agreement is on the ledger already");
+                    return Ok(());
+                }
+                Refusal::Undecided { task, .. } | Refusal::NoVerdict(task)
+                    if self.chain.ledger().rules() >= protocol::MAJORITY_RULES =>
+                {
+                    self.submit_validator_owners().await?;
+                    self.submit_input(Input::NeedsMajority { job, tx: digest, task }).await?;
+                    return Ok(());
+                }
+                // The rules changed in this moment, so the repeated effect gets a signature.
+                Refusal::NotSignedByHome => return Ok(()),
+                Refusal::Excluded(node) => {
+                    self.record_error(job, Step::Publish, refusal);
+                    self.submit_roster().await?;
+                    self.submit_input(Input::ReplaceExecutors { job, tx: digest, node }).await?;
+                    return Ok(());
+                }
+                // The results are valid with the signature of the next leader.
+                Refusal::Removed(node) | Refusal::NotTheHome(node) if node == me && me != home => {
+                    self.record_error(job, Step::Publish, refusal);
+                    return Ok(());
+                }
+                _ if !refusal.is_temporary() => {
+                    tracing::warn!(%job, %digest, %refusal, "the ledger would refuse these results");
+                    let reason = refusal.to_string();
+                    self.submit_input(Input::RefusedByLedger { job, tx: digest, reason }).await?;
+                    return Ok(());
+                }
+                _ => {}
             }
-            Some(Refusal::Undecided { task, .. } | Refusal::NoVerdict(task))
-                if self.chain.ledger().rules() >= protocol::MAJORITY_RULES =>
-            {
-                self.submit_validator_owners().await?;
-                self.submit_input(Input::NeedsMajority { job, tx: digest, task }).await?;
-                return Ok(());
-            }
-            // The rules changed in this moment, so the repeated effect gets a signature.
-            Some(Refusal::NotSignedByHome) => return Ok(()),
-            Some(refusal @ Refusal::Excluded(node)) => {
-                self.record_error(job, Step::Publish, refusal);
-                self.submit_roster().await?;
-                self.submit_input(Input::ReplaceExecutors { job, tx: digest, node }).await?;
-                return Ok(());
-            }
-            // The results are valid with the signature of the next leader.
-            Some(refusal @ (Refusal::Removed(node) | Refusal::NotTheHome(node)))
-                if node == me && me != home =>
-            {
-                self.record_error(job, Step::Publish, refusal);
-                return Ok(());
-            }
-            Some(refusal) if !refusal.is_temporary() => {
-                tracing::warn!(%job, %digest, %refusal, "the ledger would refuse these results");
-                let reason = refusal.to_string();
-                self.submit_input(Input::RefusedByLedger { job, tx: digest, reason }).await?;
-                return Ok(());
-            }
-            _ => {}
         }
         match (self.submit)(tx).await {
             Ok(()) => self.job_errors.clear(&job, Step::Publish, None),
             Err(reason) => {
-                tracing::info!(%job, %digest, reason,
-                    "no validator accepted the results; trying again");
+                tracing::info!(%job, reason, "no validator accepted the results; trying again");
                 self.record_error(job, Step::Publish, reason);
             }
         }
