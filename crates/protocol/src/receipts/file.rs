@@ -134,9 +134,17 @@ impl ReceiptWriter {
     /// # Panics
     /// If a part is missing.
     pub fn seal(self, network: NetworkId, home: &SecretKey) -> Vec<u8> {
+        self.finish(network, home).0
+    }
+
+    /// As [`Self::seal`], and returns the abridged body too.
+    ///
+    /// # Panics
+    /// If a part is missing.
+    pub fn finish(self, network: NetworkId, home: &SecretKey) -> (Vec<u8>, Body) {
         let Self { packer, hasher, body, written } = self;
         assert_eq!(written, body.parts.len(), "both passes have the same parts");
         let seal = Signed::new(Seal { digest: hasher.finish(&body) }, network, home);
-        checksummed_file::encode_with(MAGIC, |bytes| packer.finish(&body, seal, bytes))
+        (checksummed_file::encode_with(MAGIC, |bytes| packer.finish(&body, seal, bytes)), body)
     }
 }

@@ -10,19 +10,21 @@ use crate::{chain::ChainError, private::PrivateStore};
 use api::Step;
 use bytes::Bytes;
 use concurrency::blocking;
-use identity::{NetworkId, PublicKey, Signed};
+use identity::{PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
-    Agreements, Body, Claim, JobId, NotAgreed, Outcome, Part, Receipt, ReceiptDraft, Ruled,
-    TaskIndex, TaskTable, Tx, Verdicts,
-    port::{Blobs, Sequential},
+    Agreements, Body, Claim, Height, JobId, NotAgreed, Outcome, Part, ReceiptDraft, Ruled,
+    TaskIndex, TaskTable, Tx, Verdicts, port::Blobs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 use work::{Input, JobRecord};
+
+/// The height and the executors of each final task.
+type FinalTasks = BTreeMap<TaskIndex, (Height, Vec<PublicKey>)>;
 
 /// An encoded receipt, with the entries for the result cache that come from it.
 struct BuiltReceipt {
@@ -32,10 +34,12 @@ struct BuiltReceipt {
 }
 
 impl BuiltReceipt {
-    fn of(job: JobId, bytes: Bytes, network: NetworkId) -> Self {
+    /// The ledger and `work` have checked the statements and outcomes, and a client verifies the
+    /// receipt before it reuses a result.
+    fn of(job: JobId, bytes: Bytes, body: &Body, tasks: &FinalTasks) -> Self {
         let (file, blocks) = objects::file(&bytes);
-        let cache_entries = match Receipt::verify_abridged(&bytes, |_| Some(network), &Sequential) {
-            Ok((receipt, report)) => entries_of(&receipt, &report, file.cid),
+        let cache_entries = match body.segments() {
+            Ok(segments) => entries_of(body, &segments, |task| tasks.get(&task).cloned(), file.cid),
             Err(error) => {
                 tracing::error!(%job, %error, "the receipt does not verify, but is stored");
                 Vec::new()
@@ -233,16 +237,27 @@ impl Home {
         body: Body,
     ) -> Result<Option<BuiltReceipt>, HomeError> {
         let mut writer = blocking(move || draft.into_writer(body)).await?;
+        let mut tasks = FinalTasks::new();
         while let Some(part) = writer.next_part() {
             let block = self.chain.hashed_block(part.header.height).await?;
             let block = block.as_ref().filter(|block| block.header == part.header);
             let tx = block.and_then(|block| block.txs.get(part.inclusion.index as usize));
             let Some(Tx::Agree(agreements)) = tx else { return Ok(None) };
+            let height = part.header.height;
+            match agreements.settled(&job) {
+                Ok(all) => {
+                    tasks.extend(all.into_iter().map(|one| (one.task, (height, one.executors))))
+                }
+                Err(error) => tracing::error!(%job, %error, "a final agreement does not verify"),
+            }
             writer.add(Agreements::clone(agreements));
         }
         let network = self.chain.network();
         let key = self.key.clone();
-        let build = move || BuiltReceipt::of(job, writer.seal(network, &key).into(), network);
+        let build = move || {
+            let (bytes, body) = writer.finish(network, &key);
+            BuiltReceipt::of(job, bytes.into(), &body, &tasks)
+        };
         Ok(Some(blocking(build).await?))
     }
 

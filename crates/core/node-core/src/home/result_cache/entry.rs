@@ -3,7 +3,7 @@
 
 use identity::{PublicKey, canonical};
 use objects::Cid;
-use protocol::{Height, JobId, Placement, Receipt, Report, TaskIndex, TaskKey, Time, Verification};
+use protocol::{Body, Height, JobId, Placement, Segments, TaskIndex, TaskKey, Time, Verification};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -111,9 +111,14 @@ impl Row {
     }
 }
 
-/// The entries for the successful tasks of a valid receipt, which is stored in `file`.
-pub(crate) fn entries_of(receipt: &Receipt, report: &Report, file: Cid) -> Vec<CacheEntry> {
-    let body = &receipt.body;
+/// The entries for the successful tasks of a receipt, which is stored in `file`. `settled` gives
+/// the height and the executors of a final task.
+pub(crate) fn entries_of(
+    body: &Body,
+    chains: &Segments,
+    settled: impl Fn(TaskIndex) -> Option<(Height, Vec<PublicKey>)>,
+    file: Cid,
+) -> Vec<CacheEntry> {
     let job = &body.order.payload;
     let tables = body.tables();
     if !job.kind.is_reusable() {
@@ -122,7 +127,7 @@ pub(crate) fn entries_of(receipt: &Receipt, report: &Report, file: Cid) -> Vec<C
     let times: BTreeMap<Height, Time> =
         body.parts.iter().map(|part| (part.header.height, part.header.time)).collect();
     let new_entry = || CacheEntry {
-        job: report.job,
+        job: job.id(),
         receipt: file,
         verification: job.verification,
         placement: job.placement,
@@ -133,20 +138,20 @@ pub(crate) fn entries_of(receipt: &Receipt, report: &Report, file: Cid) -> Vec<C
     let mut entries: Vec<CacheEntry> = Vec::new();
     let mut current = new_entry();
     for outcome in body.outcomes.iter().filter(|outcome| outcome.end.is_success()) {
-        let task = report.segments.task_of(outcome.task);
-        let Some(settled) = report.settled.get(&outcome.task) else { continue };
-        let Some(time) = times.get(&settled.height) else { continue };
+        let task = chains.task_of(outcome.task);
+        let Some((height, _)) = settled(outcome.task) else { continue };
+        let Some(time) = times.get(&height) else { continue };
         let Some(key) = tables.key_of(job, task) else { continue };
         let files: Vec<Cid> = outcome.objects().collect();
-        let later = report.segments.of(task).skip(1).filter_map(|at| body.outcome_of(at));
+        let later = chains.of(task).skip(1).filter_map(|at| body.outcome_of(at));
         let segments: Vec<_> = later.map(|segment| (segment.job, segment.task)).collect();
         if current.is_full(files.len() + segments.len()) {
             entries.push(std::mem::replace(&mut current, new_entry()));
         }
-        let block = index_of(&mut current.blocks, (settled.height, *time));
+        let block = index_of(&mut current.blocks, (height, *time));
         let mut executors_of = |segment: TaskIndex| -> Vec<u32> {
-            let nodes = report.settled.get(&segment).into_iter().flat_map(|task| &task.executors);
-            nodes.map(|(node, _)| index_of(&mut current.nodes, *node)).collect()
+            let nodes = settled(segment).into_iter().flat_map(|(_, executors)| executors);
+            nodes.map(|node| index_of(&mut current.nodes, node)).collect()
         };
         let executors = executors_of(task);
         let segments = segments.into_iter().map(|(id, at)| (id, at, executors_of(at))).collect();

@@ -4,7 +4,7 @@ use super::entries_of;
 use crate::home::{Home, HomeError, mirror::other_voters};
 use concurrency::blocking;
 use objects::Cid;
-use protocol::{JobId, Receipt, limits, port::Sequential};
+use protocol::{JobId, Receipt, TaskIndex, limits, port::Sequential};
 
 const RECEIPT_BYTES: u64 = limits::RECEIPT_BYTES as u64;
 
@@ -56,7 +56,11 @@ impl Home {
             if read.body.order.payload.is_for_witness() {
                 return Ok(None);
             }
-            Ok::<_, String>(Some(entries_of(&read, &report, receipt)))
+            let settled = |task: TaskIndex| {
+                let task = report.settled.get(&task)?;
+                Some((task.height, task.executors.iter().map(|(node, _)| *node).collect()))
+            };
+            Ok::<_, String>(Some(entries_of(&read.body, &report.segments, settled, receipt)))
         });
         let found = match found.await? {
             Ok(Some(found)) => found,
