@@ -1,6 +1,6 @@
 //! Blocks: bytes together with their CID.
 
-use crate::{Cid, Codec, Error, FileRoot, Hash};
+use crate::{Cid, Codec, Error, FileBuilder, FileRoot, Hash};
 use bytes::Bytes;
 
 /// Bytes and the CID that names them.
@@ -51,5 +51,22 @@ impl Checked {
     /// The block, without the guarantee that it stays unchanged.
     pub fn into_block(self) -> Block {
         self.0
+    }
+}
+
+impl FileBuilder {
+    /// As [`Self::push`], for blocks that a store need not hash again.
+    pub fn push_checked(&mut self, bytes: &[u8], blocks: &mut Vec<Checked>) {
+        let mut new = Vec::new();
+        self.push(bytes, &mut new);
+        blocks.extend(new.into_iter().map(Checked));
+    }
+
+    /// As [`Self::finish`], for blocks that a store need not hash again.
+    pub fn finish_checked(self, blocks: &mut Vec<Checked>) -> FileRoot {
+        let mut new = Vec::new();
+        let root = self.finish(&mut new);
+        blocks.extend(new.into_iter().map(Checked));
+        root
     }
 }

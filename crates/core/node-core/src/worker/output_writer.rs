@@ -3,8 +3,7 @@
 
 use super::{Execution, OutputBlocks, UnrevealedOutputs};
 use crate::private::PrivateStore;
-use bytes::Bytes;
-use objects::{Block, Cid};
+use objects::{Checked, Cid};
 use protocol::{
     Limits, NoResult,
     limits::TASK_OUTPUT_BYTES,
@@ -37,7 +36,7 @@ type WriteResult = Result<Vec<Cid>, BlobError>;
 
 /// The outputs of one task, and the channel to the caller that waits until they are durable.
 struct WriteRequest {
-    blocks: Vec<Block>,
+    blocks: Vec<Checked>,
     private: Option<Arc<PrivateStore>>,
     can_wait: bool,
     result: oneshot::Sender<WriteResult>,
@@ -150,7 +149,7 @@ impl ExpectedOutputs<'_> {
     /// Returns the blocks that were not in the store before. Peers cannot fetch them yet.
     async fn store_batch(
         self,
-        blocks: Vec<Block>,
+        blocks: Vec<Checked>,
         private: Option<Arc<PrivateStore>>,
         can_wait: bool,
     ) -> WriteResult {
@@ -184,6 +183,7 @@ async fn write_private(unrevealed: &UnrevealedOutputs, batch: &mut Vec<WriteRequ
         let blobs = requests
             .iter()
             .flat_map(|request| &request.blocks)
+            .map(Checked::block)
             .map(|block| (block.cid, block.bytes.clone()))
             .collect();
         let written = store.put_outputs(blobs).await.map(|()| vec![Vec::new(); requests.len()]);
@@ -193,7 +193,7 @@ async fn write_private(unrevealed: &UnrevealedOutputs, batch: &mut Vec<WriteRequ
 
 async fn write(store: &Store, unrevealed: &UnrevealedOutputs, batch: Vec<WriteRequest>) {
     let cids: Vec<Cid> =
-        batch.iter().flat_map(|request| request.blocks.iter().map(|b| b.cid)).collect();
+        batch.iter().flat_map(|request| request.blocks.iter().map(|b| b.block().cid)).collect();
     let stored = match store.has(cids).await {
         Ok(stored) => stored,
         Err(error) => return reply(unrevealed, batch, Err(error)),
@@ -202,7 +202,7 @@ async fn write(store: &Store, unrevealed: &UnrevealedOutputs, batch: Vec<WriteRe
     let mut hidden_blocks: Vec<Vec<Cid>> = Vec::with_capacity(batch.len());
     // The blocks are held back before they are written, so that no peer can fetch one in between.
     for request in &batch {
-        let cids: Vec<Cid> = request.blocks.iter().map(|block| block.cid).collect();
+        let cids: Vec<Cid> = request.blocks.iter().map(|checked| checked.block().cid).collect();
         let (already_stored, others) = stored.split_at(cids.len().min(stored.len()));
         hidden_blocks.push(unrevealed.hold_new(&cids, already_stored));
         stored = others;
@@ -210,9 +210,8 @@ async fn write(store: &Store, unrevealed: &UnrevealedOutputs, batch: Vec<WriteRe
     let blocks = batch.iter().flat_map(|request| &request.blocks);
     // Most tasks have the same stdout and stderr: empty ones.
     let mut seen = HashSet::new();
-    let blocks = blocks.filter(|block| seen.insert(block.cid));
-    let blobs: Vec<(Cid, Bytes)> = blocks.map(|block| (block.cid, block.bytes.clone())).collect();
-    match store.put(blobs).await {
+    let blocks = blocks.filter(|checked| seen.insert(checked.block().cid)).cloned().collect();
+    match store.put_checked(blocks).await {
         Ok(()) => reply(unrevealed, batch, Ok(hidden_blocks)),
         Err(error) => {
             hidden_blocks.iter().for_each(|blocks| unrevealed.withdraw(blocks));

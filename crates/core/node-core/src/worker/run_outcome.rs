@@ -2,7 +2,7 @@
 
 use concurrency::blocking;
 use identity::Digest;
-use objects::{Block, CHUNK_BYTES, FileBuilder, FileRoot};
+use objects::{CHUNK_BYTES, Checked, FileBuilder, FileRoot};
 use protocol::{
     JobId, NoResult, Outcome, Output, TaskIndex,
     port::{OutputFile, RunOutput, SpilledOutputs},
@@ -17,18 +17,18 @@ pub fn describe(
     task: TaskIndex,
     done: &RunOutput,
     fingerprint: Digest,
-) -> (Outcome, Vec<Block>) {
+) -> (Outcome, Vec<Checked>) {
     assert!(done.spilled.is_none(), "outputs on a disk need `OutputBlocks`");
-    let mut blocks: Vec<Block> = Vec::new();
+    let mut blocks: Vec<Checked> = Vec::new();
     let mut outputs = Vec::with_capacity(done.outputs.len());
     for (path, bytes) in &done.outputs {
-        let (root, file_blocks) = objects::file(bytes);
+        let (root, file_blocks) = Checked::file(bytes);
         blocks.extend(file_blocks);
         outputs.push(Output { path: path.clone(), cid: root.cid, size_bytes: root.size_bytes });
     }
-    let (stdout, file_blocks) = objects::file(&done.stdout);
+    let (stdout, file_blocks) = Checked::file(&done.stdout);
     blocks.extend(file_blocks);
-    let (stderr, file_blocks) = objects::file(&done.stderr);
+    let (stderr, file_blocks) = Checked::file(&done.stderr);
     blocks.extend(file_blocks);
     let outcome = Outcome {
         job,
@@ -46,7 +46,7 @@ pub fn describe(
 /// Turns outputs of any size into blocks, a batch at a time, and then into the outcome.
 pub struct OutputBlocks {
     outcome: Outcome,
-    ready: Vec<Block>,
+    ready: Vec<Checked>,
     /// The next one last.
     files: Vec<(OutputName, OutputFile)>,
     builder: FileBuilder,
@@ -82,7 +82,7 @@ impl OutputBlocks {
     ///
     /// # Errors
     /// If an output cannot be read from the disk.
-    pub async fn take_batch(mut self) -> Result<(Vec<Block>, Self), NoResult> {
+    pub async fn take_batch(mut self) -> Result<(Vec<Checked>, Self), NoResult> {
         if !self.files.is_empty() {
             self = blocking(move || self.read_batch()).await.map_err(|_| NoResult::Cancelled)??;
         }
@@ -109,14 +109,14 @@ impl OutputBlocks {
             let len = (file.size_bytes - self.offset).min(CHUNK_BYTES as u64) as usize;
             (file.read_at)(self.offset, &mut buffer[..len])?;
             (file.release)(self.offset..self.offset + len as u64);
-            self.builder.push(&buffer[..len], &mut self.ready);
+            self.builder.push_checked(&buffer[..len], &mut self.ready);
             self.offset += len as u64;
             batch_bytes += len;
             if self.offset < file.size_bytes {
                 continue;
             }
             let FileRoot { cid, size_bytes, .. } =
-                mem::take(&mut self.builder).finish(&mut self.ready);
+                mem::take(&mut self.builder).finish_checked(&mut self.ready);
             match name {
                 OutputName::Stdout => self.outcome.stdout = cid,
                 OutputName::Stderr => self.outcome.stderr = cid,

@@ -6,7 +6,7 @@ use identity::{Digest, canonical};
 use ledger::LedgerCommand;
 use native::{AccessRules, Allowed, NativeCall, Submitter};
 use node_core::worker::{LoadedTask, describe};
-use objects::{Block, Codec};
+use objects::{Block, Checked, Codec};
 use protocol::{
     End, Job, JobId, NoResult, TaskIndex,
     fleet::{DeviceEnd, DeviceRecord, Launch, has_labels},
@@ -134,7 +134,8 @@ impl LoadedProgram<'_> {
 }
 
 async fn store_outputs(job: JobId, output: &RunOutput, store: &Store) -> DeviceRecord {
-    let (outcome, mut blocks) = describe(job, TaskIndex(0), output, Digest::default());
+    let (outcome, blocks) = describe(job, TaskIndex(0), output, Digest::default());
+    let mut blocks: Vec<_> = blocks.into_iter().map(Checked::into_block).collect();
     let (first, second) = match output.end.is_success() {
         true => (&output.stdout, &output.stderr),
         false => (&output.stderr, &output.stdout),
