@@ -79,10 +79,11 @@ impl OutputWriter {
         let mut writer = JoinSet::new();
         let kept = unrevealed.clone();
         let kept_store = store.clone();
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         writer.spawn(async move {
             let mut batch = Vec::new();
             while requests.recv_many(&mut batch, MAX_BATCH).await > 0 {
-                gather_sweep(&mut requests, &mut batch).await;
+                gather_sweep(&mut requests, &mut batch, || *count.borrow() > cores).await;
                 if batch.len() < MAX_BATCH && batch.len() + *count.borrow() >= MANY_TASKS {
                     drop(timeout(MAX_WAIT, count.wait_for(|count| *count == 0)).await);
                     let room = MAX_BATCH - batch.len();
@@ -162,10 +163,21 @@ impl ExpectedOutputs<'_> {
     }
 }
 
-async fn gather_sweep(requests: &mut mpsc::Receiver<WriteRequest>, batch: &mut Vec<WriteRequest>) {
+/// While more tasks are in progress than there are cores, waiting leaves no core idle. Then the
+/// batch also grows beyond [`SWEEP_BATCH`], so that tasks that were assigned together stay together.
+async fn gather_sweep(
+    requests: &mut mpsc::Receiver<WriteRequest>,
+    batch: &mut Vec<WriteRequest>,
+    has_backlog: impl Fn() -> bool,
+) {
     let start = Instant::now();
-    while batch.len() < SWEEP_BATCH && batch.iter().all(|request| request.can_wait) {
-        match timeout_at(start + SWEEP_WAIT * batch.len() as u32, requests.recv()).await {
+    while batch.len() < MAX_BATCH && batch.iter().all(|request| request.can_wait) {
+        let tasks = match has_backlog() {
+            true => batch.len().max(SWEEP_BATCH),
+            false if batch.len() < SWEEP_BATCH => batch.len(),
+            false => return,
+        };
+        match timeout_at(start + SWEEP_WAIT * tasks as u32, requests.recv()).await {
             Ok(Some(request)) => batch.push(request),
             Ok(None) | Err(_) => return,
         }
@@ -245,6 +257,28 @@ fn reply(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_backlog_lets_the_batch_of_a_sweep_grow() {
+        for (ready, can_wait, has_backlog, expected) in [
+            (32, true, false, SWEEP_BATCH),
+            (32, true, true, 32),
+            (100, true, true, MAX_BATCH),
+            (32, false, true, 1),
+        ] {
+            let request = || {
+                let result = oneshot::channel().0;
+                WriteRequest { blocks: Vec::new(), private: None, can_wait, result }
+            };
+            let (sender, mut requests) = mpsc::channel(MAX_WAITING);
+            let mut batch = vec![request()];
+            for _ in 1..ready {
+                sender.try_send(request()).unwrap();
+            }
+            gather_sweep(&mut requests, &mut batch, || has_backlog).await;
+            assert_eq!(batch.len(), expected);
+        }
+    }
 
     #[tokio::test]
     async fn a_large_output_limit_needs_room_unless_it_is_the_default() {
