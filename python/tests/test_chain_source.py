@@ -131,6 +131,19 @@ def test_reorganisations_take_back_exactly_the_orphaned_blocks(server, start, re
     source.prints_only([])
 
 
+def test_a_litecoin_block_with_the_largest_extension_fits_a_line(server, start):
+    stage = runpy.run_path(str(EXAMPLE / "transactions.py"))
+    version, body, lock_time = bytes(4), b"\1" + bytes(41) + b"\1" + bytes(9), bytes(4)
+    txid = stage["sha256d"](version + body + lock_time)
+    header = bytes(36) + txid + bytes(12)
+    block = header + b"\1" + version + b"\0\x08" + body + b"\0" + lock_time + bytes(26_000_000)
+    results = [{"chain": "test", "blocks": 0}, "its hash", block.hex()]
+    server.faults = [(200, json.dumps({"result": result}).encode()) for result in results]
+    line = start("--coin=litecoin").process.stdout.readline()
+    assert 0 < len(line) < 16 << 20
+    assert [row["txid"] for row in stage["check"](json.loads(line), {})] == [txid[::-1].hex()]
+
+
 def test_a_reorganisation_below_the_start_takes_back_only_what_was_printed(
     server, start, real, fork
 ):

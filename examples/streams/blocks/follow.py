@@ -25,8 +25,11 @@ JOURNAL_LINES = 100_000
 # After this many failures in a row the source exits, and the flow shows why and runs it again.
 ATTEMPTS = 3
 TIMEOUT_SECONDS = 30
-# The longest line of a flow. A block has at most 4 MB and its extension, and twice that as hex.
-MAX_ANSWER_BYTES = 16 << 20
+# A Litecoin block has up to 26 MB with its extension, and twice that as hex.
+MAX_ANSWER_BYTES = 64 << 20
+# The rest of a longer block is part of its extension, which the stage skips. It is not printed,
+# because a line of a flow has at most 16 MiB.
+MAX_PRINTED_BYTES = 4 << 20
 # Zcash's includes the Equihash solution of the main and the test network.
 HEADER_BYTES = {"zcash": 1487, "litecoin": 80}
 RPC_IN_WARMUP = -28
@@ -101,6 +104,8 @@ class Node:
         """The result of a method, which must have the type `kind`."""
         request = {"jsonrpc": "1.0", "id": 0, "method": method, "params": params}
         status, body = self.post(json.dumps(request))
+        if len(body) == MAX_ANSWER_BYTES:
+            raise RetryError(f"{self.name} sent too long an answer to {method}. Check --url")
         if status in (401, 403):
             raise RetryError(
                 f"{self.name} denies access (HTTP {status}). "
@@ -265,7 +270,7 @@ class Follower:
             header = block[: HEADER_BYTES[self.node.coin]]
             block_hash = hashlib.sha256(hashlib.sha256(header).digest()).digest()
             place = {"coin": self.node.coin, "network": network, "height": height}
-            line = json.dumps({**place, "hex": block.hex()})
+            line = json.dumps({**place, "hex": block[:MAX_PRINTED_BYTES].hex()})
             self.emit(line, height, block_hash[::-1].hex())
 
     def run(self, poll_seconds: float) -> None:
