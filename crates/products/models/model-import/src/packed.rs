@@ -54,18 +54,9 @@ pub(crate) fn unpack(path: &Path, into: &Path) -> Result<PathBuf, Error> {
 
 /// The first bytes decide, because a browser may unpack a download and keep its name.
 fn decoder(file: File) -> io::Result<Box<dyn Read>> {
-    let mut file = BufReader::new(file);
-    Ok(match peek_frame(&mut file)?.as_slice() {
-        [0x1f, 0x8b, ..] => Box::new(GzipMembers(Some(GzDecoder::new(file)))),
-        [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => {
-            Box::new(Lz4Frames(FrameDecoder::new(file)))
-        }
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => {
-            let mut frames = zstd::Decoder::with_buffer(file)?;
-            frames.window_log_max(MAX_WINDOW_LOG)?;
-            Box::new(frames)
-        }
-        _ => Box::new(file),
+    Ok(match Frame::open(BufReader::new(file))? {
+        Frame::Plain(file) => Box::new(file),
+        frame => Box::new(Frames(Some(frame))),
     })
 }
 
@@ -82,37 +73,80 @@ fn peek_frame(file: &mut BufReader<File>) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Unlike `MultiGzDecoder`, this accepts the zeros that the tar of macOS appends on stdout.
-struct GzipMembers(Option<GzDecoder<BufReader<File>>>);
+/// The decoder of one of the parts that a compressed file consists of.
+enum Frame {
+    Plain(BufReader<File>),
+    Gzip(Box<GzDecoder<BufReader<File>>>),
+    Lz4(Box<FrameDecoder<Lz4Input>>),
+    Zstd(zstd::Decoder<'static, BufReader<File>>),
+}
 
-impl Read for GzipMembers {
+impl Frame {
+    fn open(mut file: BufReader<File>) -> io::Result<Self> {
+        let lz4 = |input: Lz4Input| Self::Lz4(Box::new(FrameDecoder::new(input)));
+        Ok(match peek_frame(&mut file)?.as_slice() {
+            [0x1f, 0x8b, ..] => Self::Gzip(Box::new(GzDecoder::new(file))),
+            [0x04, 0x22, 0x4d, 0x18, ..] => lz4(Lz4Input { file, has_end_mark: true }),
+            [0x02, 0x21, 0x4c, 0x18, ..] => lz4(Lz4Input { file, has_end_mark: false }),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => {
+                let mut frame = zstd::Decoder::with_buffer(file)?.single_frame();
+                frame.window_log_max(MAX_WINDOW_LOG)?;
+                Self::Zstd(frame)
+            }
+            _ => Self::Plain(file),
+        })
+    }
+
+    fn into_file(self) -> BufReader<File> {
+        match self {
+            Self::Plain(file) => file,
+            Self::Gzip(frame) => frame.into_inner(),
+            Self::Lz4(frame) => frame.into_inner().file,
+            Self::Zstd(frame) => frame.finish(),
+        }
+    }
+}
+
+/// Reads all frames, and accepts the zeros that the tar of macOS appends on stdout.
+struct Frames(Option<Frame>);
+
+impl Read for Frames {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while let Some(member) = &mut self.0 {
-            let count = member.read(buffer)?;
-            if count > 0 || buffer.is_empty() {
+        while let Some(frame) = self.0.as_mut().filter(|_| !buffer.is_empty()) {
+            let count = match frame {
+                Frame::Gzip(frame) => frame.read(buffer)?,
+                Frame::Lz4(frame) => frame.read(buffer)?,
+                Frame::Zstd(frame) => frame.read(buffer)?,
+                Frame::Plain(file) => {
+                    match file.fill_buf()?.first().copied() {
+                        None => break,
+                        Some(0) => file.consume(1),
+                        Some(_) => return Err(io::Error::other("other data follows its end")),
+                    }
+                    continue;
+                }
+            };
+            if count > 0 {
                 return Ok(count);
             }
-            let next = member.get_mut().fill_buf()?.first().copied();
-            match next {
-                None => break,
-                Some(0) => member.get_mut().consume(1),
-                Some(_) => self.0 = self.0.take().map(|ended| GzDecoder::new(ended.into_inner())),
-            }
+            self.0 = self.0.take().map(|ended| Frame::open(ended.into_file())).transpose()?;
         }
         Ok(0)
     }
 }
 
-/// Continues after a frame, where the decoder reports the end of the file.
-struct Lz4Frames(FrameDecoder<BufReader<File>>);
+/// The decoder would take the end of the file after any block for the end of the frame.
+struct Lz4Input {
+    file: BufReader<File>,
+    /// The legacy format has none.
+    has_end_mark: bool,
+}
 
-impl Read for Lz4Frames {
+impl Read for Lz4Input {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let count = self.0.read(buffer)?;
-            if count > 0 || buffer.is_empty() || peek_frame(self.0.get_mut())?.is_empty() {
-                return Ok(count);
-            }
+        match self.file.read(buffer)? {
+            0 if self.has_end_mark && !buffer.is_empty() => Err(io::Error::other("it is cut off")),
+            count => Ok(count),
         }
     }
 }

@@ -58,8 +58,11 @@ fn gzip_lz4_and_zstd_give_the_model_of_the_plain_files() -> Outcome<()> {
             fs::write(&path, &packed)?;
             let imported = import(&path, None)?;
             assert!(imported.model == expected.model && imported.shard == expected.shard);
-            fs::write(&path, &packed[..packed.len() - 20])?;
-            assert_refused(&path, None, "is damaged");
+            // The last 4 bytes of lz4 are its end mark.
+            for missing in [4, 20] {
+                fs::write(&path, &packed[..packed.len() - missing])?;
+                assert_refused(&path, None, "is damaged");
+            }
         }
     }
     Ok(())
@@ -70,11 +73,16 @@ fn padding_a_long_window_and_a_hidden_parent_folder_change_nothing() -> Outcome<
     let folder = files::folder(json!({}));
     let expected = import(folder.path(), None)?;
     let archive = tar_of(folder.path(), "home/.cache/tiny")?;
-    let padded = [compress("gz", &archive)?, vec![0; 10_000]].concat();
+    let padded = |codec| compress(codec, &archive).map(|it| [it, vec![0; 10_000]].concat());
     let mut long = zstd::Encoder::new(Vec::new(), 1)?;
     long.window_log(28)?;
     long.write_all(&archive)?;
-    for (name, bytes) in [("padded.tgz", padded), ("long.tzst", long.finish()?)] {
+    for (name, bytes) in [
+        ("padded.tgz", padded("gz")?),
+        ("padded.tar.lz4", padded("lz4")?),
+        ("padded.tzst", padded("zst")?),
+        ("long.tzst", long.finish()?),
+    ] {
         files::write(folder.path(), name, bytes);
         assert!(import(&folder.path().join(name), None)?.shard == expected.shard, "{name}");
     }
