@@ -38,7 +38,11 @@ pub(crate) fn read(args: &[String]) -> Result<(Vec<Signed<Founder>>, Vec<String>
             }
             let bytes = whole_file::read_bounded(path, limits::GENESIS_BYTES as u64)
                 .map_err(|error| Failure::file(path, &error))?;
-            lines.add_text(&pasted::text(&bytes), |row| format!("{}, line {row}", path.display()));
+            let content = pasted::text(&bytes);
+            if is_empty(&content) {
+                lines.notes.push(format!("{} is empty, and adds no founder", text::path(path)));
+            }
+            lines.add_text(&content, |row| format!("{}, line {row}", path.display()));
         } else if pasted::contains(arg, pasted::FOUNDING) {
             lines.add_text(arg, |row| match row {
                 1 => format!("argument {number}"),
@@ -167,7 +171,8 @@ impl FoundingLines {
         }
         if self.wrong.is_empty() {
             if self.founders.is_empty() {
-                return Err(Failure::usage("it contains no founding line").next(ASK_OWNER));
+                self.notes.insert(0, "the input has no founding line".into());
+                return Err(Failure::usage(self.notes.join("\n  ")).next(ASK_OWNER));
             }
             return Ok((
                 self.founders.into_iter().map(|(founder, _)| founder).collect(),

@@ -213,7 +213,10 @@ fn an_unclear_row_is_named_and_refused() {
     assert!(refused(&["nofile.txt"]).message.contains("neither a file"));
     assert!(refused(&[a, cut]).message.contains("argument 2"));
     assert!(refused(&["/"]).message.contains("directory"));
-    assert!(founders_of(b"\n").unwrap_err().message.contains("no founding line"));
+    assert!(founders_of(b"\n").unwrap_err().message.contains("lines.txt is empty"));
+    let empty = tempfile::NamedTempFile::new().unwrap();
+    let (_, notes) = found::founders(&[a.into(), empty.path().display().to_string()]).unwrap();
+    assert!(notes[0].ends_with("is empty, and adds no founder"), "{notes:?}");
 }
 
 #[test]
