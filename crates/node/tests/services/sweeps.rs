@@ -1,7 +1,10 @@
 //! Boxes as the programs of jobs, under each kind of isolation.
 
 use super::{SLOT, nodes, shell, until_nothing_is_left, write_box};
-use crate::{storage::TestNetwork, test_network::inputs};
+use crate::{
+    storage::TestNetwork,
+    test_network::{inputs, polity},
+};
 
 /// A web server that changes its state for each request, and at its end.
 ///
@@ -70,6 +73,9 @@ fn two_owners_compare_their_runs_of_a_box_without_sanctions() {
     let report = "random: differs in stdout, /out/sum\n1 of 2 tasks gave equal results.\n";
     assert_eq!((across.code, &*across.out), (Some(120), report), "{across:?}");
     assert!(!across.err.contains("same node"), "{across:?}");
+    let outside = polity(&dir, &["job", "diff", "ours", "theirs"]);
+    assert_eq!((outside.code, &*outside.out), (Some(120), report), "{outside:?}");
+    assert!(outside.err.contains("unknown network") && !across.err.contains("unknown network"));
     assert!(diff("edited", "last").ok().err.contains("1 task ran on the same node"));
     let edited = diff("ours", "edited");
     assert_eq!(edited.code, Some(2));

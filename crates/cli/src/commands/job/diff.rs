@@ -1,10 +1,13 @@
 //! `polity job diff`: shows whether two runs of a box gave the same results.
 
-use crate::{context::Context, local_node::connect, ordering::job::select};
+use crate::{
+    context::Context, local_node::connect, ordering::job::select,
+    verifying::trusted_networks::load_pins,
+};
 use api::NodeApi;
 use client::{
-    DataDir, Exit, Failure,
-    job::{comparison::JobComparison, layout, order::network_genesis},
+    Exit, Failure,
+    job::{comparison::JobComparison, layout},
     text,
     verify::{self, NetworkPins},
     whole_file,
@@ -35,12 +38,9 @@ pub(in crate::commands) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let data = context.data()?;
-    let node = connect::node(&data)?;
-    let genesis = network_genesis(&data, &node.status().await?)?;
-    let pins = NetworkPins::one(genesis.network(), "data directory");
-    let first = load(&args.first, &node, &data, &pins).await?;
-    let second = load(&args.second, &node, &data, &pins).await?;
+    let pins = NetworkPins { refuse_others: false, ..load_pins(None, context)? };
+    let first = load(&args.first, &pins, context).await?;
+    let second = load(&args.second, &pins, context).await?;
     let comparison = JobComparison::of(&first, &second)?;
     context.out.data(&comparison, || report(&comparison))?;
     if comparison.equal_on_same_node > 0 {
@@ -55,9 +55,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 /// Verifies the receipt that the user names. A path takes precedence.
 async fn load(
     typed: &str,
-    node: &impl NodeApi,
-    data: &DataDir,
     pins: &NetworkPins,
+    context: &Context<'_>,
 ) -> Result<(Receipt, Report), Failure> {
     let path = Path::new(typed);
     let bytes = if path.exists() || typed.contains(['/', '.']) {
@@ -65,12 +64,21 @@ async fn load(
         let bytes = whole_file::read_bounded(&file, limits::RECEIPT_BYTES as u64);
         bytes.map_err(|error| Failure::file(&file, &error))?.into()
     } else {
-        node.receipt(select::job(node, data, typed).await?).await?
+        let data = context.data()?;
+        let node = connect::node(&data)?;
+        node.receipt(select::job(&node, &data, typed).await?).await?
     };
-    let (receipt, report, _) = verify::verify_receipt(&bytes, pins).map_err(|error| {
+    let (receipt, report, pinned_by) = verify::verify_receipt(&bytes, pins).map_err(|error| {
         Failure::new(Exit::Unverified, format!("{}: {error}", text::path(path)))
-            .next("name a job that ran in your network")
+            .next("name a job, its receipt or its directory of results")
     })?;
+    if pinned_by.is_none() {
+        context.out.print_message(format!(
+            "{} is from the unknown network {}, so anybody could have made it.",
+            text::path(path),
+            report.network
+        ));
+    }
     Ok((receipt, report))
 }
 
