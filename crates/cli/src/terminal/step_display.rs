@@ -8,11 +8,15 @@ use client::{
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::{
     cell::{OnceCell, RefCell},
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
     time::{Duration, Instant},
 };
 
 /// A step that ends within this time is not shown.
 const QUIET: Duration = Duration::from_secs(2);
+/// The pause before each line about a step that cannot tell its progress.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Dropping it removes the bar.
 pub(crate) struct StepDisplay {
@@ -47,6 +51,25 @@ impl StepDisplay {
     }
 }
 
+/// Names a slow step now and then until the result is dropped, even if the step blocks its thread.
+#[must_use]
+pub(crate) fn remind(out: Out, step: &'static str) -> mpsc::Sender<()> {
+    let started = Instant::now();
+    repeat(REMINDER_INTERVAL, move || {
+        out.print_message(format!("{step} (after {})", text::format_duration(started.elapsed())));
+    })
+}
+
+fn repeat(interval: Duration, act: impl Fn() + Send + 'static) -> mpsc::Sender<()> {
+    let (guard, dropped) = mpsc::channel();
+    thread::spawn(move || {
+        while dropped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+            act();
+        }
+    });
+    guard
+}
+
 fn new_bar(elapsed: Duration) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(Some(1_000), ProgressDrawTarget::stderr_with_hz(10));
     let style = ProgressStyle::with_template("{elapsed:>4} {bar:20} {msg}");
@@ -60,5 +83,19 @@ impl Drop for StepDisplay {
         if let Some(bar) = self.bar.get() {
             bar.finish_and_clear();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reminder_repeats_while_the_caller_blocks_and_ends_with_its_guard() {
+        let (print, lines) = mpsc::channel();
+        let guard = repeat(Duration::from_millis(1), move || print.send(()).unwrap());
+        assert_eq!(lines.iter().take(2).count(), 2);
+        drop(guard);
+        assert!(lines.iter().nth(100_000).is_none());
     }
 }

@@ -138,7 +138,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         Some(name) => name.clone(),
         None => format!("pipe-{}", text::short_id(machine::nonce()?)),
     };
-    let spec = start::upload(&node, prepared).await?;
+    let spec = start::upload(&node, prepared, context).await?;
     let mut interruption = Interruption::listen()?;
     let start = start::flow(&node, &name, spec, context);
     let started = tokio::select! {

@@ -3,7 +3,7 @@
 use super::{select::StageArgs, start, trial};
 use crate::context::Context;
 use api::FlowChange;
-use client::{exit::Exit, failure::Failure, flow::CodeBuilder, job::upload};
+use client::{exit::Exit, failure::Failure, flow::CodeBuilder};
 use std::path::{Path, PathBuf};
 
 const AFTER: &str = "\
@@ -29,7 +29,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let open = |path: &Path| start::open(path, context);
     let mut builder = CodeBuilder::new(&open);
     let rules = builder.rules(&args.file, &stage.code)?;
-    upload::store(builder.into_contents(), &flow.node).await?;
+    start::store(builder.into_contents(), &flow.node, context).await?;
     flow.change(FlowChange::Rules { stage: stage.name.clone(), rules }).await?;
     trial::print_version(&flow, &stage.name, "has the new rules", context).await
 }

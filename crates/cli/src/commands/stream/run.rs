@@ -114,7 +114,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         return Ok(Exit::Success);
     }
     let node = connect::node(&data)?;
-    let mut spec = start::upload(&node, prepared).await?;
+    let mut spec = start::upload(&node, prepared, context).await?;
     let mut earlier = select::find(&node, &name).await?;
     if let Some(earlier) = earlier.take_if(|_| args.restart)
         && !control::remove_if_confirmed(&node, &earlier, args.yes, context).await?

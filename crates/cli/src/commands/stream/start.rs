@@ -4,6 +4,7 @@ use crate::{
     context::Context,
     installing::interpreters,
     ordering::{job_plan::open_program, scheduling_options},
+    terminal::step_display::remind,
 };
 use api::{
     Client, FlowInfo, NodeApi,
@@ -13,7 +14,7 @@ use client::{
     connect::Tcp,
     failure::Failure,
     flow::{FlowDraft, PreparedFlow},
-    job::{compilation, program::Program, script::Script, upload},
+    job::{compilation, order::NamedContent, program::Program, script::Script, upload},
 };
 use protocol::flow::FlowSpec;
 use std::path::Path;
@@ -24,6 +25,7 @@ pub(super) fn open(
     context: &Context<'_>,
 ) -> Result<(Program, Option<Script>), Failure> {
     interpreters::offer(path, context)?;
+    let _reminder = remind(context.out, "reading and checking the program");
     open_program(path, context.launch)
 }
 
@@ -34,7 +36,11 @@ pub(super) fn prepare(draft: FlowDraft, context: &Context<'_>) -> Result<Prepare
 
 /// Sends the code that the node lacks, and returns the flow with the keys of the owners that it
 /// names.
-pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<FlowSpec, Failure> {
+pub(super) async fn upload(
+    node: &Client<Tcp>,
+    flow: PreparedFlow,
+    context: &Context<'_>,
+) -> Result<FlowSpec, Failure> {
     let PreparedFlow { mut spec, owners, contents } = flow;
     let nodes = if owners.is_empty() { Vec::new() } else { node.nodes().await? };
     for (name, stage) in &mut spec.stages {
@@ -42,8 +48,18 @@ pub(super) async fn upload(node: &Client<Tcp>, flow: PreparedFlow) -> Result<Flo
             stage.needs.owners.insert(scheduling_options::owner(owner, &nodes)?);
         }
     }
-    upload::store(contents, node).await?;
+    store(contents, node, context).await?;
     Ok(spec)
+}
+
+/// Sends the files that the node lacks. An interpreter can take a minute.
+pub(super) async fn store(
+    contents: Vec<NamedContent>,
+    node: &Client<Tcp>,
+    context: &Context<'_>,
+) -> Result<(), Failure> {
+    let _reminder = remind(context.out, "sending the program and its files to your node");
+    upload::store(contents, node).await
 }
 
 /// Starts a flow. The node tries its programs first, and may have to compile them.

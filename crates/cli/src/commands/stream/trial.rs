@@ -17,7 +17,6 @@ use client::{
     exit::Exit,
     failure::Failure,
     flow::{CodeBuilder, FlowHandle},
-    job::upload,
     text,
 };
 use protocol::{
@@ -108,7 +107,7 @@ impl NewCode {
         let mut builder = CodeBuilder::new(&open);
         let inputs = &flow.info.spec.stages[&stage.name].inputs;
         let code = builder.build(draft, inputs, Some(&stage.code))?;
-        upload::store(builder.into_contents(), &flow.node).await?;
+        start::store(builder.into_contents(), &flow.node, context).await?;
         Ok(code)
     }
 }
