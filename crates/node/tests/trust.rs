@@ -183,11 +183,12 @@ fn check_isolation(judge: &Node, excluded: &Node) {
 
 /// Owner 1 gives owner 4 no host, licence or answer, and does not accept it as an aggregator.
 fn check_refused_requests(dir: &Path, nodes: [&Node; 4]) {
-    let [.., lenient, excluded] = nodes;
+    let [judge, _, lenient, excluded] = nodes;
     let [first, second, third, fourth] = [1, 2, 3, 4].map(key);
     fs::write(dir.join("ages.csv"), format!("age,stage\n{}", "40,I\n50,II\n".repeat(30))).unwrap();
     for site in &nodes[..3] {
-        let consent = format!("--epsilon-budget 3 --allow {third} --allow {fourth}");
+        let consent =
+            format!("--epsilon-budget 3 --allow {first} --allow {third} --allow {fourth}");
         site.run(&format!("dataset add ages ages.csv {consent}")).ok();
     }
     excluded.run(&format!("service run copy.wasm --name copy --node {} --detach", key(101))).ok();
@@ -199,6 +200,7 @@ fn check_refused_requests(dir: &Path, nodes: [&Node; 4]) {
         (excluded, buy.as_str(), "has blocked or quarantined you"),
         (excluded, ask, "it has quarantined or banned you"),
         (lenient, aggregate.as_str(), "it has quarantined or banned 'owner 4'"),
+        (judge, aggregate.as_str(), "you have quarantined or banned it"),
     ];
     until("every refusal", || {
         awaited.retain(|(node, line, reason)| {
