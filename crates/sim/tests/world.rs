@@ -338,9 +338,18 @@ fn a_thousand_machines_share_one_queue_while_some_crash_and_the_home_restarts() 
     setting.plans[0].tasks = tasks as u32;
     setting.plans[0].verification = Verification::SINGLE;
     let config = work::Config { node_tasks: 1, ..work::Config::default() };
-    let ending = World::with_cluster(setting, &config).run();
+    let world = World::with_cluster(setting, &config);
+    let by_admission = world.node_keys();
+    let ending = world.run();
     let settled = &ending.report().settled;
     assert_eq!((settled.len(), ending.statistics.of("crashes")), (tasks, 101));
     let executors: BTreeSet<_> = settled.values().map(|task| task.executors[0].0).collect();
     assert!(executors.len() >= tasks.min(1_000) * 3 / 4, "{} nodes ran tasks", executors.len());
+    let mut by_key = by_admission.clone();
+    by_key.sort();
+    for nodes in [by_admission, by_key] {
+        for (number, fifth) in nodes.chunks(nodes.len().div_ceil(5)).enumerate() {
+            assert!(fifth.iter().any(|node| executors.contains(node)), "fifth {number} is idle");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::{BEGIN, Polity, Setting, World};
 use crate::fleet::key;
+use identity::{PublicKey, SecretKey};
 use protocol::Tx;
 use work::Config;
 
@@ -33,5 +34,10 @@ impl World {
         }
         world.submit_roster(0);
         world
+    }
+
+    /// The keys of the nodes, in the order in which they joined.
+    pub fn node_keys(&self) -> Vec<PublicKey> {
+        self.polity.nodes.iter().map(SecretKey::public).collect()
     }
 }

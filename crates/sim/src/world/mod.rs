@@ -294,7 +294,8 @@ impl World {
             self.submit_input(home, Input::Lead);
             for node in (0..self.nodes.len()).filter(|node| *node != home) {
                 let (key, profile) = (self.polity.nodes[node].public(), Box::default());
-                let rtt_ms = Some(2 * node as u32);
+                // In a large cluster, the nearest machines are not only those that joined first.
+                let rtt_ms = Some(2 * (node as u32 % 200));
                 self.submit_input(home, Input::Profile { node: key, profile, rtt_ms });
             }
             for node in (0..self.nodes.len()).filter(|node| *node != home) {
