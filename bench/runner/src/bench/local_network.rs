@@ -296,6 +296,12 @@ impl Node {
         Ok(())
     }
 
+    /// Like [`Node::start_again`], with another program for the node and its clients.
+    pub(crate) fn start_again_with(&mut self, polity: &Path) -> anyhow::Result<()> {
+        self.polity = polity.into();
+        self.start_again()
+    }
+
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }

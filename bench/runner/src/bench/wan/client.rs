@@ -29,7 +29,10 @@ pub(super) struct Client<'a> {
 impl<'a> Client<'a> {
     /// A user with an empty working directory.
     pub(super) fn new(wan: &'a Wan) -> anyhow::Result<Self> {
-        let home = wan.network.home();
+        Self::at(wan.network.home())
+    }
+
+    pub(super) fn at(home: &'a Node) -> anyhow::Result<Self> {
         let dir = tempfile::tempdir_in(home.data.with_file_name(""))?;
         Ok(Self { home, dir, limit: Duration::from_secs(300) })
     }

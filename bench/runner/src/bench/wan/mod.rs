@@ -5,11 +5,12 @@ mod client;
 mod figures;
 mod network;
 mod scenarios;
+mod update;
 
 use super::{bench_env::BenchEnv, figure::Figure};
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use links::Profile::{Far, Home, Near};
-use std::{path::PathBuf, thread};
+use std::{fs, path::PathBuf, thread};
 use xtask_lib::steps::Steps;
 
 type Row = (&'static str, fn(&BenchEnv) -> anyhow::Result<Vec<Figure>>);
@@ -39,6 +40,7 @@ const ONLY_IF_NAMED: &[&[Row]] = &[
         ("mixed-old-home", |env| scenarios::mixed_versions(env, &[0, 1])),
         ("mixed-new-home", |env| scenarios::mixed_versions(env, &[1, 2])),
     ],
+    &[("update", update::run)],
     &[("chaos", chaos::run)],
 ];
 
@@ -61,6 +63,11 @@ impl WanOptions {
         ensure!(is_known, "wan has no row {start}; rows: {}", names.join(", "));
         self.rows.push(start.into());
         Ok(())
+    }
+
+    fn old_program(&self) -> anyhow::Result<PathBuf> {
+        let old = self.old_polity.as_ref().context("name the earlier program with --old FILE")?;
+        fs::canonicalize(old).with_context(|| old.display().to_string())
     }
 
     fn includes(&self, row: &str) -> bool {

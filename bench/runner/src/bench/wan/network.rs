@@ -1,4 +1,4 @@
-//! Five owners with default settings, each with one node behind its own link.
+//! Owners with default settings, each with one node behind its own link.
 
 use crate::bench::{
     bench_env::BenchEnv,
@@ -28,17 +28,17 @@ pub(super) type SentBytes = [f64; OWNERS];
 
 impl Wan {
     pub(super) fn start(env: &BenchEnv, profile: Profile) -> anyhow::Result<Self> {
-        Self::start_with(env, profile, [&*env.polity; OWNERS], &env.polity)
+        Self::start_with(env, profile, &[&*env.polity; OWNERS], &env.polity)
     }
 
     /// Each host runs its own program. That of the `founder` decides the rules of the ledger.
     pub(super) fn start_with(
         env: &BenchEnv,
         profile: Profile,
-        programs: [&Path; OWNERS],
+        programs: &[&Path],
         founder: &Path,
     ) -> anyhow::Result<Self> {
-        let links = Links::new(&profile.links(OWNERS), env.wan.seed)?;
+        let links = Links::new(&profile.links(programs.len()), env.wan.seed)?;
         let dir = env.new_dir("network")?;
         let run = |polity: &Path, line: String| {
             let mut command = Command::new(polity);
@@ -46,7 +46,7 @@ impl Wan {
         };
         let mut launchers = Vec::new();
         let mut lines = String::new();
-        for (host, program) in programs.into_iter().enumerate() {
+        for (host, program) in programs.iter().enumerate() {
             let launcher = env.launcher(links.host(host), program)?;
             let place =
                 format!("--listen 4870 --address {} --data host-{host}", links.address(host));
@@ -63,7 +63,7 @@ impl Wan {
         for (host, launcher) in launchers.iter().enumerate() {
             nodes.push(Node::start_founded(launcher, &dir.join(format!("host-{host}")), &genesis)?);
         }
-        nodes.iter_mut().try_for_each(|node| node.wait_until_ready(env, OWNERS as u64))?;
+        nodes.iter_mut().try_for_each(|node| node.wait_until_ready(env, programs.len() as u64))?;
         Ok(Self { network: LocalNetwork { nodes, genesis }, links, profile })
     }
 

@@ -1,6 +1,10 @@
 //! The rows of `wan` that only have to work: a script, a model, and nodes of two versions.
 
-use super::{client::Client, figures::timed, network::Wan};
+use super::{
+    client::Client,
+    figures::timed,
+    network::{OWNERS, Wan},
+};
 use crate::bench::{bench_env::BenchEnv, figure::Figure};
 use anyhow::{Context as _, ensure};
 use links::Profile;
@@ -43,11 +47,10 @@ pub(super) fn model(env: &BenchEnv, profile: Profile) -> anyhow::Result<Vec<Figu
 }
 
 pub(super) fn mixed_versions(env: &BenchEnv, old_hosts: &[usize]) -> anyhow::Result<Vec<Figure>> {
-    let old = env.wan.old_polity.as_ref().context("name the earlier program with --old FILE")?;
-    let old = fs::canonicalize(old).with_context(|| old.display().to_string())?;
-    let programs =
+    let old = env.wan.old_program()?;
+    let programs: [_; OWNERS] =
         array::from_fn(|host| if old_hosts.contains(&host) { &*old } else { &*env.polity });
-    let wan = Wan::start_with(env, Profile::Near, programs, &old)?;
+    let wan = Wan::start_with(env, Profile::Near, &programs, &old)?;
     let (took, sent) = wan.count(|| {
         let client = Client::new(&wan)?;
         let mut took = client.small_tasks(100)?;
