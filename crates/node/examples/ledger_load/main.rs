@@ -19,6 +19,7 @@ use txs::Kind;
 const HELP: &str = "\
 ledger_load found DIR OWNERS VALIDATORS
     Founds a polity: directories owner-1, … of the validators, and genesis.polity.
+    For validators of an earlier release, set LEDGER_RULES to the number of its rules.
 ledger_load load DIR OWNERS VALIDATORS KIND COUNT RATE LIMIT_S
     Sends COUNT transactions of OWNERS keys to all validators and prints what came of them, as JSON.
     KIND is order (one signature) or agree (three); RATE is how many in a second, 0 for as many as

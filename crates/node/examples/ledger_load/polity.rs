@@ -47,8 +47,9 @@ impl Polity {
 
     /// Writes the genesis, and the directories of the validators.
     pub(crate) fn found(&self) -> anyhow::Result<()> {
+        let rules = std::env::var("LEDGER_RULES").map_or(Ok(RULES), |text| crate::number(&text))?;
         // The tasks in the agreements never ran, so no node could audit them.
-        let params = Params { audit_per_mille: 0, rules: RULES, ..Params::default() };
+        let params = Params { audit_per_mille: 0, rules, ..Params::default() };
         let (founders, validators) = (self.founders()?, usize::try_from(self.validators)?);
         self.write_genesis(&Genesis::found("load".into(), now()?, founders, validators, params)?)
     }
