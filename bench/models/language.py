@@ -165,6 +165,7 @@ def main() -> None:
     parser.add_argument("--text", type=Path, default="/usr/share/common-licenses/GPL-3")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--words", type=int, default=1600, help="of the text, for the perplexity")
+    parser.add_argument("--summary", action="store_true", help="only the speed of int8")
     args = parser.parse_args()
     source = args.model or Path(
         snapshot_download(MODEL, allow_patterns=["*.json", "*.safetensors"])
@@ -173,11 +174,11 @@ def main() -> None:
     args.work.mkdir(parents=True, exist_ok=True)
     write_gguf(source, args.work / "fp32.gguf")
     figures: dict[str, dict[str, object]] = {}
-    for precision in ("fp32", "fp16", "bf16", "int8", "int4"):
+    for precision in ("int8",) if args.summary else ("fp32", "fp16", "bf16", "int8", "int4"):
         task = Task(args.runner, args.program, args.work / precision)
         command = [args.importer, source, task.directory / "in/model", precision]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-        _, figures[precision] = task.run([text], form="perplexity")
+        figures[precision] = {} if args.summary else task.run([text], form="perplexity")[1]
         if precision in QUANTIZED:
             peer_file = args.work / f"{precision}.gguf"
             quantize(args.work / "fp32.gguf", peer_file, QUANTIZED[precision])

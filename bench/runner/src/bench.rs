@@ -219,12 +219,12 @@ impl Options {
                 }
             }
         }
-        let summarised = summary::BENCHES.map(|(name, _)| name.to_string());
-        if options.summary && options.names.is_empty() {
-            options.names = summarised.into();
-        } else if options.summary {
-            let are_known = options.names.iter().all(|name| summarised.contains(name));
-            ensure!(are_known, "the summary has only these benches: {}", summarised.join(", "));
+        if options.summary {
+            ensure!(options.wan.rows.is_empty(), "--summary chooses its own row; name only wan");
+            options.wan.select(summary::WAN_ROW)?;
+            if options.names.is_empty() {
+                options.names = summary::BENCHES.map(String::from).into();
+            }
         }
         Ok(options)
     }
@@ -235,7 +235,8 @@ impl Options {
     }
 
     fn runs_of(&self, name: &str) -> usize {
-        let default = if self.is_trial() || RUN_ONCE.contains(&name) { 1 } else { DEFAULT_RUNS };
+        let runs_once = RUN_ONCE.contains(&name) && !(self.summary && summary::shortens(name));
+        let default = if self.is_trial() || runs_once { 1 } else { DEFAULT_RUNS };
         self.runs.map_or(default, usize::from)
     }
 
@@ -299,19 +300,19 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             }
         };
         eprintln!("{name} took {} s", start.elapsed().as_secs());
-        let lacks_rows = name == "wan" && !options.wan.rows.is_empty();
+        let lacks_rows = name == "wan" && !options.summary && !options.wan.rows.is_empty();
         let is_resized = options.nodes.is_some() || options.large.have_custom_sizes();
         if options.is_trial() || is_resized || lacks_rows {
             continue;
         }
         let is_part = (name == "large" && !options.large.are_all())
-            || (options.summary && summary::BENCHES.contains(&(name, summary::Loads::Fewer)));
+            || (options.summary && summary::shortens(name));
         let order = BENCHES.map(|(name, _)| name);
         let run = table::BenchRun { bench: name, is_part, machine: &machine, figures: &figures };
         table::update(&project.root.join("bench/README.md"), |old| {
             table::replace(old, &order, &run)
         })?;
-        if options.summary {
+        if options.summary && summary::BENCHES.contains(&name) {
             let page = project.root.join("docs/reference/benchmarks.md");
             table::update(&page, |old| summary::replace(old, &origin, name, &figures))?;
         }
@@ -374,8 +375,9 @@ mod tests {
     #[test]
     fn the_summary_runs_its_benches_together_or_by_name() {
         let all = parse("--summary").expect("the options are valid");
-        assert!(all.includes("scale") && all.includes("pool") && !all.includes("warm"));
-        assert!(!parse("pool --summary").expect("the options are valid").includes("scale"));
-        assert!(parse("warm --summary").is_err() && parse("scale --nodes 4").is_err());
+        assert!(all.includes("wan") && all.includes("models") && !all.includes("scale"));
+        assert!(all.wan.rows == ["shared-far"] && all.runs_of("wan") == 3);
+        assert!(!parse("ledger --summary").expect("the options are valid").includes("wan"));
+        assert!(parse("wan/idle --summary").is_err() && parse("scale --nodes 4").is_err());
     }
 }

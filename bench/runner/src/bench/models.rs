@@ -18,13 +18,16 @@ pub(crate) const IMPORTER: (&str, &str) = ("model-import", "import");
 const LIMIT: Duration = Duration::from_secs(1800);
 const PACKAGES: &str =
     "gguf==0.19.0 huggingface_hub onnx onnxruntime==1.32.0 safetensors tokenizers==0.23.3";
-/// Only published as source, so pip builds it for this processor.
+/// Only published as source, so pip builds it for this processor. conda-forge's build lacks AVX.
 const LLAMA_CPP: &str = "llama-cpp-python==0.3.38";
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let scripts = Scripts::install(env, steps)?;
-    let mut figures = language(&scripts.measure("language.py", "llama.wasm")?)?;
-    figures.extend(onnx(&scripts.measure("onnx_models.py", "onnx.wasm")?)?);
+    if env.summary {
+        return speeds(&scripts.measure("language.py", "llama.wasm", &["--summary"])?, &["INT8"]);
+    }
+    let mut figures = language(&scripts.measure("language.py", "llama.wasm", &[])?)?;
+    figures.extend(onnx(&scripts.measure("onnx_models.py", "onnx.wasm", &[])?)?);
     let mut script = scripts.command("commands.py");
     figures.extend(commands(&scripts.results(script.arg(&env.polity))?)?);
     Ok(figures)
@@ -42,15 +45,20 @@ fn commands(results: &Value) -> anyhow::Result<Vec<Figure>> {
     Ok(figures)
 }
 
-fn language(results: &Value) -> anyhow::Result<Vec<Figure>> {
+fn speeds(results: &Value, precisions: &[&str]) -> anyhow::Result<Vec<Figure>> {
     let mut figures = Vec::new();
-    for precision in ["INT8", "INT4"] {
+    for precision in precisions {
         for phase in ["prompt", "generation"] {
             let title = format!("SmolLM2-135M in {precision}, tokens of the {phase}");
             let rates = &results[precision.to_lowercase()][phase];
             figures.push(beside(&title, rates, "llama.cpp", Unit::PerS, Some(Goal::AtLeast(1.0)))?);
         }
     }
+    Ok(figures)
+}
+
+fn language(results: &Value) -> anyhow::Result<Vec<Figure>> {
+    let mut figures = speeds(results, &["INT8", "INT4"])?;
     let mut perplexity = Figure::new("SmolLM2-135M, perplexity of the start of the GPL 3");
     for precision in ["FP32", "FP16", "BF16", "INT8", "INT4"] {
         let value = number(&results[precision.to_lowercase()], "perplexity")?;
@@ -109,14 +117,21 @@ impl<'a> Scripts<'a> {
         let mut pip = steps.command(&python);
         pip.env("CMAKE_ARGS", format!("-DCMAKE_PROJECT_llama_cpp_INCLUDE={}", settings.display()));
         // A cached wheel may be for another processor.
-        pip.args(["-m", "pip", "install", "--no-cache-dir", LLAMA_CPP]);
+        pip.args([
+            "-m",
+            "pip",
+            "install",
+            "--no-cache-dir",
+            "--disable-pip-version-check",
+            LLAMA_CPP,
+        ]);
         process::run(&env.scratch, &mut pip, LIMIT)?;
         Ok(Self { env, steps, python, directory, programs })
     }
 
-    fn measure(&self, script: &str, program: &str) -> anyhow::Result<Value> {
+    fn measure(&self, script: &str, program: &str, options: &[&str]) -> anyhow::Result<Value> {
         let (env, mut command) = (self.env, self.command(script));
-        command.args([env.example(RUNNER.1)?, env.example(IMPORTER.1)?]);
+        command.args(options).args([env.example(RUNNER.1)?, env.example(IMPORTER.1)?]);
         self.results(command.arg(self.programs.join(program)))
     }
 
@@ -129,7 +144,7 @@ impl<'a> Scripts<'a> {
     fn results(&self, command: &mut Command) -> anyhow::Result<Value> {
         let env = self.env;
         command.arg(env.new_dir("models")?);
-        command.arg(format!("--rounds={}", env.full_or_quick(5, 2)));
+        command.arg(if env.summary || env.quick { "--rounds=2" } else { "--rounds=5" });
         let output = process::run(&env.scratch, command, LIMIT)?.stdout;
         serde_json::from_str(&output).context(output)
     }

@@ -62,7 +62,9 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         let map = per_second(&title, &pool.measure(verify, "many", CALLS, MAPS)?)?;
         let map = map.note(format!("median of {MAPS}")).compared_with(&processes);
         figures.push(map.compared_with(&dask_map).headline(title, "", &dask_map, Some(map_rate)));
-        figures.push(pool.ungrouped(verify, replicas)?.compared_with(&dask_map));
+        if !env.summary {
+            figures.push(pool.ungrouped(verify, replicas)?.compared_with(&dask_map));
+        }
     }
     Ok(figures)
 }

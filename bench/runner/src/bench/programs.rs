@@ -126,7 +126,8 @@ impl Scripts<'_> {
         self.run(&idle, options)?;
         self.run_natively(&idle)?;
         let (mut ours, mut natives) = (Vec::new(), Vec::new());
-        for _ in 0..self.env.full_or_quick(5, 1) {
+        let times = if self.env.summary { 1 } else { self.env.full_or_quick(5, 1) };
+        for _ in 0..times {
             ours.push(self.run(script, options)?.saturating_sub(self.run(&idle, options)?));
             natives.push(self.run_natively(script)?.saturating_sub(self.run_natively(&idle)?));
         }

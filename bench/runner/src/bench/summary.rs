@@ -3,24 +3,14 @@
 
 use super::figure::Figure;
 
-/// How much of a bench runs for the summary.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Loads {
-    All,
-    Fewer,
-}
-
 /// The benches with headline figures, in the order of the table.
-pub(super) const BENCHES: [(&str, Loads); 8] = [
-    ("scale", Loads::All),
-    ("crowd", Loads::All),
-    ("pool", Loads::All),
-    ("sweep", Loads::Fewer),
-    ("ledger", Loads::Fewer),
-    ("snapshots", Loads::Fewer),
-    ("verdict", Loads::All),
-    ("programs", Loads::Fewer),
-];
+pub(super) const BENCHES: [&str; 5] = ["programs", "wan", "sweep", "pool", "models"];
+pub(super) const WAN_ROW: &str = "shared-far";
+
+/// Whether `--summary` leaves out some loads of a bench.
+pub(super) fn shortens(bench: &str) -> bool {
+    BENCHES.contains(&bench) || ["ledger", "snapshots"].contains(&bench)
+}
 
 const HEAD: &str = "\
 | bench | what | Polity | compared with | ratio | goal |
@@ -33,7 +23,7 @@ pub(super) fn replace(table: &str, origin: &str, bench: &str, figures: &[Figure]
     let caption = format!("Measured with {origin}.");
     let kept = if table.lines().any(|line| line == caption) { table } else { "" };
     let mut text = format!("{caption}\n\n{HEAD}");
-    for (name, _) in BENCHES {
+    for name in BENCHES {
         let prefix = format!("| `{name}` |");
         let mut rows: Vec<String> = if name == bench {
             let headlines = figures.iter().filter_map(Figure::headline_cells);
@@ -63,8 +53,8 @@ mod tests {
         };
         let one = replace("", "commit a", "sweep", &figures(150.0));
         let two = replace(&one, "commit a", "pool", &figures(300.0));
-        let rows = "| `pool` | tasks | 300/s | peer: 100/s | **3.00** | ≥ 2, met |\n\
-                    | `sweep` | tasks | 150/s | peer: 100/s | **1.50** | ≥ 2, missed |\n";
+        let rows = "| `sweep` | tasks | 150/s | peer: 100/s | **1.50** | ≥ 2, missed |\n\
+                    | `pool` | tasks | 300/s | peer: 100/s | **3.00** | ≥ 2, met |\n";
         assert!(two.contains(rows) && !two.contains("detail"), "{two}");
         assert_eq!(replace(&two, "commit a", "sweep", &figures(150.0)), two);
         let later = replace(&two, "commit b", "pool", &figures(400.0));

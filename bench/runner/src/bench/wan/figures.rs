@@ -50,7 +50,10 @@ pub(super) fn shared_input(env: &BenchEnv, profile: Profile) -> anyhow::Result<V
         .with("copies from the home", sent[HOME] / (size_mb * MB) as f64, Unit::Count)
         .compared_with(&tcp);
     Ok(vec![match profile {
-        Profile::Far => figure.relative_goal("time", &tcp, Goal::AtMost(3.0)),
+        Profile::Far => {
+            let title = format!("20 tasks share {size_mb} MB over far links, to the receipt");
+            figure.headline(title, "time", &tcp, Some(Goal::AtMost(3.0)))
+        }
         _ => figure
             .relative_goal("time", &tcp, Goal::AtMost(2.5))
             .goal("copies from the home", Goal::AtMost(1.3)),
