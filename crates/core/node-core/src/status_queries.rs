@@ -14,7 +14,7 @@ const MESSAGE_BYTES: usize = 2 << 10;
 /// How long a request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of nodes that are asked together.
-const MAX_NODES: usize = 32;
+pub const MAX_NODES: usize = 32;
 
 /// The asking side of one protocol.
 #[derive(Default)]

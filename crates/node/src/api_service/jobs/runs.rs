@@ -11,14 +11,17 @@ use identity::PublicKey;
 use node_core::{
     NodeContext, RoutesTo,
     errors::refused,
-    status_queries::{self, StatusQueries},
+    status_queries::{self, MAX_NODES, StatusQueries},
     worker::{RunProgress, WorkerControl},
 };
 use protocol::{Attempt, JobId, TaskIndex, Time, port::Protocol};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 use work::Work;
 
@@ -33,6 +36,8 @@ type OutputRequest = (ReplicaId, u64, u64);
 #[derive(Default)]
 pub(crate) struct RunQueries {
     progress: StatusQueries<{ 64 << 10 }>,
+    /// Advances with each request, so that all nodes get their turn.
+    next_node: AtomicUsize,
     output: StatusQueries<{ 2 << 20 }>,
 }
 
@@ -82,8 +87,13 @@ impl ApiService {
         let (mut open, _) =
             home.cluster.read_local(|work| open_replicas(work, job, sees_private, now));
         let nodes: BTreeSet<PublicKey> = open.keys().map(|(node, _)| *node).collect();
-        let (local, remote): (Vec<_>, Vec<_>) =
+        let (local, mut remote): (Vec<_>, Vec<_>) =
             nodes.into_iter().partition(|node| *node == self.me() || home.is_local(node));
+        if remote.len() > MAX_NODES {
+            let first =
+                self.run_queries.next_node.fetch_add(MAX_NODES, Ordering::Relaxed) % remote.len();
+            remote.rotate_left(first);
+        }
         let requests: Vec<_> = remote.into_iter().map(|node| (node, ())).collect();
         let mut replies: Vec<(PublicKey, Vec<RunProgress>)> =
             self.run_queries.progress.ask(&*home.streams, RUNS, requests).await;
