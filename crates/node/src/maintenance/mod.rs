@@ -84,6 +84,7 @@ impl Maintenance {
             self.check_records(),
             self.repair_regularly(),
             self.answer_shortages(),
+            self.watch_disk(),
             self.free_transient_regularly(),
             self.announce_pins(),
             self.release_memory()

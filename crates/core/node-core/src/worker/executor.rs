@@ -326,7 +326,7 @@ impl Executor {
     ) -> Result<Execution, NoResult> {
         let source = replica.source().ok_or(NoResult::Refused)?;
         let order = &source.order;
-        self.output_writer.check_room(&order.limits).await?;
+        let _room = self.output_writer.room.claim(&order.limits).await?;
         let listed = self.runs.insert(replica.id());
         let edit = |request: &mut RunRequest| {
             request.watcher = Some(listed.watcher.clone());

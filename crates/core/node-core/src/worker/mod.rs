@@ -10,6 +10,7 @@ mod control;
 mod executor;
 mod fair_queue;
 mod fault_injection;
+mod output_room;
 mod output_writer;
 mod preparations;
 mod preparing_jobs;

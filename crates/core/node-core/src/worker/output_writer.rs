@@ -1,12 +1,11 @@
 //! Writes the outputs of programs to the store, those of many tasks in one write to disk. Peers
 //! cannot fetch the outputs before they are revealed.
 
-use super::{Execution, OutputBlocks, UnrevealedOutputs};
+use super::{Execution, OutputBlocks, UnrevealedOutputs, output_room::OutputRoom};
 use crate::private::PrivateStore;
 use objects::{Checked, Cid};
 use protocol::{
-    Limits, NoResult,
-    limits::TASK_OUTPUT_BYTES,
+    NoResult,
     port::{BlobError, Blobs},
 };
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -47,7 +46,7 @@ pub(super) struct OutputWriter {
     requests: mpsc::Sender<WriteRequest>,
     in_progress: watch::Sender<usize>,
     unrevealed: Arc<UnrevealedOutputs>,
-    store: Store,
+    pub(super) room: OutputRoom,
     _writer: JoinSet<()>,
 }
 
@@ -78,7 +77,7 @@ impl OutputWriter {
         let (in_progress, mut count) = watch::channel(0);
         let mut writer = JoinSet::new();
         let kept = unrevealed.clone();
-        let kept_store = store.clone();
+        let room = OutputRoom::new(store.clone());
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         writer.spawn(async move {
             let mut batch = Vec::new();
@@ -95,19 +94,7 @@ impl OutputWriter {
                 }
             }
         });
-        Self { requests: sender, in_progress, unrevealed: kept, store: kept_store, _writer: writer }
-    }
-
-    /// Declines a task whose author expects more gigabytes than fit. The maximum is a default, and
-    /// says nothing about the need.
-    pub(super) async fn check_room(&self, limits: &Limits) -> Result<(), NoResult> {
-        if !(TASK_OUTPUT_BYTES + 1..Limits::UNLIMITED.output_bytes).contains(&limits.output_bytes) {
-            return Ok(());
-        }
-        self.store.check_room(limits.output_bytes).await.map_err(|error| {
-            tracing::warn!(%error, "declined a task whose output limit exceeds the free space");
-            NoResult::HostFailure
-        })
+        Self { requests: sender, in_progress, unrevealed: kept, room, _writer: writer }
     }
 
     pub(super) fn expect_outputs(&self) -> ExpectedOutputs<'_> {
@@ -277,18 +264,6 @@ mod tests {
             }
             gather_sweep(&mut requests, &mut batch, || has_backlog).await;
             assert_eq!(batch.len(), expected);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_large_output_limit_needs_room_unless_it_is_the_default() {
-        let dir = tempfile::tempdir().unwrap();
-        let config = storage::Config { quota_bytes: 1 << 30, ..storage::Config::default() };
-        let writer =
-            OutputWriter::start(storage::open(dir.path(), config).unwrap(), Arc::default());
-        for (gib, expected) in [(1, Ok(())), (2, Err(NoResult::HostFailure)), (16, Ok(()))] {
-            let limits = Limits { output_bytes: gib << 30, ..Limits::default() };
-            assert_eq!(writer.check_room(&limits).await, expected);
         }
     }
 }
