@@ -46,16 +46,29 @@ def listed(option: str, given: Inputs) -> list[FilePath]:
     return [saved[path] if isinstance(path, Job) else path for path in paths]
 
 
-def of_each(patterns: Inputs, policy: InputPolicy = STRICT) -> list[Path]:
-    """The files, or the directories, that get a task each."""
-    found = matching(listed("each", patterns), policy, or_directories=True)
+def of_each(patterns: Inputs, policy: InputPolicy = STRICT) -> dict[str, Path]:
+    """The files, or the directories, that get a task each, by its name."""
+    given = listed("each", patterns)
+    found = matching(given, policy, or_directories=True)
     examples = {path.is_dir(): path for path in found}
     if len(examples) > 1:
         raise UsageError(
             f"each: {examples[True]} is a directory, but {examples[False]} is a file",
             "use 'data/*' for the files, or 'data/*/' for the directories",
         )
-    return [path.resolve() if path.name in ("", "..") else path for path in found]
+    paths = [path.resolve() if path.name in ("", "..") else path for path in found]
+    return named(paths, _wildcard_names(given) if True in examples else {})
+
+
+def _wildcard_names(patterns: list[FilePath]) -> dict[Path, str]:
+    """Names matches by their paths from the first wildcard on, so a new one renames no other."""
+    names: dict[Path, str] = {}
+    for path in (Path(pattern).expanduser() for pattern in patterns):
+        wildcards = [at for at, part in enumerate(path.parts) if glob.escape(part) != part]
+        if wildcards and not path.exists():
+            for match in map(Path, glob.glob(str(path), recursive=True)):  # noqa: PTH207
+                names.setdefault(match, "_".join(match.parts[wildcards[0] :]))
+    return names
 
 
 def of_tasks(paths: dict[str, Path], policy: InputPolicy) -> dict[str, dict[str, Path]]:
@@ -120,12 +133,12 @@ def matching(
     return [file for file in files.values() if file not in left_out]
 
 
-def named(files: Iterable[Path]) -> dict[str, Path]:
+def named(files: Iterable[Path], preferred: dict[Path, str] | None = None) -> dict[str, Path]:
     """Files by name. Those with the same name get as much of their paths as is necessary."""
     files = list(files)
     by_name: dict[str, list[Path]] = {}
     for file in files:
-        by_name.setdefault(file.name, []).append(file)
+        by_name.setdefault((preferred or {}).get(file) or file.name, []).append(file)
     result: dict[str, Path] = {}
     for name, namesakes in by_name.items():
         count = len(namesakes)

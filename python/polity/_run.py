@@ -140,7 +140,7 @@ def run(
     given = _files.listed("inputs", [] if inputs is None else inputs)
     policy = InputPolicy(skip_failed, allow_unverified)
     shared = _files.shared(given, policy)
-    files = _files.named(_files.of_each(each, policy)) if each is not None else {}
+    files = _files.of_each(each, policy) if each is not None else {}
     own_files = _files.of_tasks(files, policy)
     columns: dict[str, dict[str, str]] = {}
     if samples is not None:

@@ -137,8 +137,43 @@ fn matches(
 /// Names each file, and leaves out repeated ones. Different files with the same name get as much of
 /// their paths as is necessary: `one/x.csv` and `two/x.csv` become `one_x.csv` and `two_x.csv`.
 pub fn with_distinct_names(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Failure> {
+    name_tasks(paths, &HashMap::new(), &mut Vec::new())
+}
+
+/// Names the matches of patterns by their paths from the first wildcard on, so that a new match
+/// renames no other.
+pub(super) fn wildcard_names(
+    patterns: &[String],
+    dir: Option<&Path>,
+) -> Result<HashMap<PathBuf, String>, Failure> {
+    let mut names = HashMap::new();
+    for pattern in patterns.iter().filter(|pattern| !pattern.starts_with('@')) {
+        let Some(depth) = pattern::fixed_depth(pattern, dir) else { continue };
+        for path in pattern::matches(pattern, dir)? {
+            let parts: Vec<_> = path.iter().skip(depth).map(OsStr::to_string_lossy).collect();
+            let name = parts.join("_");
+            if !name.is_empty() {
+                names.entry(path).or_insert(name);
+            }
+        }
+    }
+    Ok(names)
+}
+
+/// As [`with_distinct_names`], but starts from the `preferred` names, and notes if any collide.
+pub(super) fn name_tasks(
+    paths: Vec<PathBuf>,
+    preferred: &HashMap<PathBuf, String>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<(String, PathBuf)>, Failure> {
     let mut named = deduplicate(paths)?;
-    for group in groups_with_same_name(&named) {
+    for (name, path) in &mut named {
+        if let Some(preferred) = preferred.get(path.as_path()) {
+            check_name(preferred, path)?;
+            name.clone_from(preferred);
+        }
+    }
+    for group in groups_to_rename(&named, notes) {
         let whole: Vec<_> = group.iter().map(|at| named[*at].1.canonicalize()).collect();
         let mut paths = Vec::new();
         for (at, path) in group.iter().zip(whole) {
@@ -153,11 +188,14 @@ pub fn with_distinct_names(paths: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>
 }
 
 /// As [`with_distinct_names`], for distinct addresses of stored files.
-pub(super) fn name_addresses(addresses: Vec<PathBuf>) -> Result<Vec<(String, PathBuf)>, Failure> {
+pub(super) fn name_addresses(
+    addresses: Vec<PathBuf>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<(String, PathBuf)>, Failure> {
     let own =
         |path: PathBuf| (path.file_name().unwrap_or_default().to_string_lossy().into_owned(), path);
     let mut named: Vec<_> = addresses.into_iter().map(own).collect();
-    for group in groups_with_same_name(&named) {
+    for group in groups_to_rename(&named, notes) {
         let paths: Vec<_> = group.iter().map(|at| named[*at].1.clone()).collect();
         group.iter().zip(distinct_names(&paths)).for_each(|(at, name)| named[*at].0 = name);
     }
@@ -250,6 +288,19 @@ pub(super) fn check_name(name: &str, path: &Path) -> Result<(), Failure> {
         )));
     }
     Ok(())
+}
+
+/// As [`groups_with_same_name`], with a note that the new names depend on each other.
+fn groups_to_rename(named: &[(String, PathBuf)], notes: &mut Vec<String>) -> Vec<Vec<usize>> {
+    let groups = groups_with_same_name(named);
+    if let Some(group) = groups.first() {
+        notes.push(format!(
+            "Several inputs are called {}, so their tasks are named by their paths. Adding or \
+             removing one can rename the others, which then run again. --samples keeps names fixed.",
+            text::path(Path::new(&named[group[0]].0))
+        ));
+    }
+    groups
 }
 
 /// The indexes of entries that share their names, in groups.
@@ -397,5 +448,21 @@ pub mod tests {
         assert!(
             found(&dir, &["receipt.polity"]).unwrap_err().message.contains("Polity uses this name")
         );
+    }
+
+    #[test]
+    fn a_new_directory_renames_no_other_and_unstable_names_get_a_note() {
+        let sweep = |files: &[&str], pattern: &str| {
+            let dir = dir_with(files);
+            let from = PatternOptions { dir: Some(dir.path()), ..PatternOptions::default() };
+            let inputs = crate::job::inputs::sweep(&[pattern.into()], &from).unwrap();
+            let has_note = inputs.notes.iter().any(|note| note.contains("can rename"));
+            (inputs.tasks[0].name.clone(), has_note)
+        };
+        let files = ["runs/1/S1/fq/x", "runs/1/S2/fq/x", "runs/2/S3/fq/x"];
+        for count in 1..=3 {
+            assert_eq!(sweep(&files[..count], "runs/*/*/fq/"), ("1_S1_fq".into(), false));
+        }
+        assert_eq!(sweep(&files[..2], "runs/*/*/fq/x"), ("S1_fq_x".into(), true));
     }
 }

@@ -98,7 +98,9 @@ pub fn sweep_checked(
         ));
     }
     let has_directories = !directories.is_empty();
-    let named = files::with_distinct_names(paths)?;
+    let directory_patterns = if has_directories { patterns } else { &[] };
+    let preferred = files::wildcard_names(directory_patterns, from.dir)?;
+    let named = files::name_tasks(paths, &preferred, &mut inputs.notes)?;
     check_count(named.len())?;
     for (name, path) in named {
         let own = if has_directories {

@@ -81,6 +81,18 @@ pub fn matches(pattern: &str, dir: Option<&Path>) -> Result<Vec<PathBuf>, Failur
     Ok(found)
 }
 
+/// How many components of each match come before the first wildcard, if there is one.
+pub(super) fn fixed_depth(pattern: &str, dir: Option<&Path>) -> Option<usize> {
+    let start = if pattern.starts_with('/') { Some(Path::new("/")) } else { dir };
+    let mut parts = pattern.split('/').filter(|part| !part.is_empty() && *part != ".");
+    let fixed = parts.position(|part| match Segment::of(part) {
+        Segment::Name(_) => false,
+        Segment::Glob(tokens) => tokens.iter().any(|token| !matches!(token, Token::Literal(_))),
+        Segment::Recursive => true,
+    })?;
+    Some(start.map_or(0, |start| start.components().count()) + fixed)
+}
+
 /// The pattern that matches only this text.
 pub fn escape(text: &str) -> String {
     let escaped =

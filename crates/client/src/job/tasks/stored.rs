@@ -206,7 +206,8 @@ impl StoredInputs {
         let mut seen = HashSet::new();
         let each: Vec<_> =
             self.each.iter().filter(|file| seen.insert(file.address.as_os_str())).collect();
-        let named = files::name_addresses(each.iter().map(|file| file.address.clone()).collect())?;
+        let addresses = each.iter().map(|file| file.address.clone()).collect();
+        let named = files::name_addresses(addresses, &mut inputs.notes)?;
         for ((name, _), file) in named.into_iter().zip(each) {
             let own = vec![(name.clone(), inputs.contents.len())];
             inputs.tasks.push(TaskDraft { name, inputs: own, stdin: None, params: Case::new() });
