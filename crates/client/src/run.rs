@@ -366,6 +366,7 @@ async fn find_known<N: NodeApi>(
         }
         known.parts.append(&mut found.parts);
         known.refused.append(&mut found.refused);
+        known.unchecked.extend(found.unchecked.iter().map(|at| indexes[*at]));
     }
     known.parts.sort_by_key(|part| std::cmp::Reverse(part.tasks.len()));
     for (job, failure) in known.refused.iter().take(known::REFUSALS) {
@@ -373,6 +374,9 @@ async fn find_known<N: NodeApi>(
         observer.message(&format!(
             "the known results of job …{job} are not used, because of its receipt: {failure}"
         ));
+    }
+    if let Some(note) = known.limit_note(table.len()) {
+        observer.message(&note);
     }
     if known.count() > 0 {
         observer.message(&known.summary(table.len()));

@@ -48,6 +48,8 @@ pub struct KnownResults {
     pub parts: Vec<KnownReceipt>,
     /// Jobs whose receipts could not be used, and why.
     pub refused: Vec<(JobId, Failure)>,
+    /// The indexes of tasks whose receipts were too many or too large to check.
+    pub unchecked: Vec<usize>,
 }
 
 /// A verified receipt, and its results for the run.
@@ -76,7 +78,7 @@ pub async fn find(
     }
     let groups = group_by_job(&answers, query.k);
     drop(answers);
-    let fetched = stream::iter(groups.iter().map(|(job, _)| node.receipt(*job)));
+    let fetched = stream::iter(groups.iter().take(RECEIPTS).map(|(job, _)| node.receipt(*job)));
     let mut fetched = std::pin::pin!(fetched.buffered(FETCHES));
     let mut known = KnownResults::default();
     let mut bytes_left = RECEIPTS_BYTES;
@@ -101,6 +103,8 @@ pub async fn find(
             Err(failure) => known.refused.push((*job, failure)),
         }
     }
+    let rest = groups.iter().skip(known.parts.len() + known.refused.len());
+    known.unchecked = rest.flat_map(|(_, tasks)| tasks).map(|(at, _)| *at).collect();
     Ok(known)
 }
 
@@ -108,8 +112,7 @@ fn is_unavailable(code: Code) -> bool {
     matches!(code, Code::NotFound | Code::NotFinished | Code::ObjectUnavailable)
 }
 
-/// Groups the known tasks by job. Jobs with the most tasks come first, and at most [`RECEIPTS`]
-/// jobs are returned.
+/// Groups the known tasks by job. Jobs with the most tasks come first.
 fn group_by_job(answers: &[Option<KnownTask>], k: u16) -> Vec<(JobId, Vec<(usize, KnownTask)>)> {
     let mut groups = HashMap::<JobId, Vec<(usize, KnownTask)>>::new();
     for (at, answer) in answers.iter().enumerate() {
@@ -119,7 +122,6 @@ fn group_by_job(answers: &[Option<KnownTask>], k: u16) -> Vec<(JobId, Vec<(usize
     }
     let mut groups: Vec<_> = groups.into_iter().collect();
     groups.sort_by_key(|(job, tasks)| (std::cmp::Reverse(tasks.len()), *job));
-    groups.truncate(RECEIPTS);
     groups
 }
 
@@ -261,6 +263,20 @@ impl KnownResults {
         format!("{of} known from {from} ({}); {rest} (--fresh runs all tasks)", self.source())
     }
 
+    /// A message if some of the run's tasks run again only because of the limits on receipts.
+    pub(crate) fn limit_note(&self, tasks: usize) -> Option<String> {
+        let unchecked: HashSet<_> = self.unchecked.iter().copied().collect();
+        let count = self.missing(tasks).into_iter().filter(|at| unchecked.contains(at)).count();
+        (count > 0).then(|| {
+            format!(
+                "{} of earlier jobs will run again: a run reuses at most {RECEIPTS} receipts, of \
+                 {} in total",
+                text::plural(count, "task"),
+                text::format_size(RECEIPTS_BYTES as u64)
+            )
+        })
+    }
+
     fn source(&self) -> String {
         let ago = |time: Time| {
             let since = Duration::from_millis(machine::now().since_ms(time));
@@ -331,7 +347,7 @@ mod tests {
                     .into()
             })
             .collect();
-        assert_eq!(group_by_job(&answers, 1).len(), RECEIPTS);
+        assert_eq!(group_by_job(&answers, 1).len(), RECEIPTS + 9, "the rest is reported");
     }
 
     #[test]
@@ -358,5 +374,13 @@ mod tests {
             KnownResults { parts: vec![part(1, 0..1), part(2, 1..2)], ..KnownResults::default() };
         assert!(two.summary(3).contains("from 2 receipts (job …"), "{}", two.summary(3));
         assert!(two.summary(3).contains("and 1 more"), "{}", two.summary(3));
+    }
+
+    #[test]
+    fn tasks_beyond_the_limit_on_receipts_are_reported_once() {
+        assert_eq!(KnownResults::default().limit_note(5), None);
+        let known = KnownResults { unchecked: vec![1, 3, 3], ..KnownResults::default() };
+        let note = known.limit_note(5).unwrap();
+        assert!(note.starts_with("2 tasks ") && note.contains("256 receipts"), "{note}");
     }
 }

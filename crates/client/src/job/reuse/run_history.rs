@@ -252,6 +252,6 @@ impl RunHistory {
         let jobs = self.jobs.iter().chain(self.known.iter().map(|(past, _)| past));
         let mut parts: Vec<_> = jobs.enumerate().filter_map(part).collect();
         parts.sort_by_key(|part| std::cmp::Reverse(part.tasks.len()));
-        KnownResults { parts, refused: Vec::new() }
+        KnownResults { parts, ..KnownResults::default() }
     }
 }
