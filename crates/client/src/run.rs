@@ -14,16 +14,17 @@ use crate::{
         private::unsalted,
         results::{self, ResultsDir, TaskResult},
         stored_run::StoredRun,
+        upload,
     },
     session::Session,
     text,
     verify::NetworkPins,
 };
-use api::{JobState, NodeApi};
+use api::{ApiError, Code, JobState, NodeApi};
 use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
-use protocol::{Job, JobId, Limits, Placement, TaskKey, TaskTable};
+use protocol::{Class, Job, JobId, Limits, Placement, Priority, Scheduling, TaskKey, TaskTable};
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
@@ -139,6 +140,36 @@ impl<'a, N: NodeApi> RunDraft<'a, N> {
             Reuse::Only { known, rerun_of } => (known, Some(rerun_of)),
         };
         Ok(Self { session, request, whole, known, is_fresh, rerun_of })
+    }
+
+    /// Sets [`RunRequest::refusal`] if a job for the remaining tasks is certain to be refused.
+    pub async fn check(&mut self, is_guest: bool) {
+        if self.request.refusal.is_none() {
+            self.request.refusal = self.check_remaining(is_guest).await.err();
+        }
+    }
+
+    async fn check_remaining(&mut self, is_guest: bool) -> Result<(), Failure> {
+        let RunRequest { plan, options, missing, .. } = &mut self.request;
+        let indexes = self.known.missing(plan.table.len());
+        if indexes.is_empty() {
+            return Ok(());
+        }
+        let job = match (!self.known.parts.is_empty()).then(|| plan.with_tasks(&indexes)) {
+            Some(Ok(part)) => {
+                let needed = upload::needed_by(&part, plan);
+                missing.retain(|cid| needed.contains(cid));
+                part.job(&self.session.home, options)?
+            }
+            Some(Err(failure)) if plan.table.axes().is_empty() => return Err(failure),
+            _ => self.whole.clone(),
+        };
+        // Signing checks the order.
+        let order = self.session.home.sign(job)?;
+        if is_guest {
+            check_guest_terms(&order.payload.terms)?;
+        }
+        upload::lack_of_room(plan, missing, &self.session.node).await.map_or(Ok(()), Err)
     }
 
     pub fn request(&self) -> &RunRequest {
@@ -335,6 +366,20 @@ impl RemainingWork {
     }
 }
 
+/// Refuses the terms that no home accepts from a guest.
+pub fn check_guest_terms(terms: &Scheduling) -> Result<(), ApiError> {
+    let (reason, next) = if terms.checkpoints.is_some() {
+        ("a guest's job cannot run in segments", "leave out --segments")
+    } else if terms.priority < Priority::Normal || terms.deadline.is_some() {
+        ("a guest's job cannot go ahead of others", "leave out --priority and --deadline")
+    } else if terms.needs.class == Class::Restricted {
+        ("a guest cannot use the class restricted", "leave out --class")
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::new(Code::Refused, reason).next(next))
+}
+
 /// The verified results that the node knows for the tasks of `plan`, whose job is `whole`.
 async fn find_known<N: NodeApi>(
     session: &Session<N>,
@@ -416,4 +461,23 @@ async fn find_running<N: NodeApi>(
         ));
     }
     Ok(running)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guest_is_refused_segments_urgency_and_the_restricted_class() {
+        let low = Scheduling { priority: Priority::Low, ..Scheduling::default() };
+        check_guest_terms(&low).unwrap();
+        let mut refused = vec![low; 4];
+        refused[0].checkpoints = Some(protocol::Checkpoints::new(2, None));
+        refused[1].priority = Priority::High;
+        refused[2].deadline = Some(protocol::Time(5));
+        refused[3].needs.class = Class::Restricted;
+        for terms in refused {
+            assert_eq!(check_guest_terms(&terms).unwrap_err().code, Code::Refused);
+        }
+    }
 }

@@ -43,7 +43,7 @@ pub(super) struct Args {
     /// checkpoints, in a new directory
     #[arg(long, conflicts_with = "failed")]
     resume: bool,
-    /// Check everything, but submit no job
+    /// Check the job, but do not submit it
     #[arg(long)]
     dry_run: bool,
     /// For a command to devices: go ahead even if a later one has changed the same things

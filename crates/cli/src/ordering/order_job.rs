@@ -126,7 +126,8 @@ pub(crate) async fn order_with_dir(
         timeout: request.options.timeout,
         tasks: None,
     });
-    let draft = RunDraft::prepare(&session, request, reuse, &mut out).await?;
+    let mut draft = RunDraft::prepare(&session, request, reuse, &mut out).await?;
+    draft.check(data.guest_grant()?.is_some()).await;
     if dry_run {
         if let Some(dir) = &result_options.output {
             let run = draft.request().plan.run();
@@ -135,8 +136,8 @@ pub(crate) async fn order_with_dir(
         }
         return Ok((describe(draft.request(), draft.known(), out)?, None));
     }
-    program_names::send(program_name, &session.node, data).await;
     let (mut run, remaining) = draft.decide(&mut out).await?;
+    program_names::send(program_name, &session.node, data).await;
     let results = open_results(&mut run, &result_options, &name_base, out)?;
     let followed = match remaining.start(&session, results.as_ref(), &mut out).await {
         Ok(followed) => followed,
@@ -296,7 +297,6 @@ async fn run_request(
     let timeout = execution.timeout;
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
-    let refusal = refusal.or(client::job::upload::lack_of_room(&plan, &missing, node).await);
     Ok(RunRequest { plan, options, after, missing, refusal })
 }
 

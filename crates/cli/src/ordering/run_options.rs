@@ -41,7 +41,7 @@ pub(crate) struct RunFlags {
     /// Run every task, even if its result is known or the same job is running
     #[arg(long)]
     pub(crate) fresh: bool,
-    /// Check everything, but submit no job
+    /// Check the job, but do not submit it
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Also save this command line as a job file, to repeat it with 'polity run JOB.toml'

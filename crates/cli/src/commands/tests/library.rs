@@ -103,6 +103,24 @@ fn a_program_orders_only_the_tasks_without_known_results() {
 }
 
 #[test]
+fn a_draft_knows_that_its_order_is_invalid() {
+    let world = World::new();
+    world.write("in/a", b"a");
+    let plan = Plan::sweep(&world.path("program.wasm"), &["{}"], &[world.text("in/*")]).unwrap();
+    Runtime::new().unwrap().block_on(async {
+        let node = connect::running(&world.data).unwrap();
+        let (session, missing) = Session::open_for(node, &world.data, &plan).await.unwrap();
+        let mut options = session.default_options().unwrap();
+        options.verification.k = 4;
+        let request = RunRequest { plan, options, after: Vec::new(), missing, refusal: None };
+        let mut draft =
+            RunDraft::prepare(&session, request, Reuse::Nothing, &mut ()).await.unwrap();
+        draft.check(false).await;
+        assert!(draft.request().refusal.as_ref().unwrap().message.contains("4 of 3 replicas"));
+    });
+}
+
+#[test]
 fn a_refusal_stops_only_a_run_that_needs_a_new_job() {
     let world = World::new();
     let first = run(&world, &["a"]).unwrap();

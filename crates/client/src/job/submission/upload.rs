@@ -33,6 +33,14 @@ pub async fn missing(plan: &Plan, node: &impl NodeApi) -> Result<BTreeSet<Cid>, 
     missing_of(blocks_of(&plan.contents).chain([plan.table_block.cid]).collect(), node).await
 }
 
+/// The blocks of `plan` that `part` needs, and its table, which stands for that of `part`.
+pub(crate) fn needed_by(part: &Plan, plan: &Plan) -> BTreeSet<Cid> {
+    let mut roots = part.table.roots();
+    roots.insert(part.program);
+    let needed = plan.contents.iter().filter(|item| roots.contains(&item.cids.root.cid));
+    needed.flat_map(|item| item.cids.blocks.iter().copied()).chain([plan.table_block.cid]).collect()
+}
+
 /// Why the node cannot store the `missing` blocks of a plan, if that is certain before they are sent.
 pub async fn lack_of_room(
     plan: &Plan,
@@ -287,5 +295,14 @@ mod tests {
         fs::write(dir.path().join("b.csv"), b"other").unwrap();
         let last = missing_blocks(plan, missing).collect::<Vec<_>>().await.pop().unwrap();
         assert!(last.unwrap_err().message.contains("b.csv"));
+    }
+
+    #[test]
+    fn the_inputs_of_known_tasks_need_no_room() {
+        let dir = dir();
+        let plan = plan(dir.path());
+        let mut expected = all(&plan);
+        expected.retain(|cid| !plan.contents[0].cids.blocks.contains(cid));
+        assert_eq!(needed_by(&plan.with_tasks(&[1]).unwrap(), &plan), expected);
     }
 }

@@ -10,7 +10,7 @@ use identity::Signed;
 use ledger::Quota;
 use node_core::errors::refused;
 use objects::Cid;
-use protocol::{Class, Job, JobId, Kind, Priority, TaskTable};
+use protocol::{Job, JobId, Kind, TaskTable};
 
 impl GuestView {
     /// The checks of files come first, because later errors would show which files the node has.
@@ -70,20 +70,7 @@ impl GuestView {
 
     async fn check_order(&self, job: &Job, after: &[JobId]) -> Result<(), ApiError> {
         check_kind(job.kind)?;
-        if job.has_checkpoints() {
-            return Err(
-                refused("a guest's job cannot run in segments").next("leave out --segments")
-            );
-        }
-        if job.terms.priority < Priority::Normal || job.terms.deadline.is_some() {
-            return Err(refused("a guest's job cannot go ahead of others")
-                .next("leave out --priority and --deadline"));
-        }
-        if job.terms.needs.class == Class::Restricted {
-            return Err(
-                refused("a guest cannot use the class restricted").next("leave out --class")
-            );
-        }
+        client::run::check_guest_terms(&job.terms)?;
         let max_ms = self.service().guests.max_task_ms;
         if job.limits.wall_ms > max_ms {
             let max = client::text::duration_arg(std::time::Duration::from_millis(max_ms));
