@@ -6,13 +6,12 @@ use super::{
 };
 use std::{fs, io::Write, net::TcpStream};
 
-const SETTINGS: &str = "[cluster]\nvoters = 3\nspares = 1\nfollow_ms = 300\nreplace_ms = 2000\n";
+const SETTINGS: &str = "[cluster]\nvoters = 3\nspares = 1\nfollow_ms = 1000\nreplace_ms = 2000\n";
 const FLOW: &str = "[source.lines]\nfrom = 'in.txt'\n[sink.copy]\nin = 'lines'\nto = 'out.txt'\n";
-const WORKER: usize = 4;
 
 /// Waits until the worker has detached once more, while health checks and metrics go on.
-fn wait_until_detached(cluster: &mut TestCluster) {
-    let worker = cluster.node(WORKER);
+fn wait_until_detached(cluster: &mut TestCluster, at: usize) {
+    let worker = cluster.node(at);
     let times = |log: String| log.matches("again when it needs to").count();
     let before = times(worker.log());
     worker.polity(&["job", "list"]).ok();
@@ -42,24 +41,27 @@ fn a_worker_serves_every_client_and_becomes_the_next_spare() {
     let mut cluster = TestCluster::with_newest_rules(dir);
     cluster.add(Location::local());
     cluster.add(Location::local());
-    let job = cluster.submit(WORKER, 5);
-    cluster.fetch(WORKER, &job, 5);
-    assert_eq!(workers(&mut cluster, WORKER), [cluster.key(WORKER)]);
-    wait_until_detached(&mut cluster);
+    // If a busy member misses a probe, the last machine joins as a spare, and either spare yields.
+    let key = until("a worker", || workers(&mut cluster, 4).pop());
+    let at = (3..=4).find(|at| cluster.key(*at) == key).expect("no voter becomes a worker");
+    let job = cluster.submit(at, 5);
+    cluster.fetch(at, &job, 5);
+    assert_eq!(workers(&mut cluster, at), [cluster.key(at)]);
+    wait_until_detached(&mut cluster, at);
 
     // It knows what happened meanwhile, but its log cannot be used for a recovery.
     let missed = cluster.submit(0, 3);
-    let data = cluster.stop(WORKER);
-    let refused = polity(dir, &["cluster", "recover", "--yes", "--data", "machine-4"]);
+    let data = cluster.stop(at);
+    let refused = polity(dir, &["cluster", "recover", "--yes", "--data", &format!("machine-{at}")]);
     assert!(refused.err.contains("is a worker"), "{}", refused.err);
-    cluster.start(WORKER, &data);
-    cluster.node(WORKER).polity(&["storage", "gc", "--grace", "0s"]).ok();
-    cluster.wait_for_settled(WORKER, &job, 5);
-    cluster.fetch(WORKER, &missed, 3);
+    cluster.start(at, &data);
+    cluster.node(at).polity(&["storage", "gc", "--grace", "0s"]).ok();
+    cluster.wait_for_settled(at, &job, 5);
+    cluster.fetch(at, &missed, 3);
 
     fs::write(dir.join("in.txt"), "one\n").unwrap();
     fs::write(dir.join("copy.toml"), FLOW).unwrap();
-    let worker = cluster.node(WORKER);
+    let worker = cluster.node(at);
     worker.polity(&["stream", "run", "copy.toml", "--detach"]).ok();
     worker.polity(&["service", "run", "nothing.wasm"]).ok();
     worker.polity(&["service", "call", "nothing"]).ok();
@@ -67,10 +69,10 @@ fn a_worker_serves_every_client_and_becomes_the_next_spare() {
     let address = worker.polity(&publish).ok().json()[0]["address"].clone();
 
     // Its flow and its address return after a restart, without a client.
-    cluster.stop(WORKER);
+    cluster.stop(at);
     let mut input = fs::File::options().append(true).open(dir.join("in.txt")).unwrap();
     input.write_all(b"two\n").unwrap();
-    cluster.start(WORKER, &data);
+    cluster.start(at, &data);
     until("both lines", || {
         fs::read_to_string(dir.join("out.txt")).ok().filter(|it| it == "one\ntwo\n")
     });
