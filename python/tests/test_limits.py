@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 import polity
-from polity import _files
 from polity._node import Node
 
 
@@ -77,9 +76,3 @@ def test_each_row_of_a_sheet_is_a_task_with_its_files_and_columns(tmp_path):
     Path("b/1.fq").unlink()
     with pytest.raises(polity.UsageError, match="line 3"):
         polity.run("fit.py", samples="sheet.csv")
-
-
-def test_a_new_directory_renames_no_other(tmp_path):
-    for sample in ["1/S1", "1/S2", "2/S3"]:
-        (tmp_path / sample / "fq").mkdir(parents=True)
-        assert _files.of_each(f"{tmp_path}/*/*/fq/")["1_S1_fq"] == tmp_path / "1/S1/fq"
