@@ -1,9 +1,8 @@
 //! SHA-256 digests with a tag, and the id of a network.
 
-use crate::Error;
+use crate::{Error, sha256::Sha256};
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::Digest as _;
 use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 
 /// 32 bytes of SHA-256.
@@ -30,7 +29,9 @@ impl Digest {
 
     /// Plain SHA-256 of `bytes`, without a tag (for structures that other standards define).
     pub fn plain(bytes: &[u8]) -> Self {
-        Self(sha2::Sha256::digest(bytes).into())
+        let mut hasher = Sha256::new();
+        hasher.update(bytes);
+        Self(hasher.finish())
     }
 
     /// The 32 bytes.
@@ -62,12 +63,12 @@ pub(crate) fn compare(one: &[u8; 32], other: &[u8; 32]) -> Ordering {
 
 /// The incremental form of [`Digest::of`]. A clone continues from the parts that were added so far.
 #[derive(Clone)]
-pub struct Hasher(sha2::Sha256);
+pub struct Hasher(Sha256);
 
 impl Hasher {
     /// Starts a digest under `tag`.
     pub fn new(tag: &str) -> Self {
-        let mut hasher = Self(sha2::Sha256::new());
+        let mut hasher = Self(Sha256::new());
         hasher.part(tag.as_bytes());
         hasher
     }
@@ -80,7 +81,7 @@ impl Hasher {
 
     /// Begins a part whose bytes follow in pieces.
     pub fn begin_part(&mut self, size_bytes: u64) {
-        self.0.update(size_bytes.to_be_bytes());
+        self.0.update(&size_bytes.to_be_bytes());
     }
 
     /// Adds a piece. The pieces must add up to the size in [`Self::begin_part`].
@@ -90,7 +91,7 @@ impl Hasher {
 
     /// The digest of everything added.
     pub fn finish(self) -> Digest {
-        Digest(self.0.finalize().into())
+        Digest(self.0.finish())
     }
 }
 

@@ -16,6 +16,7 @@ pub mod canonical;
 mod digest;
 mod error;
 mod key;
+mod sha256;
 mod signed;
 pub mod vrf;
 

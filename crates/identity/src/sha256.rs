@@ -1,0 +1,42 @@
+//! SHA-256 from the fastest library for the target.
+//!
+//! Intel's servers before 2021 lack instructions for it. There `ring` uses vector code, which is
+//! about 1.6 times as fast as `sha2`. Other targets, such as a browser, then need no C compiler.
+
+#[derive(Clone)]
+pub(crate) struct Sha256(
+    #[cfg(target_arch = "x86_64")] ring::digest::Context,
+    #[cfg(not(target_arch = "x86_64"))] sha2::Sha256,
+);
+
+#[cfg(target_arch = "x86_64")]
+impl Sha256 {
+    pub(crate) fn new() -> Self {
+        Self(ring::digest::Context::new(&ring::digest::SHA256))
+    }
+
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub(crate) fn finish(self) -> [u8; 32] {
+        let mut digest = [0; 32];
+        digest.copy_from_slice(self.0.finish().as_ref());
+        digest
+    }
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+impl Sha256 {
+    pub(crate) fn new() -> Self {
+        Self(sha2::Digest::new())
+    }
+
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        sha2::Digest::update(&mut self.0, bytes);
+    }
+
+    pub(crate) fn finish(self) -> [u8; 32] {
+        sha2::Digest::finalize(self.0).into()
+    }
+}
