@@ -88,7 +88,12 @@ impl FileBuilder {
     }
 
     fn end_chunk(&mut self, blocks: &mut Vec<Block>) {
-        let block = Block::of(Codec::Raw, mem::take(&mut self.chunk));
+        let chunk = mem::take(&mut self.chunk);
+        self.add_leaf(chunk.into(), blocks);
+    }
+
+    fn add_leaf(&mut self, chunk: Bytes, blocks: &mut Vec<Block>) {
+        let block = Block::of(Codec::Raw, chunk);
         let size_bytes = block.bytes.len() as u64;
         let leaf = FileRoot { cid: block.cid, size_bytes, dag_size_bytes: size_bytes };
         blocks.push(block);
@@ -131,7 +136,8 @@ fn node(children: &[FileRoot], blocks: &mut Vec<Block>) -> FileRoot {
     root
 }
 
-/// The root of a file whose bytes are in memory, and its blocks, the root at the end.
+/// The root of a file whose bytes are in memory, and its blocks, the root at the end. The leaves
+/// share that memory.
 pub fn file(bytes: &Bytes) -> (FileRoot, Vec<Block>) {
     let mut blocks = Vec::new();
     if bytes.len() <= CHUNK_BYTES {
@@ -141,7 +147,9 @@ pub fn file(bytes: &Bytes) -> (FileRoot, Vec<Block>) {
         return (root, vec![block]);
     }
     let mut builder = FileBuilder::new();
-    builder.push(bytes, &mut blocks);
+    for chunk in bytes.chunks(CHUNK_BYTES) {
+        builder.add_leaf(bytes.slice_ref(chunk), &mut blocks);
+    }
     let root = builder.finish(&mut blocks);
     (root, blocks)
 }
