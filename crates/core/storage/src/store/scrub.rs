@@ -239,7 +239,7 @@ impl Scrub<'_> {
             match pack_reader.step().map_err(&io)? {
                 PackPart::Record(Record::Blob(cid, bytes), offset) => {
                     let length = u32::try_from(bytes.len()).expect("a frame has a u32 length");
-                    let is_valid = cid.check(&bytes).is_ok();
+                    let is_valid = self.shared.packs.checked.matches(&cid, &bytes);
                     slice.push((cid, Location { pack, offset, length }, is_valid));
                 }
                 PackPart::Record(Record::Control(_), _) => self.report.records += 1,
