@@ -8,15 +8,15 @@ use crate::{
 use bytes::Bytes;
 use concurrency::blocking;
 use dataflow::{DeadLine, Shards};
-use objects::Cid;
-use protocol::flow::Span;
+use objects::{CHUNK_BYTES, Cid};
+use protocol::flow::{Offset, Span};
 use work::flow::Flow;
 
 /// What a step reads.
 pub(super) struct StepInput {
     /// Of each input of the stage.
     pub(super) spans: Vec<Span>,
-    /// The stdin of each shard.
+    /// The stdin of each shard. Empty if `stored` is a large batch, which only executors read.
     pub(super) shards: Vec<Bytes>,
     /// The file that has the stdin of the only shard, if that is one whole batch.
     pub(super) stored: Option<Cid>,
@@ -44,6 +44,11 @@ impl FlowHandle {
         plan: &StepPlan,
         max_lines: Option<u64>,
     ) -> Result<StepInput, Fault> {
+        if max_lines.is_none()
+            && let Some(input) = self.large_batch_input(plan).await?
+        {
+            return Ok(input);
+        }
         let (ends, is_last) = self.ends(plan).await?;
         let waiting = ends.iter().zip(&plan.cursors).filter(|(end, cursor)| **end > cursor.lines);
         let waiting = waiting.count().max(1) as u64;
@@ -80,6 +85,30 @@ impl FlowHandle {
         Ok(StepInput { spans, shards, stored: None, dead, is_last, first_unread_step })
     }
 
+    /// The input without its text, if the step passes one large batch to its only shard.
+    async fn large_batch_input(&self, plan: &StepPlan) -> Result<Option<StepInput>, Fault> {
+        let ([input], 1, None) = (&plan.spec.inputs[..], plan.spec.shards, plan.first_unread_step)
+        else {
+            return Ok(None);
+        };
+        let (cursor, until) = (plan.cursors[0], plan.available[0]);
+        let batch = self.batch(&input.stream, Seek::After(cursor.lines)).await?;
+        let Some(batch) = batch.filter(|it| is_large_step(it.span, cursor, until, plan.max_bytes))
+        else {
+            return Ok(None);
+        };
+        // The file is longer if lines were taken back.
+        let is_whole = self.flows.fetch(batch.content).await? == batch.span.size().bytes;
+        Ok(is_whole.then(|| StepInput {
+            spans: vec![batch.span],
+            shards: Vec::new(),
+            stored: Some(batch.content),
+            dead: Vec::new(),
+            is_last: false,
+            first_unread_step: None,
+        }))
+    }
+
     /// The line of each input up to which the step may read, and whether the step is the last one.
     async fn ends(&self, plan: &StepPlan) -> Result<(Vec<u64>, bool), Fault> {
         let Some(number) = plan.first_unread_step else {
@@ -89,6 +118,14 @@ impl FlowHandle {
         let step = batch.as_ref().and_then(|batch| batch.step()).ok_or(Fault::Outdated)?;
         Ok((step.inputs.iter().map(|span| span.end.lines).collect(), step.is_last))
     }
+}
+
+/// Whether a step reads exactly this batch, and the batch has several blocks and lines. The text of
+/// a single line is needed if it fails.
+fn is_large_step(batch: Span, cursor: Offset, until: u64, max_bytes: u64) -> bool {
+    let Offset { lines, bytes } = batch.size();
+    let ends_step = batch.end.lines == until || (batch.end.lines < until && bytes >= max_bytes);
+    batch.start == cursor && ends_step && lines > 1 && bytes > CHUNK_BYTES as u64
 }
 
 fn split(spec: &protocol::flow::StageSpec, texts: &[Vec<Piece>]) -> Shards {
@@ -101,4 +138,22 @@ fn split(spec: &protocol::flow::StageSpec, texts: &[Vec<Piece>]) -> Shards {
         pieces.iter().for_each(|piece| shards.add(&piece.text, key, &prefix));
     }
     shards
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_batch_that_is_the_whole_step_stays_unread() {
+        const BYTES: u64 = 4 << 20;
+        let start = Offset { lines: 10, bytes: 100 };
+        let batch = |lines| Span { start, end: start.plus(Offset { lines, bytes: BYTES }) };
+        assert!(is_large_step(batch(5), start, 15, 2 * BYTES));
+        assert!(is_large_step(batch(5), start, 16, BYTES));
+        assert!(!is_large_step(batch(5), start, 16, 2 * BYTES), "the step has room for more");
+        assert!(!is_large_step(batch(5), start, 14, BYTES), "the step ends within the batch");
+        assert!(!is_large_step(batch(5), Offset { lines: 11, bytes: 110 }, 15, BYTES));
+        assert!(!is_large_step(batch(1), start, 11, BYTES));
+    }
 }

@@ -65,29 +65,38 @@ impl FlowHandle {
         plan: &StepPlan,
         input: &StepInput,
     ) -> Result<Results, Fault> {
-        let shards = (0u16..).zip(input.shards.iter().zip(&plan.states));
-        let has_work = |stdin: &[u8], state: &Option<_>| {
-            if input.is_last { state.is_some() } else { !stdin.is_empty() }
-        };
-        let shards: Vec<_> = shards.filter(|(_, (stdin, state))| has_work(stdin, state)).collect();
-        let texts = shards.iter().map(|(_, (stdin, _))| (*stdin).clone()).collect();
-        let files = match input.stored {
-            Some(file) => vec![file],
-            None => self.flows.store(texts).await?,
-        };
-        let run = |((shard, (_, state)), stdin): ((u16, (_, &Option<_>)), Cid)| ShardRun {
-            step: plan.number,
-            shard,
-            stdin,
-            state: *state,
-        };
-        let runs: Vec<_> = shards.into_iter().zip(files).map(run).collect();
+        let runs = self.shard_runs(plan, input).await?;
         let epoch = |flow: &work::flow::Flow| Some(flow.stages.get(&plan.stage)?.epoch);
         tokio::select! {
             results = self.run_tasks( &plan.stage, &plan.code, &plan.terms, &runs, input.is_last) => results,
             // New code does not wait for a step of the old one, which may never end.
             _ = self.until(|flow| (epoch(flow) != Some(plan.epoch)).then_some(())) => Err(Fault::Outdated),
         }
+    }
+
+    async fn shard_runs(&self, plan: &StepPlan, input: &StepInput) -> Result<Vec<ShardRun>, Fault> {
+        if let Some(stdin) = input.stored {
+            return Ok(vec![ShardRun {
+                step: plan.number,
+                shard: 0,
+                stdin,
+                state: plan.states[0],
+            }]);
+        }
+        let shards = (0u16..).zip(input.shards.iter().zip(&plan.states));
+        let has_work = |stdin: &[u8], state: &Option<_>| {
+            if input.is_last { state.is_some() } else { !stdin.is_empty() }
+        };
+        let shards: Vec<_> = shards.filter(|(_, (stdin, state))| has_work(stdin, state)).collect();
+        let texts = shards.iter().map(|(_, (stdin, _))| (*stdin).clone()).collect();
+        let files = self.flows.store(texts).await?;
+        let run = |((shard, (_, state)), stdin): ((u16, (_, &Option<_>)), Cid)| ShardRun {
+            step: plan.number,
+            shard,
+            stdin,
+            state: *state,
+        };
+        Ok(shards.into_iter().zip(files).map(run).collect())
     }
 
     pub(super) async fn run_tasks(
