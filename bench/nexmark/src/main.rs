@@ -1,5 +1,6 @@
 //! Generates the events of Nexmark, and answers four of its queries with timely.
 
+#[cfg(feature = "timely")]
 mod queries;
 
 use nexmark::{EventGenerator, config::NexmarkConfig, event::Event};
@@ -24,6 +25,7 @@ enum Line {
 fn main() -> Result<(), Box<dyn Error>> {
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [command, count, path] if command == "generate" => generate(count.parse()?, path),
+        #[cfg(feature = "timely")]
         [query, events, result] => queries::run(query, events, result),
         _ => Err("the arguments are: generate COUNT EVENTS, or q1|q5|q7|q8 EVENTS RESULT".into()),
     }

@@ -88,12 +88,12 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let goal = Goal::AtLeast(0.7);
     let first_figure =
         rate(&title, first).compared_with(&of_disk).headline(&title, "", &of_disk, Some(goal));
-    if env.summary {
-        return Ok(vec![first_figure]);
-    }
     let large = first_of_large_files(&mut ours, &tree.join("large"), &files)?
         .relative_goal("", &of_disk, Goal::AtLeast(0.9))
         .compared_with(&of_disk);
+    if env.summary {
+        return Ok(vec![first_figure, large]);
+    }
     let mut backups = Vec::new();
     for (repository, compression) in
         ["--compression=auto", "--compression=off"].into_iter().enumerate()

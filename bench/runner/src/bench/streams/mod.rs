@@ -23,6 +23,9 @@ const LIMIT: Duration = Duration::from_secs(300);
 const LINES_PER_S: u64 = 10_000;
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    if env.summary {
+        return nexmark::run(env, steps);
+    }
     let mut figures = vec![leader_death::run(env)?];
     figures.extend(nexmark::run(env, steps)?);
     figures.push(latency(env, "source to sink, agreed by 2 of 3", false, 250.0)?);

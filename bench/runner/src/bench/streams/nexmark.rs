@@ -101,11 +101,13 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
             let start = seconds(&empty)?;
             anyhow::Ok((seconds(&input)? - start, answers(&result)?))
         };
-        let (timely, expected) = peer(&native, &[])?;
-        let (bytewax, theirs) = peer(&python, &["-c", include_str!("bytewax_queries.py")])?;
+        let (bytewax, expected) = peer(&python, &["-c", include_str!("bytewax_queries.py")])?;
         ensure!(!expected.is_empty(), "{query} has no answers");
-        ensure!(theirs == expected, "Bytewax and timely differ in {query}");
-        for verify in ["single", "2of3"] {
+        let timely = (!env.summary).then(|| peer(&native, &[])).transpose()?;
+        if let Some((_, theirs)) = &timely {
+            ensure!(*theirs == expected, "Bytewax and timely differ in {query}");
+        }
+        for verify in std::iter::once("single").chain((!env.summary).then_some("2of3")) {
             let (seconds, result) = run_flow(env, &input, &stages, verify)?;
             ensure!(answers(&result)? == expected, "the flow and Bytewax differ in {query}");
             let title = format!("Nexmark {query}, {verify}, events in a processor second");
@@ -115,7 +117,10 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
                 ours = ours.note(format!("{about}; {events} events"));
             }
             ours = ours.compared_with(&figure("Bytewax", bytewax));
-            figures.push(ours.compared_with(&figure("native timely", timely)));
+            if let Some((seconds, _)) = &timely {
+                ours = ours.compared_with(&figure("native timely", *seconds));
+            }
+            figures.push(ours);
         }
     }
     Ok(figures)
@@ -124,7 +129,8 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
 fn build_native(env: &BenchEnv, steps: &Steps) -> anyhow::Result<PathBuf> {
     let (sources, target) =
         (Project::find()?.root.join("bench/nexmark"), env.cache.join("nexmark"));
-    let status = steps.cargo_in(&sources, &target, "build --quiet --locked --release").status()?;
+    let mut build = steps.cargo_in(&sources, &target, "build --quiet --locked --release");
+    let status = build.args(env.summary.then_some("--no-default-features")).status()?;
     ensure!(status.success(), "the build of bench/nexmark: {status}");
     Ok(target.join("release/bench-nexmark"))
 }
