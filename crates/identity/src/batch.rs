@@ -6,10 +6,9 @@
 //! a probability of 2^-128. Nobody can construct signatures to avoid this, because the numbers
 //! depend on all signatures together.
 
-use crate::{PublicKey, Signature};
+use crate::{PublicKey, Signature, sha256::Sha256};
 use ed25519_zebra as ed;
 use rand_core::{TryCryptoRng, TryRng};
-use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 
 /// Signatures that are checked together. This is several times cheaper than one by one, especially
@@ -24,9 +23,9 @@ pub struct Batch {
 impl Batch {
     /// Adds one signature to check.
     pub fn add(&mut self, key: &PublicKey, message: &[u8], signature: &Signature) {
-        self.transcript.update(key.0);
-        self.transcript.update(signature.0);
-        self.transcript.update((message.len() as u64).to_be_bytes());
+        self.transcript.update(&key.0);
+        self.transcript.update(&signature.0);
+        self.transcript.update(&(message.len() as u64).to_be_bytes());
         self.transcript.update(message);
         let key = ed::VerificationKeyBytes::from(key.0);
         self.items.push((key, ed::Signature::from(signature.0), message).into());
@@ -34,7 +33,7 @@ impl Batch {
 
     /// Adds all signatures of another batch.
     pub fn append(&mut self, other: &Self) {
-        self.transcript.update(other.transcript.clone().finalize());
+        self.transcript.update(&other.transcript.clone().finish());
         self.items.extend(other.items.iter().cloned());
     }
 
@@ -71,7 +70,9 @@ struct BlindingRng {
 
 impl BlindingRng {
     fn of(transcript: Sha256) -> Self {
-        let seed = Sha256::new().chain_update(b"polity batch").chain_update(transcript.finalize());
+        let mut seed = Sha256::new();
+        seed.update(b"polity batch");
+        seed.update(&transcript.finish());
         Self { seed, count: 0, unused: Vec::new() }
     }
 }
@@ -93,8 +94,9 @@ impl TryRng for BlindingRng {
 
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         while self.unused.len() < bytes.len() {
-            let block = self.seed.clone().chain_update(self.count.to_be_bytes());
-            self.unused.extend(block.finalize());
+            let mut block = self.seed.clone();
+            block.update(&self.count.to_be_bytes());
+            self.unused.extend(block.finish());
             self.count += 1;
         }
         bytes.copy_from_slice(&self.unused[..bytes.len()]);

@@ -9,6 +9,12 @@ pub(crate) struct Sha256(
     #[cfg(not(target_arch = "x86_64"))] sha2::Sha256,
 );
 
+impl Default for Sha256 {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 #[cfg(target_arch = "x86_64")]
 impl Sha256 {
     pub(crate) fn new() -> Self {
