@@ -21,7 +21,7 @@ use commonware_runtime::Clock;
 use commonware_utils::sync::Mutex;
 use futures::{StreamExt, future};
 use identity::{Digest, NetworkId};
-use protocol::{Block, HashedBlock, HashedTx, Time, limits};
+use protocol::{HashedBlock, HashedTx, Time, limits};
 use std::{
     collections::{HashSet, VecDeque},
     pin::pin,
@@ -93,7 +93,7 @@ impl Bridge {
 
     /// Builds a block as soon as a transaction waits, or an empty one when the idle time is over or
     /// the ledger wants it.
-    async fn build_block<E: Runtime>(&self, runtime: &E, parent: Parent) -> Option<Block> {
+    async fn build_block<E: Runtime>(&self, runtime: &E, parent: Parent) -> Option<HashedBlock> {
         let pending: HashSet<Digest> =
             parent.pending.iter().flat_map(|block| block.tx_digests()).copied().collect();
         let clock = ScaledRuntime::new(runtime.child("idle"), self.time_scale.clone());
@@ -114,13 +114,14 @@ impl Bridge {
                 candidates.push(tx);
             }
             if due || !candidates.is_empty() {
-                let draft = self.request_draft(&parent, candidates, now(runtime), due).await;
+                let draft =
+                    self.request_draft(&parent, candidates.clone(), now(runtime), due).await;
                 let block = draft.block.filter(|block| due || !block.txs.is_empty());
                 if let Some(block) = &block {
                     self.proposal_size.lock().record_proposal(block.header.digest(), size_bytes);
                 }
                 if due || block.is_some() {
-                    return block;
+                    return block.map(|block| HashedBlock::reusing(block, &candidates));
                 }
                 if !draft.stale.is_empty() {
                     continue;
@@ -199,7 +200,7 @@ impl<E: Runtime> EngineApplication<E> for Bridge {
             tracing::error!(%height, "the application built a block on another parent");
             return None;
         }
-        EncodedBlock::new(block)
+        EncodedBlock::of_hashed(block)
             .inspect_err(|error| tracing::error!(%height, %error, "a built block is too large"))
             .ok()
     }

@@ -19,7 +19,11 @@ pub(crate) struct EncodedBlock {
 impl EncodedBlock {
     /// Encodes a block. Fails if it is larger than a block may be.
     pub(crate) fn new(block: Block) -> Result<Digested<Self>, protocol::Error> {
-        let block = Arc::new(HashedBlock::new(block));
+        Self::of_hashed(HashedBlock::new(block))
+    }
+
+    pub(crate) fn of_hashed(block: HashedBlock) -> Result<Digested<Self>, protocol::Error> {
+        let block = Arc::new(block);
         let bytes = block.bytes();
         if bytes.len() > limits::BLOCK_BYTES {
             return Err(protocol::Error::Invalid {

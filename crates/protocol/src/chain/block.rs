@@ -394,6 +394,18 @@ mod tests {
     }
 
     #[test]
+    fn a_hashed_block_is_the_same_with_any_candidates() {
+        let txs = block(5).txs;
+        let expected = HashedBlock::new(block(3));
+        for indexes in [[0, 1, 2, 3], [4, 0, 3, 1], [2, 1, 0, 0]] {
+            let candidates = indexes.map(|at| std::sync::Arc::new(HashedTx::new(txs[at].clone())));
+            let hashed = HashedBlock::reusing(block(3), &candidates);
+            assert_eq!(hashed, expected);
+            assert!(hashed.hashed_txs().eq(expected.hashed_txs()));
+        }
+    }
+
+    #[test]
     fn refuses_non_canonical_bytes_and_transactions_of_another_header() {
         let good = block(2);
         let mut other = good.clone();

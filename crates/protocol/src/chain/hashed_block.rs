@@ -33,19 +33,32 @@ impl PartialEq for Inner {
 impl HashedBlock {
     /// Encodes a block, and hashes its transactions.
     pub fn new(block: Block) -> Self {
-        Self::with_capacity(block, 0)
+        Self::reusing(block, &[])
     }
 
-    fn with_capacity(block: Block, size_bytes: usize) -> Self {
+    /// As [`Self::new`], but reuses the bytes and digests of the `candidates` from which the block
+    /// took its transactions in order.
+    pub fn reusing(block: Block, candidates: &[Arc<HashedTx>]) -> Self {
+        Self::with_capacity(block, candidates, 0)
+    }
+
+    fn with_capacity(block: Block, candidates: &[Arc<HashedTx>], size_bytes: usize) -> Self {
         // A map with two entries (RFC 8949, section 3), the shorter key first.
         let mut bytes = Vec::with_capacity(size_bytes);
         bytes.extend(b"\xa2\x63txs");
         bytes.extend(array_head(block.txs.len()));
         let (mut tx_ranges, mut tx_digests) = (Vec::new(), Vec::new());
-        for tx in block.txs.iter().map(Tx::encode) {
-            tx_ranges.push(bytes.len()..bytes.len() + tx.len());
-            tx_digests.push(Tx::digest_of(&tx));
-            bytes.extend(tx);
+        let mut candidates = candidates.iter();
+        for tx in &block.txs {
+            let start = bytes.len();
+            if let Some(known) = candidates.find(|candidate| candidate.tx() == tx) {
+                bytes.extend_from_slice(known.bytes());
+                tx_digests.push(known.digest());
+            } else {
+                bytes.extend(tx.encode());
+                tx_digests.push(Tx::digest_of(&bytes[start..]));
+            }
+            tx_ranges.push(start..bytes.len());
         }
         bytes.extend(b"\x66header");
         bytes.extend(canonical::encode(&block.header));
@@ -58,7 +71,8 @@ impl HashedBlock {
     /// # Errors
     /// If it is too large, not canonical, or the root differs.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let block = Self::with_capacity(canonical::parse(bytes, limits::BLOCK_BYTES)?, bytes.len());
+        let block =
+            Self::with_capacity(canonical::parse(bytes, limits::BLOCK_BYTES)?, &[], bytes.len());
         if block.0.bytes != bytes {
             return Err(identity::Error::NotCanonical.into());
         }
