@@ -26,6 +26,8 @@ const LIMIT_S: u64 = 120;
 const MAX_FOUND: Duration = Duration::from_secs(60);
 /// Goal: transactions in a second.
 const RATE_GOAL: f64 = 10_000.0;
+/// The same with one validator.
+const ALONE_RATE_GOAL: f64 = 20_000.0;
 /// Goal: p95 of the time until a transaction is final.
 const FINALITY_GOAL_MS: f64 = 500.0;
 /// Goal: the longest time without a block after the death of a validator.
@@ -70,8 +72,9 @@ const CALM: Load = Load {
     halfway: Halfway::Nothing,
 };
 
-const OTHER_LOADS: [Load; 6] = [
-    Load { title: "flat out, one validator", validators: 1, ..CALM },
+const ALONE: Load = Load { title: "flat out, one validator", validators: 1, ..CALM };
+
+const OTHER_LOADS: [Load; 5] = [
     Load { title: "at the goal", rate: 10_000, amount: 8, ..CALM },
     Load { title: "at an eighth", rate: 1_000, amount: 15, ..CALM },
     Load { owners: 1_000, amount: 40_000, ..CALM },
@@ -96,9 +99,15 @@ struct Report {
 
 /// Measures all loads.
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let target = Figure::new("the design's target").with("rate", RATE_GOAL, Unit::PerS);
-    let (title, goal) = ("signed orders that 4 validators make final", Some(Goal::AtLeast(1.0)));
-    let mut figures = vec![measure(env, CALM)?.headline(title, "rate", &target, goal).printed()];
+    let mut figures = Vec::new();
+    for (load, title, rate) in [
+        (CALM, "signed orders that 4 validators make final", RATE_GOAL),
+        (ALONE, "signed orders that one validator makes final", ALONE_RATE_GOAL),
+    ] {
+        let target = Figure::new("the design's target").with("rate", rate, Unit::PerS);
+        let goal = Some(Goal::AtLeast(1.0));
+        figures.push(measure(env, load)?.headline(title, "rate", &target, goal).printed());
+    }
     if !env.summary {
         for load in OTHER_LOADS {
             figures.push(measure(env, load)?.printed());
@@ -210,7 +219,7 @@ fn figure(load: Load, report: &Report) -> Figure {
         (Halfway::Kill, _) => {
             figure.goal("longest time without a block", Goal::AtMost(GAP_GOAL_MS))
         }
-        (_, 0) if load.validators == 1 => figure.goal("rate", Goal::AtLeast(2.0 * RATE_GOAL)),
+        (_, 0) if load.validators == 1 => figure.goal("rate", Goal::AtLeast(ALONE_RATE_GOAL)),
         (_, 0) => figure.goal("rate", Goal::AtLeast(RATE_GOAL)),
         _ => figure.goal("p95", Goal::AtMost(FINALITY_GOAL_MS)),
     }
