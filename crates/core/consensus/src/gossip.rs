@@ -29,8 +29,8 @@ const FULL_BYTES: usize = 64 << 10;
 /// The largest message: a single transaction of the largest size.
 pub(crate) const MESSAGE_BYTES: usize = limits::TX_BYTES + 4;
 
-/// Sends the transactions that were submitted on this node to the other validators, at once and
-/// again while they wait.
+/// Sends the transactions that were submitted on this node to the other validators, at once unless
+/// they are held back, and again while they wait.
 pub(crate) async fn send_transactions(
     clock: impl Clock,
     mempool: Arc<Mempool>,
@@ -47,7 +47,11 @@ pub(crate) async fn send_transactions(
                 }
                 None => return "the channel for submitted transactions is closed".into(),
             },
-            _ = clock.sleep(REPEAT_INTERVAL) => repetition(mempool.local_txs(REPEAT_TXS), &mut skipped),
+            txs = mempool.released() => txs,
+            _ = clock.sleep(REPEAT_INTERVAL) => {
+                mempool.release_all();
+                repetition(mempool.local_txs(REPEAT_TXS), &mut skipped)
+            },
         };
         for message in pack(&txs) {
             // Without any connection the message is lost, and sent again later.

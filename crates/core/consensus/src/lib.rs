@@ -27,6 +27,7 @@ mod epochs;
 mod error;
 mod evidence;
 mod gossip;
+mod holdback;
 mod journal;
 mod links;
 mod mempool;

@@ -1,6 +1,6 @@
 //! The transactions that wait for a block, and whether the ledger wants a block without any.
 
-use crate::{Config, SubmitError, signal::Signal};
+use crate::{Config, SubmitError, holdback::Holdback, signal::Signal};
 use bytes::Bytes;
 use commonware_utils::sync::Mutex;
 use identity::{Digest, PublicKey};
@@ -26,10 +26,13 @@ pub(crate) struct Mempool {
     /// Whether the ledger wants a block even without transactions.
     wanted: AtomicBool,
     changes: Signal,
+    /// Raised when transactions that were held back are due.
+    releases: Signal,
 }
 
 struct State {
     pool: TxPool,
+    holdback: Holdback,
     closed: bool,
 }
 
@@ -37,10 +40,11 @@ impl Mempool {
     pub(crate) fn new(config: &Config) -> Self {
         let pool = TxPool::new(PoolSize { txs: config.pool_txs, bytes: config.pool_bytes });
         Self {
-            state: Mutex::new(State { pool, closed: false }),
+            state: Mutex::new(State { pool, holdback: Holdback::default(), closed: false }),
             gossip_budgets: Mutex::new(Budgets::new(WASTED_BYTES_PER_MS, WASTED_BURST_BYTES)),
             wanted: AtomicBool::new(false),
             changes: Signal::default(),
+            releases: Signal::default(),
         }
     }
 
@@ -103,6 +107,30 @@ impl Mempool {
         self.state.lock().pool.local_txs().take(count).map(|tx| tx.bytes().clone()).collect()
     }
 
+    /// Keeps a new local transaction from the other validators if they are busy. Returns `false` if
+    /// the caller must send it.
+    pub(crate) fn hold_back(&self, tx: &HashedTx) -> bool {
+        self.state.lock().holdback.hold(tx)
+    }
+
+    /// Waits for transactions that were held back and must be sent now.
+    pub(crate) async fn released(&self) -> Vec<Bytes> {
+        loop {
+            let seen = self.releases.count();
+            let txs = self.state.lock().holdback.take_due();
+            if !txs.is_empty() {
+                return txs;
+            }
+            self.releases.after(seen).await;
+        }
+    }
+
+    /// Holds nothing back until the next final block.
+    pub(crate) fn release_all(&self) {
+        self.state.lock().holdback.release_all();
+        self.releases.raise();
+    }
+
     /// Parks transactions that do not apply now.
     pub(crate) fn park(&self, digests: &[Digest]) {
         let mut has_changed = false;
@@ -126,7 +154,16 @@ impl Mempool {
 
     /// Removes the transactions of a final block and those that have expired.
     pub(crate) fn finalize(&self, height: u64, digests: impl IntoIterator<Item = Digest>) {
-        self.state.lock().pool.finalize(Height(height), digests);
+        let digests: Vec<_> = digests.into_iter().collect();
+        let mut state = self.state.lock();
+        let State { pool, holdback, .. } = &mut *state;
+        let foreign_txs = digests.iter().filter(|digest| !pool.is_local(digest)).count();
+        pool.finalize(Height(height), digests);
+        let is_due = holdback.count_block(foreign_txs, |digest| pool.contains(digest));
+        drop(state);
+        if is_due {
+            self.releases.raise();
+        }
         self.changes.raise();
     }
 

@@ -77,6 +77,7 @@ impl TxValidator {
         match from {
             Origin::Local(waiting) => {
                 if result == Ok(true)
+                    && !self.mempool.hold_back(tx)
                     && let Err(error) = self.fresh.try_send(tx.bytes().clone())
                 {
                     tracing::debug!(%error, "a transaction is sent with the next repetition");

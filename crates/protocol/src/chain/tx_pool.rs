@@ -80,6 +80,11 @@ impl TxPool {
         self.positions.contains_key(digest)
     }
 
+    /// Whether a transaction is one of [`Self::local_txs`].
+    pub fn is_local(&self, digest: &Digest) -> bool {
+        self.entry(digest).is_some_and(|entry| entry.is_local)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -141,8 +146,9 @@ impl TxPool {
     /// Parks a transaction that has ceased to apply, or drops it if there is no room for that.
     /// Returns whether the pool has changed.
     pub fn park(&mut self, digest: &Digest) -> bool {
-        let entry = self.positions.get(digest).and_then(|position| self.entries.get(position));
-        let Some(entry) = entry.filter(|entry| !entry.ticket.is_parked) else { return false };
+        let Some(entry) = self.entry(digest).filter(|entry| !entry.ticket.is_parked) else {
+            return false;
+        };
         let (tx, is_local) = (entry.tx.clone(), entry.is_local);
         let ticket = TxTicket { is_parked: true, ..entry.ticket };
         self.remove(digest);
@@ -165,6 +171,10 @@ impl TxPool {
         let expired = self.entries.values().filter(|entry| entry.until < self.blocks);
         let expired: Vec<_> = expired.map(|entry| entry.tx.digest()).collect();
         digests.into_iter().chain(expired).for_each(|digest| self.remove(&digest));
+    }
+
+    fn entry(&self, digest: &Digest) -> Option<&Entry> {
+        self.entries.get(self.positions.get(digest)?)
     }
 
     fn size(&self) -> PoolSize {
