@@ -158,7 +158,8 @@ impl LedgerRoles {
             chain::follow(self.chain.clone(), self.streams.clone(), self.gossip.clone(), now);
         tasks.spawn("the copy of the ledger", async move { Ok(following.await?) });
         let to_validators = chain::submit_to_validators(&self.chain, &self.streams);
-        self.routes.set(to_validators.clone(), to_validators);
+        self.routes
+            .set(to_validators.clone(), Arc::new(move |tx: HashedTx| to_validators(Tx::from(tx))));
         LedgerRole { epoch, is_paused: false, engine: None, tasks }
     }
 
@@ -192,13 +193,13 @@ impl LedgerRoles {
         });
         // A validator without its ledger refuses transactions of peers. Otherwise two such
         // validators would pass a transaction to each other for ever.
-        let refuse: Submit = Arc::new(|_| {
+        let refuse: Submit<HashedTx> = Arc::new(|_| {
             let reason = "this validator still fetches its ledger; ask another one";
             Box::pin(async move { Err(reason.into()) })
         });
         self.routes.set(
-            submit_to_engine(&handle, chain::submit_to_validators(chain, streams)),
-            submit_to_engine(&handle, refuse),
+            submit_to_engine(&handle, HashedTx::new, chain::submit_to_validators(chain, streams)),
+            submit_to_engine(&handle, std::convert::identity, refuse),
         );
         tasks.spawn("the help for other validators", assist(&handle, chain, streams));
         if *chain.head().borrow() == Height(0) {
@@ -265,14 +266,18 @@ impl LedgerRoles {
 
 /// Submits transactions to the engine of a validator. While the validator lacks its ledger, the
 /// engine cannot check transactions, and they go to `without_ledger`.
-fn submit_to_engine(handle: &Arc<Handle>, without_ledger: Submit) -> Submit {
+fn submit_to_engine<T: Send + 'static>(
+    handle: &Arc<Handle>,
+    hash: fn(T) -> HashedTx,
+    without_ledger: Submit<T>,
+) -> Submit<T> {
     let (pool, progress) = (handle.clone(), handle.progress());
-    Arc::new(move |tx: Tx| {
+    Arc::new(move |tx: T| {
         if matches!(progress.borrow().stage, Stage::Lacking(_)) {
             return without_ledger(tx);
         }
         let pool = pool.clone();
-        let submit = async move { pool.submit(HashedTx::new(tx)).await };
+        let submit = async move { pool.submit(hash(tx)).await };
         Box::pin(async move { submit.await.map_err(|error| error.to_string()) })
     })
 }

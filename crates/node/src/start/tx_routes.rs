@@ -1,6 +1,7 @@
 //! Where transactions go: to the consensus engine of this node while it votes, else to validators.
 
 use node_core::chain::Submit;
+use protocol::HashedTx;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 
@@ -12,7 +13,7 @@ struct Routes {
     /// For transactions of this node.
     own: Submit,
     /// For transactions that peers submit to this node.
-    of_peers: Submit,
+    of_peers: Submit<HashedTx>,
 }
 
 /// The present routes, which change when this node begins to vote or to follow.
@@ -20,7 +21,7 @@ struct Routes {
 pub(super) struct TxRoutes(watch::Sender<Option<Routes>>);
 
 impl TxRoutes {
-    pub(super) fn set(&self, own: Submit, of_peers: Submit) {
+    pub(super) fn set(&self, own: Submit, of_peers: Submit<HashedTx>) {
         self.0.send_replace(Some(Routes { own, of_peers }));
     }
 
@@ -35,11 +36,11 @@ impl TxRoutes {
     }
 
     /// Submits transactions of peers.
-    pub(super) fn of_peers(&self) -> Submit {
+    pub(super) fn of_peers(&self) -> Submit<HashedTx> {
         self.by(|routes| routes.of_peers)
     }
 
-    fn by(&self, choose: fn(Routes) -> Submit) -> Submit {
+    fn by<T: Clone + Send + Sync + 'static>(&self, choose: fn(Routes) -> Submit<T>) -> Submit<T> {
         let routes = self.clone();
         Arc::new(move |tx| {
             let mut routes = routes.0.subscribe();
@@ -74,11 +75,12 @@ mod tests {
             suspended.suspend();
             Box::pin(async { Err("consensus has stopped".into()) })
         });
-        routes.set(ending.clone(), ending);
+        let of_peers: Submit<HashedTx> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
+        routes.set(ending, of_peers.clone());
         let mut submitted = routes.own()(Tx::Recover(Vec::new()));
         assert_eq!((&mut submitted).now_or_never(), None);
         let next: Submit = Arc::new(|_| Box::pin(async { Ok(()) }));
-        routes.set(next.clone(), next);
+        routes.set(next, of_peers);
         assert_eq!(submitted.await, Ok(()));
     }
 }

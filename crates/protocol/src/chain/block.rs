@@ -263,6 +263,12 @@ impl HashedTx {
     }
 }
 
+impl From<HashedTx> for Tx {
+    fn from(hashed: HashedTx) -> Self {
+        hashed.tx
+    }
+}
+
 /// The proof that a header is final: a chain of headers that follow it, the last one certified.
 ///
 /// The engine certifies a block, and with it all its ancestors; most blocks carry their own

@@ -5,7 +5,7 @@ use consensus::SubmitError;
 use identity::PublicKey;
 use ledger::{Refusal, Screening};
 use protocol::{
-    Tx,
+    HashedTx, Tx,
     port::{Offence, Streams},
 };
 
@@ -42,15 +42,16 @@ impl PeerTx {
         chain: &Chain,
         streams: &dyn Streams,
         account: Account<'_>,
-        submit: &Submit,
+        submit: &Submit<HashedTx>,
     ) -> Result<(), String> {
-        let (ledger, digest) = (chain.ledger(), self.tx.digest());
+        let tx = HashedTx::new(*self.tx);
+        let (ledger, digest) = (chain.ledger(), tx.digest());
         // Auditors do not wait for their blocks, and during a sweep every node is one.
-        if !account.is_stranger && !matches!(*self.tx, Tx::Audit(_)) {
+        if !account.is_stranger && !matches!(tx.tx(), Tx::Audit(_)) {
             chain.0.announcements.add_submitter(account.peer);
         }
         if self.screening.must_apply_now {
-            let checked = chain.check(&self.tx).map_err(|error| {
+            let checked = chain.check(tx.tx()).map_err(|error| {
                 // This is invalid in every state of the ledger. A member may only have passed it
                 // on.
                 if account.is_stranger {
@@ -62,9 +63,9 @@ impl PeerTx {
                 chain.state().checked.remove(&digest);
                 return Err(refused(refusal));
             }
-            return submit(*self.tx).await;
+            return submit(tx).await;
         }
-        submit(*self.tx).await?;
+        submit(tx).await?;
         // Reading a repeated or parked transaction stays at the sender's expense.
         let is_useful = chain.state().checked.take_useful(&digest);
         if self.screening.is_refundable {

@@ -9,7 +9,7 @@ use concurrency::{MIN_BYTES_PER_S, StallGuard, StreamLimits, StreamPermits};
 use futures::{AsyncWriteExt, StreamExt, future::join_all, io::BufReader};
 use identity::{PublicKey, canonical};
 use protocol::{
-    Certificate, ChainReply, ChainRequest, HashedBlock, Height, Tx, limits,
+    Certificate, ChainReply, ChainRequest, HashedBlock, HashedTx, Height, Tx, limits,
     port::{
         Answer, Incoming, Offence, Protocol, Stream, StreamError, Streams, read_frame, write_frame,
     },
@@ -53,13 +53,15 @@ enum PaidRequest {
 }
 
 /// Submits a transaction: to the local engine on a validator, to validators on other nodes.
-pub type Submit = Arc<dyn Fn(Tx) -> Answer<'static, Result<(), String>> + Send + Sync>;
+pub type Submit<T = Tx> = Arc<dyn Fn(T) -> Answer<'static, Result<(), String>> + Send + Sync>;
 
-pub async fn serve(
+/// Answers peers. A `submit` that takes a [`HashedTx`] need not hash their transactions again.
+pub async fn serve<T: From<HashedTx> + 'static>(
     chain: Chain,
     streams: Arc<dyn Streams>,
-    submit: Submit,
+    submit: Submit<T>,
 ) -> Result<(), StreamError> {
+    let submit: Submit<HashedTx> = Arc::new(move |tx| submit(T::from(tx)));
     let incoming = streams.accept(CHAIN)?;
     let permits = StreamPermits::new(chain.is_admitted(), STREAM_LIMITS);
     let handle = |next, permit| {
@@ -75,7 +77,12 @@ pub async fn serve(
 
 /// Answers the requests of one stream in order, until the peer sends no more. Requests that have
 /// already arrived are answered together, so that their transactions are checked together.
-async fn answer_peer(chain: &Chain, streams: &dyn Streams, submit: &Submit, incoming: Incoming) {
+async fn answer_peer(
+    chain: &Chain,
+    streams: &dyn Streams,
+    submit: &Submit<HashedTx>,
+    incoming: Incoming,
+) {
     let Incoming { peer, stream } = incoming;
     let mut stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
     loop {
@@ -175,7 +182,7 @@ async fn answer(
     chain: &Chain,
     streams: &dyn Streams,
     account: Account<'_>,
-    submit: &Submit,
+    submit: &Submit<HashedTx>,
     request: PaidRequest,
 ) -> Result<Vec<u8>, ChainError> {
     let reply = match request {
