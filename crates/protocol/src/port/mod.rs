@@ -35,7 +35,7 @@ pub use stored_files::{
 };
 pub use streams::{
     Duplex, Incoming, Offence, PeerEvent, Protocol, Stream, StreamError, Streams, read_frame,
-    write_frame,
+    write_frame, write_with_header,
 };
 
 #[doc(hidden)]

@@ -6,6 +6,9 @@ use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use identity::PublicKey;
 use std::fmt;
 
+/// This much of a payload is copied, so that it shares a write with its header.
+const COPIED_BYTES: usize = 16 << 10;
+
 /// A protocol name, negotiated when a stream opens, for instance `/polity/blob/1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct Protocol(pub &'static str);
@@ -195,7 +198,54 @@ pub async fn write_frame(
     payload: &[u8],
 ) -> std::io::Result<()> {
     let length = u32::try_from(payload.len()).map_err(|_| std::io::ErrorKind::InvalidInput)?;
-    stream.write_all(&length.to_be_bytes()).await?;
-    stream.write_all(payload).await?;
+    write_with_header(stream, &length.to_be_bytes(), payload).await
+}
+
+/// Writes a header and its payload, and flushes them. A small message takes a single write, because
+/// each write may wake the network's thread and leave in a packet of its own.
+///
+/// # Errors
+/// An error of the stream.
+pub async fn write_with_header(
+    stream: &mut (impl AsyncWrite + Unpin + ?Sized),
+    header: &[u8],
+    payload: &[u8],
+) -> std::io::Result<()> {
+    let (start, rest) = payload.split_at(payload.len().min(COPIED_BYTES));
+    stream.write_all(&[header, start].concat()).await?;
+    stream.write_all(rest).await?;
     stream.flush().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{COPIED_BYTES, write_frame};
+    use futures::{executor::block_on, io::AllowStdIo};
+    use std::io;
+
+    struct Writes(Vec<Vec<u8>>);
+
+    impl io::Write for Writes {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.push(bytes.to_vec());
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_small_frame_takes_one_write() {
+        for (length, count) in [(0, 1), (COPIED_BYTES, 1), (COPIED_BYTES + 1, 2)] {
+            let payload: Vec<u8> = (0..251).cycle().take(length).collect();
+            let mut stream = AllowStdIo::new(Writes(Vec::new()));
+            block_on(write_frame(&mut stream, &payload)).unwrap();
+            let Writes(writes) = stream.into_inner();
+            assert_eq!(writes.len(), count);
+            let header = u32::try_from(length).unwrap().to_be_bytes();
+            assert_eq!(writes.concat(), [header.to_vec(), payload].concat());
+        }
+    }
 }

@@ -7,9 +7,10 @@
 
 use super::compression;
 use bytes::Bytes;
-use futures::io::{AsyncWrite, AsyncWriteExt};
+use futures::io::AsyncWrite;
 use identity::PublicKey;
 use objects::Cid;
+use protocol::port::write_with_header;
 use std::io;
 
 /// Maximum number of CIDs in one request.
@@ -84,9 +85,7 @@ async fn write_tagged(
         .map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
     let mut header = length.to_be_bytes().to_vec();
     header.push(tag);
-    stream.write_all(&header).await?;
-    stream.write_all(bytes).await?;
-    stream.flush().await
+    write_with_header(stream, &header, bytes).await
 }
 
 /// `None` if the answer is malformed, or decompresses to more than `limit_bytes`.
