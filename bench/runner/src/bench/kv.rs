@@ -34,6 +34,9 @@ const KEY_PATH: &str = "/v1/kv/key";
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let mut figures = vec![measure_cluster(env, steps)?.printed()];
+    if env.summary {
+        return Ok(figures);
+    }
     let network = LocalNetwork::start(env, NODES, 4)?;
     figures.push(measure_ledger(env, &network)?.printed());
     figures.push(measure_eventual(env, &network)?.printed());

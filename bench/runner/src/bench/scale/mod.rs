@@ -23,6 +23,8 @@ pub(super) const VALIDATORS: usize = 4;
 pub(super) const SETTLE_S: u64 = 65;
 /// An idle ledger makes one block in this time.
 pub(super) const WINDOW_S: u64 = 60;
+/// New nodes measure their speed and choose neighbours, which must not count for a sweep.
+const START_UP: Duration = Duration::from_secs(15);
 const HOME_CPU: &str = "processor time of a task at its home";
 const OTHERS_CPU: &str = "at all others";
 const IDLE_GOAL: Goal = Goal::AtMost(1.3);
@@ -39,7 +41,12 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         LocalNetwork::start_with_binary(env, &namespace.polity, &homes, genesis)
     };
     let (few, many) = (start(FEW_NODES, false)?, start(nodes, false)?);
-    let mut figures = measure_idle(env, &namespace, &few, &many)?;
+    let mut figures = if env.summary {
+        thread::sleep(START_UP);
+        Vec::new()
+    } else {
+        measure_idle(env, &namespace, &few, &many)?
+    };
 
     // Each network ends with its sweep. The large one goes first, so that it slows no other.
     let measure_sweep = |title: String, network: LocalNetwork| {
@@ -62,6 +69,9 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         .relative_goal(HOME_CPU, &on_few, Goal::AtMost(1.3))
         .relative_goal(OTHERS_CPU, &on_few, Goal::AtMost(2.0));
     figures.push(on_many.headline(title, "rate", &on_few, Some(Goal::AtLeast(0.5))).printed());
+    if env.summary {
+        return Ok(figures);
+    }
 
     let title = "the same sweep while 10% of the messages are lost";
     let lossy = measure_sweep(title.into(), start(nodes, true)?)?.compared_with(&without_loss);
