@@ -23,25 +23,31 @@ struct Peer {
     name: &'static str,
     package: &'static str,
     script: &'static str,
+    options: &'static [&'static str],
 }
 
 const DASK: Peer = Peer {
     name: "Dask",
     package: "distributed==2026.8.0",
     script: include_str!("baselines/dask.py"),
+    options: &[],
 };
+
+/// Like a pool, it returns its results and writes no files.
+const DASK_POOL: Peer = Peer { options: &["--in-memory"], ..DASK };
 
 /// The package of HyperQueue's makers contains its server and its worker.
 const HYPERQUEUE: Peer = Peer {
     name: "HyperQueue",
     package: "hyperqueue==0.27.0",
     script: include_str!("baselines/hyperqueue_tasks.py"),
+    options: &[],
 };
 
 /// Measures one trivial task at a time.
 pub(crate) fn single(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Vec<Figure>> {
     // The client of HyperQueue waits a second for each job.
-    Ok(vec![HYPERQUEUE.single(env, steps, times.min(20))?, dask_single(env, steps, times)?])
+    Ok(vec![HYPERQUEUE.single(env, steps, times.min(20))?, DASK.single(env, steps, times)?])
 }
 
 /// Measures many trivial tasks at once.
@@ -50,11 +56,16 @@ pub(crate) fn many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<
 }
 
 /// Measures Dask alone with one trivial call at a time.
-pub(crate) fn dask_single(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Figure> {
-    DASK.single(env, steps, times)
+pub(crate) fn dask_call(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Result<Figure> {
+    DASK_POOL.single(env, steps, times)
 }
 
-/// Measures Dask alone with many trivial calls at once.
+/// Measures Dask alone with a `map` of trivial calls.
+pub(crate) fn dask_map(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
+    DASK_POOL.many(env, steps, count)
+}
+
+/// Measures Dask alone with many trivial tasks at once, whose results go into files.
 pub(crate) fn dask_many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
     DASK.many(env, steps, count)
 }
@@ -115,6 +126,7 @@ impl Peer {
             }
         };
         command.args(["-c", self.script, mode, &count.to_string()]).arg(env.new_dir(self.name)?);
+        command.args(self.options);
         let output = process::run(&env.scratch, &mut command, LIMIT)?.stdout;
         let seconds: Vec<f64> = serde_json::from_str(&output).context(output)?;
         Sample::new(seconds.iter().map(|time| time * 1e3).collect()).map(Some)

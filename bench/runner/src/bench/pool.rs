@@ -42,8 +42,8 @@ const LEVELS: [Level; 2] = [
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     ensure!(env.has_python, "there is no interpreter; run: cargo xtask python");
     let times = env.full_or_quick(100, 20);
-    let dask_call = baselines::dask_single(env, steps, times)?;
-    let dask_map = baselines::dask_many(env, steps, CALLS)?;
+    let dask_call = baselines::dask_call(env, steps, times)?;
+    let dask_map = baselines::dask_map(env, steps, CALLS)?;
     let pool = Pool::start(env)?;
     let taken = pool.measure("processes", "many", CALLS, MAPS)?;
     let processes = per_second("`ProcessPoolExecutor`", &taken)?;

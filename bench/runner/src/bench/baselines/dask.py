@@ -1,6 +1,7 @@
 """Runs trivial tasks in Dask and prints the measured times, a JSON list of seconds.
 
 Arguments: MODE (single: one task after the other; many: all at once), COUNT, DIRECTORY (for outputs).
+With --in-memory after them, it writes no outputs.
 """
 
 import json
@@ -17,9 +18,10 @@ def invert(data):
     return bytes(byte ^ 255 for byte in data)
 
 
-def write_result(future, path):
-    with open(path, "wb") as file:
-        file.write(future.result() if hasattr(future, "result") else future)
+def write_result(output, path):
+    if "--in-memory" not in sys.argv:
+        with open(path, "wb") as file:
+            file.write(output)
 
 
 def single(client, count, directory):
@@ -27,7 +29,7 @@ def single(client, count, directory):
     for number in range(count + 5):
         data = os.urandom(SIZE)
         start = time.perf_counter()
-        write_result(client.submit(invert, data), os.path.join(directory, str(number)))
+        write_result(client.submit(invert, data).result(), os.path.join(directory, str(number)))
         times.append(time.perf_counter() - start)
     return times[5:]
 
