@@ -47,7 +47,9 @@ use serde_json::{Value, json};
 use std::{
     borrow::Cow,
     collections::{BTreeMap, HashMap},
+    panic::resume_unwind,
     path::{Path, PathBuf},
+    thread,
 };
 
 /// The maximum number of task names in one line.
@@ -240,13 +242,18 @@ async fn store_receipt<N: NodeApi>(
     match conclusion.followed_result.job {
         Some(job) if is_final => {
             let bytes = node.receipt(job).await?;
-            conclusion.receipt = Some(results.write_receipt(&bytes)?);
-            match receipt::check_abridged(
-                &bytes,
-                genesis,
-                job,
-                &conclusion.followed_result.job_progress,
-            ) {
+            let progress = &conclusion.followed_result.job_progress;
+            // Writing waits until all results are on disk.
+            let (path, checked) = thread::scope(|scope| {
+                let write = || results.write_receipt(&bytes);
+                let writer =
+                    thread::Builder::new().spawn_scoped(scope, write).map_err(Failure::internal)?;
+                let checked = receipt::check_abridged(&bytes, genesis, job, progress);
+                let written = writer.join().unwrap_or_else(|panic| resume_unwind(panic));
+                written.map(|path| (path, checked))
+            })?;
+            conclusion.receipt = Some(path);
+            match checked {
                 // The verified receipt takes precedence over the events.
                 Ok((receipt, report)) => {
                     conclusion.usage = cost::usage(&receipt, &report);
