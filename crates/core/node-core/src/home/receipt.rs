@@ -15,7 +15,7 @@ use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
     Agreements, Body, Claim, Height, JobId, NotAgreed, Outcome, Part, ReceiptDraft, Ruled,
-    TaskIndex, TaskTable, Tx, Verdicts, port::Blobs,
+    TaskIndex, TaskTable, Tx, Verdicts, merkle::Inclusion, port::Blobs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -200,15 +200,18 @@ impl Home {
         let mut draft = ReceiptDraft::default();
         let mut found = FoundParts::default();
         for of_block in all.chunk_by(|one, next| one.height == next.height) {
-            let Some((block, _)) = self.chain.block(of_block[0].height).await? else { continue };
-            for (index, tx) in block.txs.iter().enumerate() {
+            let height = of_block[0].height;
+            let Some(block) = self.chain.hashed_block(height).await? else { continue };
+            let finality = self.chain.finality(height).await?;
+            let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
+            for (tx, inclusion) in block.txs.iter().zip(Inclusion::of_all(&leaves)) {
                 let Tx::Agree(agreements) = tx else { continue };
                 let digest =
                     (agreements.order == *record.order()).then(|| agreements.unsigned_digest());
                 if !of_block.iter().any(|included| Some(included.tx) == digest) {
                     continue;
                 }
-                let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
+                let Some(finality) = finality.clone() else {
                     return Ok(None);
                 };
                 found.settled.extend(agreements.tasks.iter().map(|agreed| agreed.task));
