@@ -5,6 +5,7 @@ use super::{
     event_replay::EventReplay,
     jobs_in_progress::JobsInProgress,
     outputs::{OUTPUT_FETCHES, group_by_source},
+    resubmissions::Resubmissions,
 };
 use cluster::Applied;
 use protocol::{JobEvent, JobId};
@@ -20,6 +21,7 @@ pub(super) struct EffectRunner {
     output_fetches: Arc<Semaphore>,
     /// `work` asks for a receipt again at intervals, even while a long one is being written.
     receipts_in_progress: Arc<JobsInProgress>,
+    resubmissions: Resubmissions,
 }
 
 impl EffectRunner {
@@ -30,6 +32,7 @@ impl EffectRunner {
             tasks: JoinSet::new(),
             output_fetches: Arc::new(Semaphore::new(OUTPUT_FETCHES)),
             receipts_in_progress: Arc::default(),
+            resubmissions: Resubmissions::default(),
         }
     }
 
@@ -54,7 +57,9 @@ impl EffectRunner {
                     self.publish(index, job, event);
                 }
                 Effect::Publish(agreements) => {
-                    self.spawn(|home| home.submit_agreements(agreements))
+                    if self.resubmissions.admit(&agreements) {
+                        self.spawn(|home| home.submit_agreements(agreements));
+                    }
                 }
                 Effect::Keep { job, outcome, from } => {
                     let is_ordinary = |work: &Work| {

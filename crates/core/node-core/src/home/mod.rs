@@ -29,6 +29,7 @@ mod progress;
 mod proof_members;
 mod receipt;
 mod reports;
+mod resubmissions;
 pub mod result_cache;
 mod segments;
 mod task_table;
