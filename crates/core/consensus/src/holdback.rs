@@ -4,9 +4,9 @@
 //! signatures of a whole block together (decision 18).
 
 use bytes::Bytes;
-use identity::Digest;
+use identity::{Digest, PublicKey};
 use protocol::HashedTx;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Leaders are busy if a block has this many transactions that this validator did not send around.
 const BUSY_TXS: usize = 256;
@@ -19,7 +19,7 @@ const MAX_TX_BYTES: usize = 2 << 10;
 
 #[derive(Default)]
 pub(crate) struct Holdback {
-    /// Oldest first.
+    /// In the order in which they are sent.
     held: VecDeque<HeldTx>,
     /// How many more transactions are sent before the next block; `None` for all.
     allowance: Option<usize>,
@@ -29,19 +29,23 @@ pub(crate) struct Holdback {
 struct HeldTx {
     digest: Digest,
     bytes: Bytes,
+    party: Option<PublicKey>,
+    /// Its place among those of its party, as of the last block.
+    turn: usize,
     /// The value of [`Holdback::blocks`] at which it is sent in any case.
     until: u64,
 }
 
 impl Holdback {
     /// Keeps a transaction, or returns `false` if it must be sent now.
-    pub(crate) fn hold(&mut self, tx: &HashedTx) -> bool {
+    pub(crate) fn hold(&mut self, tx: &HashedTx, party: Option<PublicKey>) -> bool {
         let may_hold = self.allowance.is_some() && tx.bytes().len() <= MAX_TX_BYTES;
         if !may_hold || (self.held.is_empty() && self.use_allowance()) {
             return false;
         }
         let until = self.blocks + MAX_BLOCKS;
-        self.held.push_back(HeldTx { digest: tx.digest(), bytes: tx.bytes().clone(), until });
+        let bytes = tx.bytes().clone();
+        self.held.push_back(HeldTx { digest: tx.digest(), bytes, party, turn: 0, until });
         true
     }
 
@@ -57,7 +61,20 @@ impl Holdback {
         let is_busy = foreign_txs + held_before - self.held.len() >= BUSY_TXS;
         self.allowance = is_busy.then_some(TXS_PER_BLOCK);
         self.blocks += 1;
+        self.sort_by_turn();
         !self.held.is_empty()
+    }
+
+    /// Overdue transactions come first. Then parties take turns, so that none waits behind a flood.
+    fn sort_by_turn(&mut self) {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for tx in &mut self.held {
+            let count = counts.entry(tx.party).or_default();
+            tx.turn = *count;
+            *count += 1;
+        }
+        let blocks = self.blocks;
+        self.held.make_contiguous().sort_by_key(|tx| (tx.until > blocks, tx.turn));
     }
 
     pub(crate) fn release_all(&mut self) {
@@ -67,7 +84,7 @@ impl Holdback {
     pub(crate) fn take_due(&mut self) -> Vec<Bytes> {
         let mut due = Vec::new();
         while let Some(until) = self.held.front().map(|tx| tx.until)
-            && (self.use_allowance() || until <= self.blocks)
+            && (until <= self.blocks || self.use_allowance())
         {
             due.extend(self.held.pop_front().map(|tx| tx.bytes));
         }
@@ -86,7 +103,6 @@ mod tests {
     use super::*;
     use crate::{Config, mempool::Mempool};
     use futures::FutureExt;
-    use identity::PublicKey;
     use protocol::{Tx, TxTicket};
     use std::{ops::Range, pin::pin, sync::Arc};
 
@@ -100,7 +116,7 @@ mod tests {
     fn submit(mempool: &Mempool, numbers: Range<usize>) -> usize {
         let is_sent = |tx: &HashedTx| {
             mempool.insert(Arc::new(tx.clone()), TxTicket::default(), None).unwrap();
-            !mempool.hold_back(tx)
+            !mempool.hold_back(tx, None)
         };
         numbers.map(tx).filter(is_sent).count()
     }
@@ -137,6 +153,22 @@ mod tests {
         let mempool = holding(400);
         assert_eq!(finalize(&mempool, 2, 100..400), TXS_PER_BLOCK, "its own block");
         assert_eq!(finalize(&mempool, 3, 0..TXS_PER_BLOCK), 100 - TXS_PER_BLOCK);
+    }
+
+    #[test]
+    fn another_party_does_not_wait_behind_a_flood() {
+        let mut holdback = Holdback::default();
+        holdback.count_block(BUSY_TXS, |_| true);
+        let (flood, other) = (tx(0), tx(1));
+        // In the later blocks, parts of the flood are overdue.
+        for block in 0..2 * MAX_BLOCKS {
+            for _ in 0..100 {
+                holdback.hold(&flood, Some(PublicKey([1; 32])));
+            }
+            assert!(holdback.hold(&other, Some(PublicKey([2; 32]))));
+            holdback.count_block(BUSY_TXS, |_| true);
+            assert!(holdback.take_due().contains(other.bytes()), "block {block}");
+        }
     }
 
     #[test]

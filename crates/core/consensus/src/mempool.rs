@@ -109,8 +109,8 @@ impl Mempool {
 
     /// Keeps a new local transaction from the other validators if they are busy. Returns `false` if
     /// the caller must send it.
-    pub(crate) fn hold_back(&self, tx: &HashedTx) -> bool {
-        self.state.lock().holdback.hold(tx)
+    pub(crate) fn hold_back(&self, tx: &HashedTx, party: Option<PublicKey>) -> bool {
+        self.state.lock().holdback.hold(tx, party)
     }
 
     /// Waits for transactions that were held back and must be sent now.

@@ -52,6 +52,7 @@ impl TxValidator {
         let answers = self.app.check(&txs);
         let mut any_inserted = false;
         for (Submission { tx, from }, answer) in new.into_iter().zip(answers) {
+            let party = answer.as_ref().ok().and_then(|ticket| ticket.party);
             let result = answer.map_err(SubmitError::Refused).and_then(|ticket| {
                 let peer = match from {
                     Origin::Local(_) => None,
@@ -60,7 +61,7 @@ impl TxValidator {
                 self.mempool.insert(tx.clone(), ticket, peer)
             });
             any_inserted |= matches!(result, Ok(true));
-            self.answer(&tx, from, result);
+            self.answer(&tx, party, from, result);
         }
         if any_inserted {
             self.mempool.notify();
@@ -69,15 +70,21 @@ impl TxValidator {
         for Submission { tx, from } in known {
             let refused = || SubmitError::Refused("it was refused a moment ago".into());
             let result = self.mempool.contains(&tx.digest()).then_some(false).ok_or_else(refused);
-            self.answer(&tx, from, result);
+            self.answer(&tx, None, from, result);
         }
     }
 
-    fn answer(&self, tx: &HashedTx, from: Origin, result: Result<bool, SubmitError>) {
+    fn answer(
+        &self,
+        tx: &HashedTx,
+        party: Option<PublicKey>,
+        from: Origin,
+        result: Result<bool, SubmitError>,
+    ) {
         match from {
             Origin::Local(waiting) => {
                 if result == Ok(true)
-                    && !self.mempool.hold_back(tx)
+                    && !self.mempool.hold_back(tx, party)
                     && let Err(error) = self.fresh.try_send(tx.bytes().clone())
                 {
                     tracing::debug!(%error, "a transaction is sent with the next repetition");
