@@ -240,6 +240,10 @@ impl Options {
         self.runs.map_or(default, usize::from)
     }
 
+    fn needs_examples_of(&self, name: &str) -> bool {
+        self.includes(name) && !(self.summary && name == "accounts")
+    }
+
     fn includes(&self, name: &str) -> bool {
         match self.names.is_empty() {
             true => !ONLY_IF_NAMED.contains(&name),
@@ -265,7 +269,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
             ("accounts", accounts::EXAMPLE),
             ("catalog", catalog::EXAMPLE),
         ];
-        let examples = examples.iter().filter(|(name, _)| options.includes(name));
+        let examples = examples.iter().filter(|(name, _)| options.needs_examples_of(name));
         if options.debug {
             let mut build =
                 debug_build::cargo(steps, "build --workspace --bin polity --test rules");
@@ -378,6 +382,8 @@ mod tests {
         assert!(all.includes("wan") && all.includes("models") && !all.includes("scale"));
         assert!(all.wan.rows == ["shared-far"] && all.runs_of("wan") == 3);
         assert!(!parse("ledger --summary").expect("the options are valid").includes("wan"));
+        let two = parse("accounts ledger --summary").expect("the options are valid");
+        assert!(two.needs_examples_of("ledger") && !two.needs_examples_of("accounts"));
         assert!(parse("wan/idle --summary").is_err() && parse("scale --nodes 4").is_err());
     }
 }

@@ -17,6 +17,9 @@ pub(super) const EXAMPLE: (&str, &str) = ("sim", "accounts_bench");
 const LIMIT: Duration = Duration::from_secs(600);
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    if env.summary {
+        return Ok(vec![priced_sweep(env)?]);
+    }
     let mut figures = vec![statement(env, 1_000)?, statement(env, 10)?, priced_sweep(env)?];
     figures.extend(licensed_call::run(env)?);
     Ok(figures)
@@ -24,7 +27,8 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
 
 /// Sweeps with and without a price take turns on one network, whose workers all enforce a credit.
 fn priced_sweep(env: &BenchEnv) -> anyhow::Result<Figure> {
-    let (tasks, rounds) = (env.full_or_quick(10_000, 200), env.full_or_quick(6, 1));
+    let tasks = env.full_or_quick(10_000, 200);
+    let rounds = env.full_or_quick(if env.summary { 2 } else { 6 }, 1);
     let network = LocalNetwork::start(env, 5, 4)?;
     let home = network.home();
     let keys = home.query(env, &["key", "show"])?;

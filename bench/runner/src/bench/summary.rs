@@ -9,7 +9,8 @@ pub(super) const WAN_ROW: &str = "shared-far";
 
 /// Whether `--summary` leaves out some loads of a bench.
 pub(super) fn shortens(bench: &str) -> bool {
-    BENCHES.contains(&bench) || ["ledger", "snapshots", "streams", "scale", "kv"].contains(&bench)
+    BENCHES.contains(&bench)
+        || ["ledger", "snapshots", "streams", "scale", "kv", "accounts"].contains(&bench)
 }
 
 const HEAD: &str = "\
