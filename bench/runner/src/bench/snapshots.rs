@@ -82,7 +82,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let disk = ((4_096 / scale) << 20) as f64 / disk.as_secs_f64();
     let rate =
         |title: &str, seconds: f64| Figure::new(title).with("", bytes / seconds, Unit::BytesPerS);
-    let of_disk = Figure::new("the disk, synced every 16 MiB").with("", disk, Unit::BytesPerS);
+    let of_disk = Figure::new("the disk, synced at the end").with("", disk, Unit::BytesPerS);
     let title =
         format!("first snapshot of {:.0} MiB in {} files", bytes / f64::from(1 << 20), files.len());
     let goal = Goal::AtLeast(0.7);

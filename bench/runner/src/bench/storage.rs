@@ -140,7 +140,7 @@ fn measure_directory(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let disk = rate(before + after);
     // 70% of the speed of the disk, but at most 341 MB/s.
     let goal = (0.7 * disk).min(341e6);
-    let baseline = "the disk, half before and half after, synced every 16 MiB";
+    let baseline = "the disk, half before and half after, each synced at its end";
     let baseline = Figure::new(baseline).with("", disk, Unit::BytesPerS);
     let title = format!("put of a mixed tree of {mib} MiB, process start to exit");
     Ok(vec![
@@ -162,8 +162,8 @@ pub(super) fn write_to_disk(path: &Path, mib: usize) -> anyhow::Result<Duration>
     for number in 0..(mib << 20) / buffer.len() {
         buffer[..8].copy_from_slice(&number.to_le_bytes());
         file.write_all(&buffer)?;
-        file.sync_data()?;
     }
+    file.sync_data()?;
     Ok(begun.elapsed())
 }
 
