@@ -1,7 +1,7 @@
 """Runs trivial tasks in Dask and prints the measured times, a JSON list of seconds.
 
 Arguments: MODE (single: one task after the other; many: all at once), COUNT, DIRECTORY (for outputs).
-With --in-memory after them, it writes no outputs.
+With --in-memory after them, it writes no outputs, and repeats `many` as often as a pool does.
 """
 
 import json
@@ -12,6 +12,7 @@ import time
 from distributed import Client, LocalCluster
 
 SIZE = 1024
+MAPS = 5 if "--in-memory" in sys.argv else 1
 
 
 def invert(data):
@@ -36,11 +37,18 @@ def single(client, count, directory):
 
 def many(client, count, directory):
     client.gather(client.map(invert, [os.urandom(SIZE) for _ in range(100)]))
+    return [time_map(client, count, directory) for _ in range(MAPS)]
+
+
+def time_map(client, count, directory):
+    # The scheduler first forgets the results of the last map.
+    while client.who_has():
+        time.sleep(0.05)
     inputs = [os.urandom(SIZE) for _ in range(count)]
     start = time.perf_counter()
     for number, output in enumerate(client.gather(client.map(invert, inputs))):
         write_result(output, os.path.join(directory, str(number)))
-    return [time.perf_counter() - start]
+    return time.perf_counter() - start
 
 
 if __name__ == "__main__":

@@ -20,6 +20,9 @@ SIZE = 1024
 def serve(directory: Path, pipe: Connection, other_end: Connection) -> None:
     """Runs a server and a worker with all cores until the client closes the pipe."""
     other_end.close()
+    # As for xargs: long search paths and a locale would slow the start of each task.
+    os.environ.clear()
+    os.environ["PATH"] = "/usr/bin:/bin"
     # The server prints a table, and standard output is for the times.
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
     with LocalCluster(str(directory), WorkerConfig()) as cluster:
