@@ -34,11 +34,19 @@ fn debian(project: &Project, steps: &mut Steps, interpreters: &Path) -> anyhow::
     let tree = empty(&project.target.join("debian/polity-python"))?;
     copy(interpreters, &tree.join("usr/share/polity"))?;
     write(&tree.join("usr/share/doc/polity-python/copyright"), COPYRIGHT)?;
+    let sizes = FILES.iter().map(|name| Ok(fs::metadata(interpreters.join(name))?.len()));
+    let size_kib = sizes.sum::<anyhow::Result<u64>>()?.div_ceil(1024);
+    // An older program knows neither this interpreter nor its compiled code.
     let control = format!(
-        "Package: polity-python\nVersion: {VERSION}\nArchitecture: amd64\nDepends: polity\n\
-         Section: science\nPriority: optional\nMaintainer: The Polity authors\nDescription: {SUMMARY}\n"
+        "Package: polity-python\nVersion: {VERSION}\nArchitecture: amd64\n\
+         Depends: polity (>= {VERSION})\nInstalled-Size: {size_kib}\n\
+         Section: science\nPriority: optional\nMaintainer: The Polity contributors\n\
+         Description: {SUMMARY}\n"
     );
     write(&tree.join("DEBIAN/control"), &control)?;
+    // The umask may let a group write, and a node loads no compiled code from such a directory.
+    let mut chmod = steps.command("chmod");
+    steps.run("its permissions", chmod.args(["-R", "u=rwX,go=rX"]).arg(&tree))?;
     let package = project.target.join(format!("debian/polity-python_{VERSION}_amd64.deb"));
     let mut build = steps.command("dpkg-deb");
     build.args(["--root-owner-group", "-Zzstd", "--build"]).arg(&tree).arg(&package);
