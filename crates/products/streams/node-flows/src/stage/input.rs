@@ -16,15 +16,19 @@ use work::flow::Flow;
 pub(super) struct StepInput {
     /// Of each input of the stage.
     pub(super) spans: Vec<Span>,
-    /// The stdin of each shard. Empty if `stored` is a large batch, which only executors read.
-    pub(super) shards: Vec<Bytes>,
-    /// The file that has the stdin of the only shard, if that is one whole batch.
-    pub(super) stored: Option<Cid>,
+    pub(super) stdin: Stdin,
     /// Lines without a key.
     pub(super) dead: Vec<DeadLine>,
     pub(super) is_last: bool,
     /// For a trial: the first step of its stage that it has not read whole after this one.
     pub(super) first_unread_step: Option<u64>,
+}
+
+pub(super) enum Stdin {
+    /// The text for each shard.
+    Texts(Vec<Bytes>),
+    /// One stored batch for the only shard, with its text if the home has read it.
+    Batch { file: Cid, text: Option<Bytes> },
 }
 
 impl StepInput {
@@ -34,7 +38,11 @@ impl StepInput {
 
     /// The line of a step that has one, as its program gets it.
     pub(super) fn only_line(&self) -> Option<Bytes> {
-        self.shards.iter().find(|stdin| !stdin.is_empty()).cloned()
+        let texts = match &self.stdin {
+            Stdin::Texts(texts) => texts.as_slice(),
+            Stdin::Batch { text, .. } => text.as_slice(),
+        };
+        texts.iter().find(|text| !text.is_empty()).cloned()
     }
 }
 
@@ -74,15 +82,18 @@ impl FlowHandle {
         let has_all = spans.iter().zip(&ends).all(|(span, end)| span.end.lines >= *end);
         let first_unread_step = plan.first_unread_step.map(|step| step + u64::from(has_all));
         if let ([pieces], 1) = (&texts[..], plan.spec.shards)
-            && let [Piece { text, file: stored, .. }] = &pieces[..]
+            && let [Piece { text, file, .. }] = &pieces[..]
         {
-            let (shards, stored, dead) = (vec![text.clone()], *stored, Vec::new());
-            return Ok(StepInput { spans, shards, stored, dead, is_last, first_unread_step });
+            let stdin = match *file {
+                Some(file) => Stdin::Batch { file, text: Some(text.clone()) },
+                None => Stdin::Texts(vec![text.clone()]),
+            };
+            return Ok(StepInput { spans, stdin, dead: Vec::new(), is_last, first_unread_step });
         }
         let spec = plan.spec.clone();
         let Shards { inputs, dead } = blocking(move || split(&spec, &texts)).await?;
-        let shards = inputs.into_iter().map(Bytes::from).collect();
-        Ok(StepInput { spans, shards, stored: None, dead, is_last, first_unread_step })
+        let stdin = Stdin::Texts(inputs.into_iter().map(Bytes::from).collect());
+        Ok(StepInput { spans, stdin, dead, is_last, first_unread_step })
     }
 
     /// The input without its text, if the step passes one large batch to its only shard.
@@ -101,8 +112,7 @@ impl FlowHandle {
         let is_whole = self.flows.fetch(batch.content).await? == batch.span.size().bytes;
         Ok(is_whole.then(|| StepInput {
             spans: vec![batch.span],
-            shards: Vec::new(),
-            stored: Some(batch.content),
+            stdin: Stdin::Batch { file: batch.content, text: None },
             dead: Vec::new(),
             is_last: false,
             first_unread_step: None,

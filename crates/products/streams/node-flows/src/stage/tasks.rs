@@ -1,6 +1,9 @@
 //! Adds the tasks of steps to a standing order, and waits for their results.
 
-use super::{input::StepInput, plan::StepPlan};
+use super::{
+    input::{Stdin, StepInput},
+    plan::StepPlan,
+};
 use crate::{Fault, FlowHandle, Flows, notices::RENEWAL_ADVICE};
 use api::{ApiError, Code};
 use bytes::Bytes;
@@ -68,22 +71,21 @@ impl FlowHandle {
         let runs = self.shard_runs(plan, input).await?;
         let epoch = |flow: &work::flow::Flow| Some(flow.stages.get(&plan.stage)?.epoch);
         tokio::select! {
-            results = self.run_tasks( &plan.stage, &plan.code, &plan.terms, &runs, input.is_last) => results,
+            results = self.run_tasks(&plan.stage, &plan.code, &plan.terms, &runs, input.is_last) => results,
             // New code does not wait for a step of the old one, which may never end.
             _ = self.until(|flow| (epoch(flow) != Some(plan.epoch)).then_some(())) => Err(Fault::Outdated),
         }
     }
 
     async fn shard_runs(&self, plan: &StepPlan, input: &StepInput) -> Result<Vec<ShardRun>, Fault> {
-        if let Some(stdin) = input.stored {
-            return Ok(vec![ShardRun {
-                step: plan.number,
-                shard: 0,
-                stdin,
-                state: plan.states[0],
-            }]);
-        }
-        let shards = (0u16..).zip(input.shards.iter().zip(&plan.states));
+        let texts = match &input.stdin {
+            Stdin::Texts(texts) => texts,
+            Stdin::Batch { file, .. } => {
+                let (step, state) = (plan.number, plan.states[0]);
+                return Ok(vec![ShardRun { step, shard: 0, stdin: *file, state }]);
+            }
+        };
+        let shards = (0u16..).zip(texts.iter().zip(&plan.states));
         let has_work = |stdin: &[u8], state: &Option<_>| {
             if input.is_last { state.is_some() } else { !stdin.is_empty() }
         };
