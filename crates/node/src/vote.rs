@@ -177,7 +177,7 @@ mod tests {
         let asking = tokio::spawn(async move { ask_others(&ours, &streams, me).await });
         drop(early.next().await.unwrap());
         drop(early);
-        let refuse: Submit = Arc::new(|_| Box::pin(async { Err("no".into()) }));
+        let refuse: Submit<_> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
         let serving = tokio::spawn(serve(theirs, other, refuse));
         asking.await.unwrap().unwrap();
         serving.abort();

@@ -405,6 +405,7 @@ mod tests {
         );
         take(&theirs, &tx).await;
         let validator = mesh.node(key(101).public());
+        let refuse: Submit<_> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
         let asking = async {
             let why = submit_admission(&ours, me.as_ref(), &spent, &tx).await.unwrap();
             assert!(why.contains("fetching the ledger"), "{why}");
@@ -415,7 +416,7 @@ mod tests {
         };
         tokio::select! {
             biased;
-            _ = serve(theirs, validator, spent.clone()) => panic!("the chain is served until the test ends"),
+            _ = serve(theirs, validator, refuse) => panic!("the chain is served until the test ends"),
             () = asking => {}
         }
     }

@@ -239,7 +239,7 @@ pub(super) mod tests {
         }
         let tip = longer_chain.ledger().tip().clone();
         let (me, server) = (mesh.node(key(102).public()), mesh.node(key(101).public()));
-        let refuse: crate::chain::Submit = Arc::new(|_| Box::pin(async { Err("no".into()) }));
+        let refuse: crate::chain::Submit<_> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
         tokio::select! {
             biased;
             _ = serve(longer_chain, server, refuse) => panic!("the server ended"),
@@ -261,7 +261,7 @@ pub(super) mod tests {
         let following = tokio::spawn(follow(ours.clone(), me.clone(), me, || Time(1)));
         let mut waiting = requests.next().await.unwrap().stream;
         let honest = mesh.node(key(101).public());
-        let refuse: crate::chain::Submit = Arc::new(|_| Box::pin(async { Err("no".into()) }));
+        let refuse: crate::chain::Submit<_> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
         let serving = tokio::spawn(serve(longer_chain, honest, refuse));
         let mut head = ours.head();
         let mut request = vec![0; 1024];

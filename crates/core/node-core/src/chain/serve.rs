@@ -53,15 +53,14 @@ enum PaidRequest {
 }
 
 /// Submits a transaction: to the local engine on a validator, to validators on other nodes.
+/// A peer's transaction is passed as a [`HashedTx`], because checking it has already hashed it.
 pub type Submit<T = Tx> = Arc<dyn Fn(T) -> Answer<'static, Result<(), String>> + Send + Sync>;
 
-/// Answers peers. A `submit` that takes a [`HashedTx`] need not hash their transactions again.
-pub async fn serve<T: From<HashedTx> + 'static>(
+pub async fn serve(
     chain: Chain,
     streams: Arc<dyn Streams>,
-    submit: Submit<T>,
+    submit: Submit<HashedTx>,
 ) -> Result<(), StreamError> {
-    let submit: Submit<HashedTx> = Arc::new(move |tx| submit(T::from(tx)));
     let incoming = streams.accept(CHAIN)?;
     let permits = StreamPermits::new(chain.is_admitted(), STREAM_LIMITS);
     let handle = |next, permit| {
@@ -351,7 +350,7 @@ mod tests {
         assert_eq!(heights(21, 1).await, [21, 22]);
     }
 
-    fn refusing() -> Submit {
+    fn refusing() -> Submit<HashedTx> {
         Arc::new(|_| Box::pin(async { Err("not today".to_string()) }))
     }
 

@@ -49,7 +49,7 @@ async fn chain_of(blocks: u64, config: &Config) -> Chain {
 
 /// Lets a peer give out its blocks and checkpoints until the test ends.
 pub(super) fn offer(chain: &Chain, streams: Arc<dyn Streams>) {
-    let refuse: Submit = Arc::new(|_| Box::pin(async { Err("no".into()) }));
+    let refuse: Submit<_> = Arc::new(|_| Box::pin(async { Err("no".into()) }));
     let blocks = serve(chain.clone(), streams.clone(), refuse);
     let mut both = futures::future::join(blocks, serve_checkpoints(chain.clone(), streams)).boxed();
     // The first poll registers the protocols.

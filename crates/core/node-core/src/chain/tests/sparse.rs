@@ -44,7 +44,7 @@ impl Line {
         let (mesh, mut chains) = (Mesh::sparse((1..4).map(|n| (node(n), node(n + 1)))), Vec::new());
         for n in 1..=4 {
             let (chain, streams) = (Chain::in_memory(genesis.clone()).await, mesh.node(node(n)));
-            let take: Submit = Arc::new(|_| Box::pin(async { Ok(()) }));
+            let take: Submit<_> = Arc::new(|_| Box::pin(async { Ok(()) }));
             tokio::spawn(serve(chain.clone(), streams.clone(), take));
             if older != Some(n) {
                 tokio::spawn(announce(chain.clone(), streams.clone(), streams.clone()));
