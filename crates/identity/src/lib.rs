@@ -24,6 +24,7 @@ pub use batch::Batch;
 pub use digest::{Digest, Hasher, NetworkId};
 pub use error::Error;
 pub use key::{PublicKey, SecretKey, Signature};
+pub use sha256::Sha256;
 pub use signed::{Immediate, Sign, SignatureVerifier, Signed, Verified, signing_bytes};
 
 #[doc(hidden)]

@@ -15,9 +15,9 @@ use crate::{
     verify::{NetworkPins, Overview, Review, Verdict, study::Study},
 };
 use data_encoding::HEXLOWER;
+use identity::Sha256;
 use offline::publication::{self, Publication, STUDY_DIR, WithheldFile};
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 use std::{
     fs::{self, File},
     io::Write,
@@ -126,7 +126,7 @@ async fn copy_and_hash(
         .next("run the command again"));
     }
     file.size_bytes = Some(source.metadata().map_err(failed)?.len());
-    file.sha256 = Some(HEXLOWER.encode(&hasher.finalize()));
+    file.sha256 = Some(HEXLOWER.encode(&hasher.finish()));
     Ok(())
 }
 

@@ -9,9 +9,9 @@ use super::{
 };
 use crate::{exit::Exit, failure::Failure, text, whole_file};
 use data_encoding::HEXLOWER;
+use identity::Sha256;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
     ffi::OsString,
@@ -231,7 +231,7 @@ fn sha256(mut content: impl Read) -> io::Result<String> {
     while let count @ 1.. = content.read(&mut buffer)? {
         hasher.update(&buffer[..count]);
     }
-    Ok(format!("sha256:{}", HEXLOWER.encode(&hasher.finalize())))
+    Ok(format!("sha256:{}", HEXLOWER.encode(&hasher.finish())))
 }
 
 /// A file of a layout, checked against its digest.

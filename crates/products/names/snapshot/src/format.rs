@@ -8,7 +8,6 @@
 //!
 //! Root and segments are plain, so that nodes can keep, fetch and spread a snapshot without its key.
 
-use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use client::{Exit, Failure};
 use identity::{Digest, canonical};
@@ -76,26 +75,6 @@ pub struct Segment {
     /// As in the root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) transient_trailer: Option<Bytes>,
-}
-
-/// Computes [`Segment::sha256`]. Unlike the crate `sha2`, AWS-LC has vector code for processors without
-/// SHA instructions.
-pub(crate) struct SegmentHasher(Context);
-
-impl Default for SegmentHasher {
-    fn default() -> Self {
-        Self(Context::new(&SHA256))
-    }
-}
-
-impl SegmentHasher {
-    pub(crate) fn update(&mut self, chunk: &[u8]) {
-        self.0.update(chunk);
-    }
-
-    pub(crate) fn finish(self) -> Digest {
-        Digest(self.0.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))
-    }
 }
 
 /// For each chunk of a segment, the id and the length of each of its pieces.
@@ -274,14 +253,6 @@ mod tests {
         ] {
             assert!(index(&bad).unwrap_err().message.contains("leads out of it"), "{bad:?}");
         }
-    }
-
-    #[test]
-    fn a_segment_has_the_plain_sha256_of_its_chunks() {
-        let chunks = [vec![1; 1_000], Vec::new(), vec![2; 77]];
-        let mut hasher = SegmentHasher::default();
-        chunks.iter().for_each(|chunk| hasher.update(chunk));
-        assert_eq!(hasher.finish(), Digest::plain(&chunks.concat()));
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Reads a whole snapshot, and checks every byte without writing any.
 
-use crate::{Problem, ProgressCallback, Snapshot, blocks::CHUNKS_AT_ONCE, format::SegmentHasher};
+use crate::{Problem, ProgressCallback, Snapshot, blocks::CHUNKS_AT_ONCE};
 use client::Failure;
 use concurrency::try_blocking;
-use identity::Digest;
+use identity::{Digest, Sha256};
 use serde::Serialize;
 use std::collections::{BTreeMap, HashSet};
 
@@ -35,7 +35,7 @@ pub async fn verify(
         let mut intact = HashSet::<&Digest>::new();
         for (at, (cid, segment)) in (0..).zip(&snapshot.segments) {
             snapshot.prefetch([at])?;
-            let (mut hasher, mut chunk) = (SegmentHasher::default(), 0);
+            let (mut hasher, mut chunk) = (Sha256::new(), 0);
             for cids in segment.chunks.chunks(CHUNKS_AT_ONCE) {
                 for sealed in snapshot.blocks.get(cids)? {
                     // Damage to a chunk shows in the hash, and in the files that need it.
@@ -48,7 +48,7 @@ pub async fn verify(
                     chunk += 1;
                 }
             }
-            damaged_segments.extend((hasher.finish() != segment.sha256).then(|| cid.to_string()));
+            damaged_segments.extend((hasher.finish() != segment.sha256.0).then(|| cid.to_string()));
         }
         let files = || snapshot.items.iter().filter_map(|item| Some((item, item.file()?)));
         let broken = files().filter(|(_, content)| !content.pieces().all(|id| intact.contains(id)));

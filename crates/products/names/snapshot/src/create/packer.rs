@@ -7,15 +7,14 @@ use super::{
 use crate::{
     codec::{ChunkCodec, Sealer},
     format::{
-        FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment,
-        SegmentHasher, Table,
+        FORMAT, FileContent, Header, Item, Root, SEGMENT_BYTES, SEGMENT_PIECES, Segment, Table,
     },
 };
 use api::StateCost;
 use bytes::Bytes;
 use client::{Failure, content::blocks::Take};
 use concurrency::lock;
-use identity::{Digest, canonical};
+use identity::{Digest, Sha256, canonical};
 use objects::{Block, Cid, Hash, NODE_BYTES};
 use protocol::transient::{TRAILER_BYTES, trailer};
 use serde::Serialize;
@@ -53,7 +52,7 @@ struct Segments {
 struct OpenSegment {
     chunks: Vec<Cid>,
     table: Table,
-    hasher: SegmentHasher,
+    hasher: Sha256,
     size_bytes: u64,
     pieces: usize,
 }
@@ -188,7 +187,7 @@ impl<'a> Packer<'a> {
         let segment = Segment {
             series: self.series,
             chunks,
-            sha256: hasher.finish(),
+            sha256: Digest(hasher.finish()),
             size_bytes,
             table: table.cid,
             transient_trailer: self.blank_trailer(),
