@@ -14,11 +14,18 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(1_800);
+const SMALL_FILE_BYTES: usize = 10 << 10;
+/// More than the largest chunk of either side, so that compression finds no repetition.
+const POOL_BYTES: usize = 16 << 20;
+/// Less than the smallest piece into which either side cuts a file.
+const STRETCH_BYTES: usize = 64 << 10;
+const UNIQUE_BYTES: usize = 64;
 
 /// Runs the steps, and records their peak memory.
 struct Runner<'a> {
@@ -59,26 +66,42 @@ fn sync(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Times the bare disk, and then frees the space.
+fn time_disk(env: &BenchEnv, mib: usize) -> anyhow::Result<Duration> {
+    let path = env.unused_path("disk");
+    sync(&env.scratch)?;
+    let took = write_to_disk(&path, mib)?;
+    fs::remove_file(path)?;
+    Ok(took)
+}
+
+/// Ends the nodes, and frees their space.
+fn discard(network: &mut LocalNetwork) -> anyhow::Result<()> {
+    for node in &mut network.nodes {
+        node.kill()?;
+        fs::remove_dir_all(&node.data)?;
+    }
+    Ok(())
+}
+
 pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let tree = env.new_dir("tree")?;
     let scale = env.full_or_quick(1, 16) as usize;
     let files = write_tree(&tree, scale)?;
     let bytes = files.iter().map(|(_, size)| size).sum::<usize>() as f64;
-    let network = LocalNetwork::start(env, 1, 1)?;
+    let mut network = LocalNetwork::start(env, 1, 1)?;
     let mut ours = Runner { env, peak_bytes: 0.0 };
-    let mut theirs = Runner { env, peak_bytes: 0.0 };
-    let polity = |args: &[&str], path: &Path| {
-        network.home().polity(&[&["snapshot"], args, &[&path.to_string_lossy()]].concat())
-    };
-    let repositories = [env.unused_path("restic"), env.unused_path("restic")];
-    let restic = |repository: usize, args: &[&str], path: Option<&Path>| {
-        let mut command = Command::new("restic");
-        command.args(["--quiet", "--repo"]).arg(&repositories[repository]).args(args).args(path);
-        command
-    };
-    let mut disk = write_to_disk(&env.unused_path("disk"), 2_048 / scale)?;
-    let first = ours.time(&polity(&["create", "tree"], &tree), true)?;
-    disk += write_to_disk(&env.unused_path("disk"), 2_048 / scale)?;
+    // On some disks, space that was just freed is faster. This gives such space to both sides.
+    time_disk(env, 2_048 / scale)?;
+    let mut disk = time_disk(env, 2_048 / scale)?;
+    let mut create = network.home().polity(&["snapshot", "create", "tree"]);
+    create.arg(&tree);
+    let first = ours.time(&create, true)?;
+    if env.summary {
+        discard(&mut network)?;
+    }
+    let large = first_of_large_files(&mut ours, &tree.join("large"), &files)?;
+    disk += time_disk(env, 2_048 / scale)?;
     let disk = ((4_096 / scale) << 20) as f64 / disk.as_secs_f64();
     let rate =
         |title: &str, seconds: f64| Figure::new(title).with("", bytes / seconds, Unit::BytesPerS);
@@ -88,12 +111,17 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let goal = Goal::AtLeast(0.7);
     let first_figure =
         rate(&title, first).compared_with(&of_disk).headline(&title, "", &of_disk, Some(goal));
-    let large = first_of_large_files(&mut ours, &tree.join("large"), &files)?
-        .relative_goal("", &of_disk, Goal::AtLeast(0.9))
-        .compared_with(&of_disk);
+    let large = large.relative_goal("", &of_disk, Goal::AtLeast(0.9)).compared_with(&of_disk);
     if env.summary {
         return Ok(vec![first_figure, large]);
     }
+    let mut theirs = Runner { env, peak_bytes: 0.0 };
+    let repositories = [env.unused_path("restic"), env.unused_path("restic")];
+    let restic = |repository: usize, args: &[&str], path: Option<&Path>| {
+        let mut command = Command::new("restic");
+        command.args(["--quiet", "--repo"]).arg(&repositories[repository]).args(args).args(path);
+        command
+    };
     let mut backups = Vec::new();
     for (repository, compression) in
         ["--compression=auto", "--compression=off"].into_iter().enumerate()
@@ -104,10 +132,11 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     }
     fs::remove_dir_all(&repositories[1])?;
     change(&files)?;
-    let second = ours.time(&polity(&["create", "tree"], &tree), true)?;
+    let second = ours.time(&create, true)?;
     let their_second = theirs.time(&restic(0, &["backup"], Some(&tree)), true)?;
     let (back, their_back) = (env.unused_path("back"), env.unused_path("back"));
-    let restore = ours.time(&polity(&["restore", "tree", "-o"], &back), true)?;
+    let mut restore = network.home().polity(&["snapshot", "restore", "tree", "-o"]);
+    let restore = ours.time(restore.arg(&back), true)?;
     process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let their_restore =
         theirs.time(&restic(0, &["restore", "latest", "--target"], Some(&their_back)), true)?;
@@ -142,9 +171,10 @@ fn first_of_large_files(
     dir: &Path,
     files: &[(PathBuf, usize)],
 ) -> anyhow::Result<Figure> {
-    let network = LocalNetwork::start(runner.env, 1, 1)?;
+    let mut network = LocalNetwork::start(runner.env, 1, 1)?;
     let mut create = network.home().polity(&["snapshot", "create", "large"]);
     let seconds = runner.time(create.arg(dir), true)?;
+    discard(&mut network)?;
     let sizes =
         files.iter().filter(|(path, _)| path.starts_with(dir)).map(|(_, size)| *size as f64);
     let rate = sizes.sum::<f64>() / seconds;
@@ -152,11 +182,11 @@ fn first_of_large_files(
 }
 
 /// Writes 4 GiB, divided by `scale`: 100,000 files of up to 10 KiB, 400 of 4 MiB, and 64 of 31 MiB. Every
-/// second one is text that zstd packs to about a third, and the others are random.
+/// second one is text that zstd packs to about a fifth, and the others are random.
 fn write_tree(dir: &Path, scale: usize) -> anyhow::Result<Vec<(PathBuf, usize)>> {
     let mut files = Vec::new();
     for (group, count, size) in
-        [("small", 100_000, 10 << 10), ("medium", 400, 4 << 20), ("large", 64, 32_900_000)]
+        [("small", 100_000, SMALL_FILE_BYTES), ("medium", 400, 4 << 20), ("large", 64, 32_900_000)]
     {
         for n in 0..count / scale {
             let path = dir.join(format!("{group}/{}/{n}", n / 100));
@@ -169,7 +199,26 @@ fn write_tree(dir: &Path, scale: usize) -> anyhow::Result<Vec<(PathBuf, usize)>>
     Ok(files)
 }
 
+/// Like [`generate`], which takes minutes for the tree in a debug build. This copies stretches from a
+/// pool, and begins each with bytes of its own, so that deduplication finds nothing.
 fn content(seed: u64, size: usize) -> Vec<u8> {
+    static POOLS: LazyLock<[Vec<u8>; 2]> =
+        LazyLock::new(|| [0, 1].map(|seed| generate(seed, POOL_BYTES + STRETCH_BYTES)));
+    let pool = &POOLS[seed as usize % 2];
+    let mut bytes = Vec::with_capacity(size);
+    for at in (0..size).step_by(STRETCH_BYTES) {
+        let length = STRETCH_BYTES.min(size - at);
+        let unique = generate(((at as u64 + 1) << 32) | seed, UNIQUE_BYTES.min(length));
+        // Neighboring small files are compressed together, so they must not overlap.
+        let from = (seed as usize / 2 * SMALL_FILE_BYTES + at) % POOL_BYTES;
+        bytes.extend_from_slice(&unique);
+        bytes.extend_from_slice(&pool[from + unique.len()..from + length]);
+    }
+    bytes
+}
+
+/// Random bytes for an even seed, and text for an odd one.
+fn generate(seed: u64, size: usize) -> Vec<u8> {
     let mut state = (seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut bytes = Vec::with_capacity(size + 64);
     while bytes.len() < size {
