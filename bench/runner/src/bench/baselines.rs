@@ -33,8 +33,8 @@ const DASK: Peer = Peer {
     options: &[],
 };
 
-/// Like a pool, it returns its results and writes no files.
-const DASK_POOL: Peer = Peer { options: &["--in-memory"], ..DASK };
+/// Like a pool, it returns its results, writes no files, and runs several maps.
+const DASK_POOL: Peer = Peer { options: &["--in-memory", "--repeat"], ..DASK };
 
 /// The package of HyperQueue's makers contains its server and its worker.
 const HYPERQUEUE: Peer = Peer {
@@ -52,7 +52,7 @@ pub(crate) fn single(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Resul
 
 /// Measures many trivial tasks at once.
 pub(crate) fn many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Vec<Figure>> {
-    Ok(vec![fastest_many(env, steps, count)?, dask_many(env, steps, count)?])
+    Ok(vec![fastest_many(env, steps, count)?, dask_to_files(env, steps, count)?])
 }
 
 /// Measures Dask alone with one trivial call at a time.
@@ -61,12 +61,12 @@ pub(crate) fn dask_call(env: &BenchEnv, steps: &Steps, times: u64) -> anyhow::Re
 }
 
 /// Measures Dask alone with a `map` of trivial calls.
-pub(crate) fn dask_map(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
+pub(crate) fn dask_in_memory(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
     DASK_POOL.many(env, steps, count)
 }
 
 /// Measures Dask alone with many trivial tasks at once, whose results go into files.
-pub(crate) fn dask_many(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
+pub(crate) fn dask_to_files(env: &BenchEnv, steps: &Steps, count: u64) -> anyhow::Result<Figure> {
     DASK.many(env, steps, count)
 }
 

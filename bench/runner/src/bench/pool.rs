@@ -43,7 +43,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     ensure!(env.has_python, "there is no interpreter; run: cargo xtask python");
     let times = env.full_or_quick(100, 20);
     let dask_call = baselines::dask_call(env, steps, times)?;
-    let dask_map = baselines::dask_map(env, steps, CALLS)?;
+    let dask_map = baselines::dask_in_memory(env, steps, CALLS)?;
     let pool = Pool::start(env)?;
     let taken = pool.measure("processes", "many", CALLS, MAPS)?;
     let processes = per_second("`ProcessPoolExecutor`", &taken)?;

@@ -43,7 +43,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         ("2of3, with final receipt", TWO_OF_THREE, "final", 1.5),
     ];
     let peer = baselines::fastest_many(env, steps, tasks)?;
-    let dask = (!env.summary).then(|| baselines::dask_many(env, steps, tasks)).transpose()?;
+    let dask = (!env.summary).then(|| baselines::dask_to_files(env, steps, tasks)).transpose()?;
     let network = LocalNetwork::start(env, 5, 4)?;
     let mut figures = Vec::new();
     for (title, verify, wait, goal) in cases {

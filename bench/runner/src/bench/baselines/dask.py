@@ -1,7 +1,7 @@
 """Runs trivial tasks in Dask and prints the measured times, a JSON list of seconds.
 
 Arguments: MODE (single: one task after the other; many: all at once), COUNT, DIRECTORY (for outputs).
-With --in-memory after them, it writes no outputs, and repeats `many` as often as a pool does.
+Options after them: --in-memory writes no outputs; --repeat runs `many` five times, as a pool does.
 """
 
 import json
@@ -12,7 +12,7 @@ import time
 from distributed import Client, LocalCluster
 
 SIZE = 1024
-MAPS = 5 if "--in-memory" in sys.argv else 1
+MAPS = 5 if "--repeat" in sys.argv else 1
 
 
 def invert(data):
