@@ -142,12 +142,23 @@ impl TaskSource {
     /// `None` if the order has no such task, if a standing order comes without an addition, or if
     /// another job comes with one.
     pub fn new(order: &Job, addition: Option<&Addition>, task: TaskIndex) -> Option<Self> {
-        let (id, order) = (order.id(), order.clone());
+        let id = order.id();
+        Self::with_id(addition.map_or(id, |addition| addition.id(&id)), order, addition, task)
+    }
+
+    /// As [`Self::new`], for a caller that has computed [`Self::id`] already.
+    pub fn with_id(
+        id: JobId,
+        order: &Job,
+        addition: Option<&Addition>,
+        task: TaskIndex,
+    ) -> Option<Self> {
+        let order = order.clone();
         if !order.may_have(task) || addition.is_some() != order.is_added(task) {
             return None;
         }
         let Some(addition) = addition else { return Some(Self { id, order, index: task }) };
-        let (id, index) = (addition.id(&id), addition.index_of(task)?);
+        let index = addition.index_of(task)?;
         Some(Self { id, order: Job { table: addition.table, ..order }, index })
     }
 }

@@ -105,7 +105,7 @@ impl Replica {
         (self.job, self.task, self.attempt)
     }
 
-    /// The place of the task in its table. Unlike [`Self::source`], this does not hash the order.
+    /// The place of the task in its table. Unlike [`Self::source`], this does not copy the order.
     fn index(&self) -> Option<TaskIndex> {
         match &self.addition {
             Some(addition) => addition.index_of(self.task),
@@ -114,7 +114,7 @@ impl Replica {
     }
 
     fn source(&self) -> Option<TaskSource> {
-        TaskSource::new(&self.order.payload, self.addition.as_ref(), self.task)
+        TaskSource::with_id(self.job, &self.order.payload, self.addition.as_ref(), self.task)
     }
 }
 
