@@ -14,8 +14,8 @@ use identity::{PublicKey, Signed};
 use ledger::DisputeStatus;
 use objects::{Block, Cid};
 use protocol::{
-    Agreements, Body, Claim, Height, JobId, NotAgreed, Outcome, Part, ReceiptDraft, Ruled,
-    TaskIndex, TaskTable, Tx, Verdicts, merkle::Inclusion, port::Blobs,
+    Agreements, Body, Claim, Finality, HashedBlock, Height, JobId, NotAgreed, Outcome, Part,
+    ReceiptDraft, Ruled, TaskIndex, TaskTable, Tx, Verdicts, merkle::Inclusion, port::Blobs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -201,10 +201,13 @@ impl Home {
         let mut found = FoundParts::default();
         for of_block in all.chunk_by(|one, next| one.height == next.height) {
             let height = of_block[0].height;
-            let Some(block) = self.chain.hashed_block(height).await? else { continue };
-            let finality = self.chain.finality(height).await?;
+            let Some((block, certificate)) = self.chain.block(height).await? else { continue };
+            let finality = match certificate {
+                Some(certificate) => Some(Finality { above: Vec::new(), certificate }),
+                None => self.chain.finality(height).await?,
+            };
             let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
-            for (tx, inclusion) in block.txs.iter().zip(Inclusion::of_all(&leaves)) {
+            for (tx, inclusion) in block.txs.into_iter().zip(Inclusion::of_all(&leaves)) {
                 let Tx::Agree(agreements) = tx else { continue };
                 let digest =
                     (agreements.order == *record.order()).then(|| agreements.unsigned_digest());
@@ -216,9 +219,8 @@ impl Home {
                 };
                 found.settled.extend(agreements.tasks.iter().map(|agreed| agreed.task));
                 found.executors.extend(agreements.reveals.iter().map(|batch| batch.statement.by));
-                found.pairs.extend(replica_pairs(agreements));
-                let agreements = Agreements::clone(agreements);
-                let header = block.header.clone();
+                found.pairs.extend(replica_pairs(&agreements));
+                let (agreements, header) = (*agreements, block.header.clone());
                 found.parts.push(draft.add(Part { agreements, header, inclusion, finality }));
             }
         }
@@ -241,13 +243,16 @@ impl Home {
     ) -> Result<Option<BuiltReceipt>, HomeError> {
         let mut writer = blocking(move || draft.into_writer(body)).await?;
         let mut tasks = FinalTasks::new();
+        let mut last_read: Option<HashedBlock> = None;
         while let Some(part) = writer.next_part() {
-            let block = self.chain.hashed_block(part.header.height).await?;
-            let block = block.as_ref().filter(|block| block.header == part.header);
+            if last_read.as_ref().is_none_or(|block| block.header != part.header) {
+                last_read = self.chain.hashed_block(part.header.height).await?;
+            }
+            let block = last_read.as_ref().filter(|block| block.header == part.header);
             let tx = block.and_then(|block| block.txs.get(part.inclusion.index as usize));
             let Some(Tx::Agree(agreements)) = tx else { return Ok(None) };
             let height = part.header.height;
-            match agreements.settled(&job) {
+            match agreements.settled_by_certificate(&job) {
                 Ok(all) => {
                     tasks.extend(all.into_iter().map(|one| (one.task, (height, one.executors))))
                 }
