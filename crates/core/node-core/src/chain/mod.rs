@@ -58,7 +58,6 @@ use ledger::{CheckedTx, Ledger, propagation::Head};
 use peer_heights::PeerHeights;
 use protocol::{
     Block, Certificate, Finality, Genesis, HashedBlock, HashedTx, Header, Height, Tx, limits,
-    merkle::Inclusion,
     port::{Log, LogError},
 };
 use recent_blocks::{Entry, RecentBlocks};
@@ -441,21 +440,6 @@ impl Chain {
             }
         }
         Ok(None)
-    }
-
-    /// The proof that the transaction at `index` of `block` is final; `None` if neither this block
-    /// nor a later one has a certificate yet.
-    ///
-    /// # Errors
-    /// If the journal fails.
-    pub async fn prove(
-        &self,
-        block: &Block,
-        index: usize,
-    ) -> Result<Option<(Inclusion, Finality)>, ChainError> {
-        let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
-        let Some(inclusion) = Inclusion::of(&leaves, index) else { return Ok(None) };
-        Ok(self.finality(block.header.height).await?.map(|finality| (inclusion, finality)))
     }
 
     /// The proof that a block is final; `None` if neither this block nor a later one has a

@@ -9,6 +9,7 @@ use node_core::accounting::Bookkeeper;
 use protocol::{
     Agreements, Height, Outcome, Part, Time, Tx,
     accounts::{Entry, RecordedWork},
+    merkle::Inclusion,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -53,19 +54,23 @@ impl AccountStore {
             if self.clock.now().since_ms(block.header.time) < wait_ms {
                 return Ok(false);
             }
+            let mut proofs = None;
             for (index, tx) in block.txs.iter().enumerate() {
                 let Tx::Agree(agreements) = tx else { continue };
                 let outcomes = self.unbilled_in(agreements)?;
                 let sizes = outcomes.iter().map(|it| identity::canonical::encode(it).len());
                 let Some(largest) = sizes.max() else { continue };
-                let Some((inclusion, finality)) = self.chain.prove(&block, index).await? else {
-                    return Ok(true);
-                };
+                if proofs.is_none() {
+                    let leaves: Vec<_> = block.txs.iter().map(Tx::encode).collect();
+                    let finality = self.chain.finality(height).await?;
+                    proofs = finality.map(|finality| (Inclusion::of_all(&leaves), finality));
+                }
+                let Some((inclusions, finality)) = &proofs else { return Ok(true) };
                 let part = Part {
                     agreements: (**agreements).clone(),
                     header: block.header.clone(),
-                    inclusion,
-                    finality,
+                    inclusion: inclusions[index].clone(),
+                    finality: finality.clone(),
                 };
                 for some in outcomes.chunks((OUTCOME_BYTES / largest).max(1)) {
                     let work = RecordedWork {
