@@ -8,6 +8,8 @@ use std::fmt;
 
 /// This much of a payload is copied, so that it shares a write with its header.
 const COPIED_BYTES: usize = 16 << 10;
+/// The most memory that a frame gets before any of its payload has arrived.
+const FIRST_BUFFER_BYTES: usize = 64 << 10;
 
 /// A protocol name, negotiated when a stream opens, for instance `/polity/blob/1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
@@ -179,14 +181,16 @@ pub async fn read_frame(
         ));
     }
     // The buffer grows as bytes arrive, so that a peer cannot make this node reserve memory for
-    // bytes that it never sends.
-    let mut body = Vec::with_capacity(length.min(64 * 1024));
-    let read = stream.take(length as u64).read_to_end(&mut body).await?;
-    if read < length {
-        Err(std::io::ErrorKind::UnexpectedEof.into())
-    } else {
-        Ok(Some(body.into()))
+    // bytes that it never sends. `read_to_end` would zero the free part again at each poll.
+    let mut body = Vec::new();
+    while body.len() < length {
+        let start = body.len();
+        let step = start.max(FIRST_BUFFER_BYTES).min(length - start);
+        body.reserve_exact(step);
+        body.resize(start + step, 0);
+        stream.read_exact(&mut body[start..]).await?;
     }
+    Ok(Some(body.into()))
 }
 
 /// Writes one frame and flushes it.
@@ -219,7 +223,7 @@ pub async fn write_with_header(
 
 #[cfg(test)]
 mod tests {
-    use super::{COPIED_BYTES, write_frame};
+    use super::{COPIED_BYTES, FIRST_BUFFER_BYTES, read_frame, write_frame};
     use futures::{executor::block_on, io::AllowStdIo};
     use std::io;
 
@@ -246,6 +250,20 @@ mod tests {
             assert_eq!(writes.len(), count);
             let header = u32::try_from(length).unwrap().to_be_bytes();
             assert_eq!(writes.concat(), [header.to_vec(), payload].concat());
+        }
+    }
+
+    #[test]
+    fn a_frame_is_read_to_its_end_and_no_further() {
+        for length in [0, 1, FIRST_BUFFER_BYTES, 2 * FIRST_BUFFER_BYTES + 1] {
+            let payload: Vec<u8> = (0..251).cycle().take(length).collect();
+            let mut frame = Vec::<u8>::new();
+            block_on(write_frame(&mut frame, &payload)).unwrap();
+            let two_frames = frame.repeat(2);
+            let mut stream = &two_frames[..two_frames.len() - 1];
+            assert_eq!(block_on(read_frame(&mut stream, length)).unwrap().unwrap(), payload);
+            let cut = block_on(read_frame(&mut stream, length)).unwrap_err();
+            assert_eq!(cut.kind(), io::ErrorKind::UnexpectedEof);
         }
     }
 }
