@@ -8,6 +8,7 @@ mod dead_validator;
 mod determinism;
 mod equivocator;
 mod evidence_check;
+mod flood;
 mod invalid_blocks;
 mod ledger_application;
 mod network;
