@@ -404,7 +404,9 @@ impl<E: Runtime> EngineBuilder<E> {
             skip: SkipPolicy::Enabled { timeout: timing.skip(), budget: SkipBudget::Participants },
             fetch_timeout: NZDuration!(FETCH_TIMEOUT),
             fetch_retry_delay: FETCH_RETRY,
-            forward: ForwardPolicy::SilentVoters,
+            // A view ends before the slowest votes arrive, so most silent voters have the block.
+            // One that lacks it fetches it; only the next leader has no time for that.
+            forward: ForwardPolicy::SilentLeader,
         }
     }
 
