@@ -1,6 +1,6 @@
 //! Transactions whose signatures and proofs have been checked.
 
-use crate::{effort, fair_draw::FairDraw};
+use crate::{effort, fair_draw::FairDrawCache};
 use identity::{Batch, Digest, Immediate, NetworkId, SignatureVerifier};
 use protocol::{
     Admission, Cause, Claimed, Dispute, Error, HashedTx, Job, JobId, KeyChange, Settled, Tx,
@@ -27,7 +27,7 @@ pub(crate) enum CheckResult {
     /// The id of the ordered job.
     Ordered(JobId),
     /// The job and its settled tasks.
-    Settled(JobId, Vec<Settled>, FairDraw),
+    Settled(JobId, Vec<Settled>, FairDrawCache),
     /// The same, where a certificate covers the signatures and the draw.
     Certified(JobId, Vec<Settled>),
     /// The claims of a dispute.
@@ -119,7 +119,7 @@ impl CheckedTx {
                 result = CheckResult::Settled(
                     agreements.order.payload.id(),
                     settled,
-                    FairDraw::default(),
+                    FairDrawCache::default(),
                 );
             }
             Tx::Dispute(dispute) => {

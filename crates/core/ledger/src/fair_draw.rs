@@ -7,11 +7,14 @@ use protocol::{Agreements, Roster, draw::SkipReason};
 use std::sync::{Arc, OnceLock, Weak};
 
 /// The beacon and the roster of the first successful check. Competing proposals may have others at
-/// the same height. A roster that changes leaves its weak pointers behind.
+/// the same height.
+///
+/// Rosters are compared by address. While a `Weak` exists, its address is not reused, and
+/// `Arc::make_mut` moves the roster elsewhere before changing it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FairDraw(OnceLock<(Digest, Weak<Roster>)>);
+pub(crate) struct FairDrawCache(OnceLock<(Digest, Weak<Roster>)>);
 
-impl FairDraw {
+impl FairDrawCache {
     pub(crate) fn holds(&self, ledger: &Ledger, agreements: &Agreements) -> bool {
         let both = self.0.get().zip(inputs(ledger, agreements));
         both.is_some_and(|(known, (beacon, roster))| known.0 == beacon && known.1.ptr_eq(&roster))
@@ -36,10 +39,10 @@ fn inputs(ledger: &Ledger, agreements: &Agreements) -> Option<(Digest, Weak<Rost
 }
 
 /// A cache makes no difference between two transactions.
-impl PartialEq for FairDraw {
+impl PartialEq for FairDrawCache {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for FairDraw {}
+impl Eq for FairDrawCache {}

@@ -159,14 +159,24 @@ impl Ledger {
         costs: &[(Quota, u64)],
         time: Time,
     ) -> Result<(), Refusal> {
-        for (key, full_at) in self.check_quotas(account, costs, time)? {
+        for (key, full_at) in self.buckets_after(account, costs, time)? {
             self.spent.insert(key, full_at);
         }
         Ok(())
     }
 
-    /// The entries that [`Self::charge`] would store.
+    /// Checks that [`Self::charge`] would succeed.
     pub(crate) fn check_quotas(
+        &self,
+        account: Account,
+        costs: &[(Quota, u64)],
+        time: Time,
+    ) -> Result<(), Refusal> {
+        self.buckets_after(account, costs, time).map(drop)
+    }
+
+    /// The key of each quota in `costs`, and when it would be full again after paying them.
+    fn buckets_after(
         &self,
         account: Account,
         costs: &[(Quota, u64)],

@@ -31,7 +31,7 @@ pub(crate) fn dry_run(
     order: &Signed<Job>,
 ) -> Result<(), Refusal> {
     check_new(ledger, time, id, order)?;
-    ledger.check_quotas(ledger.account(&Job::submitter(order)), COSTS, time).map(drop)
+    ledger.check_quotas(ledger.account(&Job::submitter(order)), COSTS, time)
 }
 
 fn check_new(ledger: &Ledger, time: Time, id: &JobId, order: &Signed<Job>) -> Result<(), Refusal> {
