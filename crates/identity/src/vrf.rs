@@ -22,6 +22,11 @@ pub type Output = [u8; 64];
 
 /// Proves the output for `input` (RFC 9381, section 5.1).
 pub fn prove(key: &SecretKey, input: &[u8]) -> [u8; PROOF_BYTES] {
+    prove_with_output(key, input).0
+}
+
+/// As [`prove`], but also returns the output.
+pub fn prove_with_output(key: &SecretKey, input: &[u8]) -> ([u8; PROOF_BYTES], Output) {
     let expanded = Sha512::digest(key.seed());
     let mut low = [0; 32];
     low.copy_from_slice(&expanded[..32]);
@@ -37,7 +42,7 @@ pub fn prove(key: &SecretKey, input: &[u8]) -> [u8; PROOF_BYTES] {
     proof[..32].copy_from_slice(&gamma.compress().0);
     proof[32..48].copy_from_slice(&c);
     proof[48..].copy_from_slice(s.as_bytes());
-    proof
+    (proof, output_of(&gamma))
 }
 
 /// Checks a proof and returns the output (RFC 9381, sections 5.2 and 5.3, with key validation).

@@ -21,10 +21,7 @@ pub fn contribute(
     previous: &Digest,
     height: Height,
 ) -> (Vec<u8>, Digest) {
-    let input = input(network, previous, height);
-    let proof = vrf::prove(key, &input);
-    let output =
-        vrf::verify(&key.public(), &input, &proof).expect("a proof made with this key is valid");
+    let (proof, output) = vrf::prove_with_output(key, &input(network, previous, height));
     (proof.to_vec(), next(previous, &output))
 }
 
