@@ -158,9 +158,13 @@ pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
 
 /// Builds and runs `bench/runner`, which prints its own errors.
 fn run_bench_crate(command: &str, args: &[String]) -> anyhow::Result<ExitCode> {
-    let mut cargo = Steps::new(&Project::find()?).cargo("run --quiet --package bench --");
+    let mut cargo = Steps::new(&Project::find()?).cargo("run --quiet --package bench");
+    // Some clients run inside the bench, and unoptimised ones would slow down both sides.
+    if command == "bench" && !args.iter().any(|arg| arg == "--debug") {
+        cargo.arg("--release");
+    }
     // Paths among the arguments are relative to the user's directory.
-    cargo.arg(command).args(args).current_dir(std::env::current_dir()?);
+    cargo.args(["--", command]).args(args).current_dir(std::env::current_dir()?);
     let status = cargo.status().context("cargo cannot be run")?;
     let code = status.code().with_context(|| format!("{command}: {status}"))?;
     Ok(u8::try_from(code)?.into())
