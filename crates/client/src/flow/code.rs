@@ -23,7 +23,7 @@ use std::{
 };
 
 /// The stages that come with Polity.
-pub const READY_MADE: [&str; 6] = ["window", "aggregate", "join", "dedup", "rules", "select"];
+pub const READY_MADE: [&str; 6] = StageCode::READY_MADE;
 /// The program of all of them. Its first argument chooses one.
 const STAGES_WASM: &[u8] = include_bytes!("stages.wasm");
 /// The largest file of rules for a ready-made stage.
@@ -242,7 +242,7 @@ pub fn is_same_but_for_release(new: &StageCode, old: &StageCode) -> bool {
 }
 
 pub fn is_ready_made(code: &StageCode) -> bool {
-    READY_MADE.contains(&code.label.as_str()) && code.arguments.first() == Some(&code.label)
+    code.is_ready_made()
 }
 
 /// The arguments that choose a script or a ready-made stage, and the others.

@@ -225,6 +225,15 @@ impl StageSpec {
 }
 
 impl StageCode {
+    /// The stages that come with Polity.
+    pub const READY_MADE: [&str; 6] = ["window", "aggregate", "join", "dedup", "rules", "select"];
+
+    /// Whether it is one of [`Self::READY_MADE`], of any release.
+    pub fn is_ready_made(&self) -> bool {
+        Self::READY_MADE.contains(&self.label.as_str())
+            && self.arguments.first() == Some(&self.label)
+    }
+
     /// A program without arguments and files.
     pub fn of(label: impl Into<String>, program: Cid) -> Self {
         Self {

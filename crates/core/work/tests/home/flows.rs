@@ -405,6 +405,23 @@ fn the_same_flow_may_have_other_limits_and_more_sinks_but_no_other_shards() {
 }
 
 #[test]
+fn only_a_ready_made_stage_is_the_same_with_the_program_of_another_release() {
+    for (label, option, is_same) in
+        [("select", "-a", true), ("select", "-b", false), ("a.wasm", "-a", false)]
+    {
+        let with = |program: &str, option: &str| {
+            let (mut spec, arguments) = (spec(), vec![label.to_string(), option.to_string()]);
+            spec.stages.get_mut("a").unwrap().code =
+                StageCode { arguments, ..StageCode::of(label, cid(program)) };
+            spec
+        };
+        let (home, mut newer) = (Home::with(with("old", "-a")), with("new", option));
+        home.flow().keep_ready_made(&mut newer);
+        assert_eq!(home.flow().conflict_with(&newer).is_none(), is_same, "{label} {option}");
+    }
+}
+
+#[test]
 fn only_the_last_step_of_a_period_goes_on_the_ledger() {
     let mut home = Home::with(spec());
     assert_eq!(home.flow().needed_terms().len(), 1, "both stages share the order");

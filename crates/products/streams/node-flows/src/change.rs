@@ -29,8 +29,11 @@ impl FlowHandle {
         Ok(self.update(FlowUpdate::Remove).await?)
     }
 
-    pub(crate) async fn tune(&self, spec: FlowSpec) -> Result<(), ApiError> {
+    pub(crate) async fn tune(&self, mut spec: FlowSpec) -> Result<(), ApiError> {
         let name = &self.name;
+        if self.read(|flow| flow.conflict_with(&spec))?.is_some() {
+            self.read(|flow| flow.keep_ready_made(&mut spec))?;
+        }
         if let Some(conflict) = self.read(|flow| flow.conflict_with(&spec))? {
             let message = format!("the flow named {name} differs from this one: {conflict}");
             return Err(ApiError::new(Code::Duplicate, message).next(format!(

@@ -10,6 +10,19 @@ impl Flow {
         self.problems.clear();
     }
 
+    /// Gives the unchanged ready-made stages of `spec` the programs that they have in this flow, so
+    /// that a client of another release describes the same flow.
+    pub fn keep_ready_made(&self, spec: &mut FlowSpec) {
+        for (name, stage) in spec.stages.iter_mut().filter(|(_, it)| it.code.is_ready_made()) {
+            let Some(started) = self.spec.stages.get(name) else { continue };
+            let mut known = [&started.code, &self.stages[name].current.code].into_iter();
+            let with = |program| StageCode { program, ..stage.code.clone() };
+            if let Some(kept) = known.find(|old| **old == with(old.program)) {
+                stage.code.program = kept.program;
+            }
+        }
+    }
+
     /// Why another description conflicts with this flow. It may differ in limits, times and
     /// verification, may have other sinks, and may name the code that a stage runs now.
     pub fn conflict_with(&self, other: &FlowSpec) -> Option<String> {
