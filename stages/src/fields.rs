@@ -4,6 +4,8 @@
 use crate::{Reason, json, value::Value};
 use std::cell::Cell;
 
+const LENGTHS: usize = 32;
+
 /// The index of a field in [`Fields`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Field(usize);
@@ -15,8 +17,8 @@ pub(crate) struct Fields {
     seen: Vec<Cell<bool>>,
     /// The fields of the key. For these a column comes before a member, as in the choice of a shard.
     pub(crate) keys: Vec<Field>,
-    /// The fields that are members of an object.
-    members: Vec<Field>,
+    /// The fields that are members of an object, by the lengths of their names modulo [`LENGTHS`].
+    members: [Vec<Field>; LENGTHS],
     /// Each field with dots in its name, and the outermost member of its path.
     paths: Vec<(Field, Field)>,
     /// The fields that are columns, with their indices from 0.
@@ -43,7 +45,7 @@ impl Fields {
             Ok(0) => return Err("there is no column 0; the first column is 1".into()),
             Ok(number) => self.columns.push((field, number - 1)),
             Err(_) => {
-                self.members.push(field);
+                self.members[name.len() % LENGTHS].push(field);
                 if let Some((outermost, _)) = name.split_once('.') {
                     let member = self.add_member(outermost);
                     self.paths.push((field, member));
@@ -54,10 +56,11 @@ impl Fields {
     }
 
     fn add_member(&mut self, name: &str) -> Field {
-        let known = self.members.iter().find(|field| self.name(**field) == name).copied();
+        let alike = &self.members[name.len() % LENGTHS];
+        let known = alike.iter().find(|field| self.name(**field) == name).copied();
         known.unwrap_or_else(|| {
             let field = self.push(name);
-            self.members.push(field);
+            self.members[name.len() % LENGTHS].push(field);
             field
         })
     }
@@ -99,15 +102,22 @@ impl Fields {
         let mut values: Vec<_> = self.names.iter().map(|_| Value::Null).collect();
         // A stage can have one input with columns and another one with objects.
         let may_be_object = self.columns.is_empty() || text.trim_ascii_start().starts_with('{');
-        let mut is_object = self.needs_object || (!self.members.is_empty() && may_be_object);
+        let has_members = self.names.len() > self.columns.len();
+        let mut is_object = self.needs_object || (has_members && may_be_object);
         if is_object {
-            let scanned = json::members(text, |name, value| {
-                let Some(name) = json::unquote(name) else { return };
-                if let Some(field) = self.members.iter().find(|field| self.name(**field) == name) {
-                    values[field.0] = Value::of_json(value);
-                    self.seen[field.0].set(true);
-                }
-            });
+            let scanned = json::members(
+                text,
+                #[inline(always)]
+                |name, _, value| {
+                    let Some(name) = name else { return };
+                    let is_named =
+                        |field: &&Field| json::is_same(self.name(**field).as_bytes(), name);
+                    if let Some(field) = self.members[name.len() % LENGTHS].iter().find(is_named) {
+                        values[field.0] = Value::of_json(&text[value]);
+                        self.seen[field.0].set(true);
+                    }
+                },
+            );
             scanned.ok_or("the line is no JSON object")?;
             for (field, outermost) in &self.paths {
                 if let (Value::Null, Value::Json(object)) = (&values[field.0], &values[outermost.0])

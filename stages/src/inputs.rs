@@ -89,7 +89,7 @@ impl Inputs {
         out: &mut Output,
         handle: impl FnOnce(&Line, &mut Output) -> Result<(), Reason>,
     ) {
-        let Ok(text) = str::from_utf8(bytes) else {
+        let Ok(text) = simdutf8::basic::from_utf8(bytes) else {
             return out.dead(&String::from_utf8_lossy(bytes), "the line is not UTF-8");
         };
         let Some((input, text)) = self.split(text) else {

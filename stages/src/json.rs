@@ -1,22 +1,35 @@
 //! Checks JSON and finds the members of an object in one pass, without building anything.
+//!
+//! A node checks the fuel at every call and in every round of a loop, so the usual cases avoid both.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 /// How deep objects and arrays may be nested.
 const DEPTH: u32 = 256;
 
-/// Calls `visit` with the JSON text of the name and of the value of each member. Returns `None` if
-/// the text is not exactly one valid object.
-pub(crate) fn members<'a>(text: &'a str, mut visit: impl FnMut(&'a str, &'a str)) -> Option<()> {
+/// Calls `visit` for each member with its decoded name, if that is valid, and the places of its name
+/// and its value. Returns `None` if the text is not exactly one valid object.
+pub(crate) fn members(
+    text: &str,
+    mut visit: impl FnMut(Option<&[u8]>, Range<usize>, Range<usize>),
+) -> Option<()> {
     let bytes = text.as_bytes();
     let start = skip_space(bytes, 0);
     if bytes.get(start) != Some(&b'{') {
         return None;
     }
     let end = skip_list(bytes, start, b'}', |at| {
-        let (name_end, value) = skip_name(bytes, at)?;
+        let (name_end, value, is_plain) = skip_name(bytes, at)?;
         let end = skip_value(bytes, value, DEPTH)?;
-        visit(&text[at..name_end], &text[value..end]);
+        let decoded;
+        let inner = at + 1..name_end - 1;
+        let name = if is_plain {
+            bytes.get(inner)
+        } else {
+            decoded = unescape(&text[inner]);
+            decoded.as_deref().map(str::as_bytes)
+        };
+        visit(name, at..name_end, value..end);
         Some(end)
     })?;
     (skip_space(bytes, end) == bytes.len()).then_some(())
@@ -25,20 +38,34 @@ pub(crate) fn members<'a>(text: &'a str, mut visit: impl FnMut(&'a str, &'a str)
 /// The JSON text of a member. Of two members with one name the last counts.
 pub(crate) fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     let mut found = None;
-    members(object, |other, value| {
-        if unquote(other).is_some_and(|other| other == name) {
-            found = Some(value);
+    members(object, |other, _, value| {
+        if other.is_some_and(|other| is_same(other, name.as_bytes())) {
+            found = Some(&object[value]);
         }
     })?;
     found
+}
+
+/// Like `==`, which in WebAssembly is a loop over single bytes.
+#[inline(always)]
+pub(crate) fn is_same(a: &[u8], b: &[u8]) -> bool {
+    match a.len() {
+        length if length != b.len() => false,
+        4..8 => a.first_chunk::<4>() == b.first_chunk() && a.last_chunk::<4>() == b.last_chunk(),
+        8..=16 => a.first_chunk::<8>() == b.first_chunk() && a.last_chunk::<8>() == b.last_chunk(),
+        _ => a == b,
+    }
 }
 
 pub(crate) fn is_number(text: &str) -> bool {
     skip_number(text.as_bytes(), 0) == Some(text.len())
 }
 
-#[inline]
+#[inline(always)]
 fn skip_space(bytes: &[u8], mut at: usize) -> usize {
+    if bytes.get(at).is_none_or(|byte| *byte > b' ') {
+        return at;
+    }
     while matches!(bytes.get(at), Some(b' ' | b'\t' | b'\r' | b'\n')) {
         at += 1;
     }
@@ -46,7 +73,7 @@ fn skip_space(bytes: &[u8], mut at: usize) -> usize {
 }
 
 /// Skips an object or an array from its opening bracket.
-#[inline]
+#[inline(always)]
 fn skip_list(
     bytes: &[u8],
     start: usize,
@@ -66,21 +93,21 @@ fn skip_list(
     }
 }
 
-/// Returns the end of a member's name and the start of its value.
-#[inline]
-fn skip_name(bytes: &[u8], at: usize) -> Option<(usize, usize)> {
+/// Returns the end of a member's name, the start of its value, and whether the name has no escapes.
+#[inline(always)]
+fn skip_name(bytes: &[u8], at: usize) -> Option<(usize, usize, bool)> {
     if *bytes.get(at)? != b'"' {
         return None;
     }
-    let end = skip_string(bytes, at)?;
+    let (end, is_plain) = skip_string(bytes, at)?;
     let colon = skip_space(bytes, end);
-    (*bytes.get(colon)? == b':').then(|| (end, skip_space(bytes, colon + 1)))
+    (*bytes.get(colon)? == b':').then_some((end, skip_space(bytes, colon + 1), is_plain))
 }
 
-#[inline]
+#[inline(always)]
 fn skip_value(bytes: &[u8], at: usize, depth: u32) -> Option<usize> {
     match *bytes.get(at)? {
-        b'"' => skip_string(bytes, at),
+        b'"' => Some(skip_string(bytes, at)?.0),
         b'-' | b'0'..=b'9' => skip_number(bytes, at),
         _ => skip_other(bytes, at, depth.checked_sub(1)?),
     }
@@ -95,9 +122,15 @@ fn skip_other(bytes: &[u8], at: usize, depth: u32) -> Option<usize> {
     }
 }
 
-#[inline]
-fn skip_string(bytes: &[u8], start: usize) -> Option<usize> {
-    let mut at = start + 1;
+/// Also returns whether the string has no escapes.
+#[inline(always)]
+fn skip_string(bytes: &[u8], start: usize) -> Option<(usize, bool)> {
+    let at = skip_plain(bytes, start + 1);
+    Some(if *bytes.get(at)? == b'"' { (at + 1, true) } else { (skip_escaped(bytes, at)?, false) })
+}
+
+#[cold]
+fn skip_escaped(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         at = skip_plain(bytes, at);
         at += match bytes.get(at..)? {
@@ -109,46 +142,71 @@ fn skip_string(bytes: &[u8], start: usize) -> Option<usize> {
     }
 }
 
-/// Finds the next quotation mark, backslash or control character, eight bytes at a time.
-#[inline]
-fn skip_plain(bytes: &[u8], mut at: usize) -> usize {
-    const ONES: u64 = u64::MAX / 0xff;
-    // Sets the high bit of the first byte that is less than `bound`, and of none before it.
-    let below = |word: u64, bound: u64| word.wrapping_sub(ONES * bound) & !word & (ONES << 7);
-    while let Some(chunk) = bytes.get(at..).and_then(<[u8]>::first_chunk) {
-        let word = u64::from_le_bytes(*chunk);
-        // Flipping the bit 2 keeps control characters below 0x20, and turns `"` into 0x20.
-        let found = below(word ^ (ONES * 2), 0x21) | below(word ^ (ONES * 0x5c), 1);
-        if found != 0 {
-            return at + found.trailing_zeros() as usize / 8;
-        }
-        at += 8;
-    }
-    while bytes.get(at).is_some_and(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)) {
-        at += 1;
-    }
-    at
+/// Finds the next quotation mark, backslash or control character.
+#[inline(always)]
+fn skip_plain(bytes: &[u8], at: usize) -> usize {
+    skip_run(bytes, at, b' ', u8::MAX)
 }
 
-#[inline]
-fn skip_number(bytes: &[u8], start: usize) -> Option<usize> {
-    let digits = |start: usize| {
-        let count = bytes.get(start..)?.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        (count > 0).then_some(start + count)
+/// Skips bytes from `low` to `high` other than quotation marks and backslashes, 16 at a time.
+#[inline(always)]
+fn skip_run(bytes: &[u8], mut at: usize, low: u8, high: u8) -> usize {
+    while let Some(chunk) = bytes.get(at..).and_then(<[u8]>::first_chunk) {
+        let found = ends(chunk, low, high);
+        if found != 0 {
+            return at + found.trailing_zeros() as usize;
+        }
+        at += 16;
+    }
+    let Some(last) = bytes.last_chunk() else {
+        return at + bytes[at..].iter().take_while(|byte| !is_end(**byte, low, high)).count();
     };
+    at + ((ends(last, low, high) | 1 << 16) >> (at + 16 - bytes.len())).trailing_zeros() as usize
+}
+
+fn is_end(byte: u8, low: u8, high: u8) -> bool {
+    byte < low || byte > high || matches!(byte, b'"' | b'\\')
+}
+
+/// A bit for each byte for which [`is_end`] holds.
+#[inline(always)]
+fn ends(chunk: &[u8; 16], low: u8, high: u8) -> u32 {
+    #[cfg(target_arch = "wasm32")]
+    {
+        use std::arch::wasm32 as simd;
+        let (both, all) = (u128::from_le_bytes(*chunk), simd::u8x16_splat);
+        let bytes = simd::u64x2(both as u64, (both >> 64) as u64);
+        let outside = simd::u8x16_gt(simd::u8x16_sub(bytes, all(low)), all(high - low));
+        let is = |byte| simd::u8x16_eq(bytes, all(byte));
+        simd::u8x16_bitmask(simd::v128_or(outside, simd::v128_or(is(b'"'), is(b'\\')))).into()
+    }
+    #[cfg(not(target_arch = "wasm32"))]
+    chunk.iter().rfold(0, |bits, byte| bits << 1 | u32::from(is_end(*byte, low, high)))
+}
+
+#[inline(always)]
+fn skip_digits(bytes: &[u8], start: usize) -> Option<usize> {
+    Some(skip_run(bytes, start, b'0', b'9')).filter(|end| *end > start)
+}
+
+#[inline(always)]
+fn skip_number(bytes: &[u8], start: usize) -> Option<usize> {
     let mut at = start + usize::from(*bytes.get(start)? == b'-');
-    at = if *bytes.get(at)? == b'0' { at + 1 } else { digits(at)? };
+    at = if *bytes.get(at)? == b'0' { at + 1 } else { skip_digits(bytes, at)? };
     if bytes.get(at) == Some(&b'.') {
-        at = digits(at + 1)?;
+        at = skip_digits(bytes, at + 1)?;
     }
     if matches!(bytes.get(at), Some(b'e' | b'E')) {
-        at = digits(at + 1 + usize::from(matches!(bytes.get(at + 1), Some(b'+' | b'-'))))?;
+        at = skip_digits(
+            bytes,
+            at + 1 + usize::from(matches!(bytes.get(at + 1), Some(b'+' | b'-'))),
+        )?;
     }
     Some(at)
 }
 
 /// The text of a valid JSON string. `None` if it has half of a surrogate pair.
-#[inline]
+#[inline(always)]
 pub(crate) fn unquote(string: &str) -> Option<Cow<'_, str>> {
     let inner = &string[1..string.len() - 1];
     if skip_plain(string.as_bytes(), 1) == string.len() - 1 {

@@ -84,10 +84,10 @@ impl Select {
                     out.push(',');
                 }
                 Part::OtherMembers => {
-                    let copied = json::members(line.record.text, |name, value| {
-                        let text = json::unquote(name);
-                        if !text.is_some_and(|text| self.excluded.iter().any(|it| *it == text)) {
-                            out.extend([name, ":", value, ","]);
+                    let text = line.record.text;
+                    let copied = json::members(text, |decoded, name, value| {
+                        if !self.excluded.iter().any(|it| Some(it.as_bytes()) == decoded) {
+                            out.extend([&text[name], ":", &text[value], ","]);
                         }
                     });
                     copied.expect("the line was read as an object");

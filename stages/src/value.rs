@@ -25,6 +25,7 @@ impl<'a> Value<'a> {
     }
 
     /// The same value without a copy of its text.
+    #[inline(always)]
     pub(crate) fn borrowed(&self) -> Value<'_> {
         match self {
             Self::Text(text) => Value::Text(Cow::Borrowed(text)),
@@ -33,15 +34,19 @@ impl<'a> Value<'a> {
     }
 
     /// Leaves only objects and arrays as JSON.
+    #[inline(always)]
     pub(crate) fn decoded(self) -> Result<Self, Reason> {
-        let Self::Json(text) = self else { return Ok(self) };
+        if let Self::Json(text) = self { Self::decode(text) } else { Ok(self) }
+    }
+
+    fn decode(text: &'a str) -> Result<Self, Reason> {
         let decoded = match text.as_bytes()[0] {
             b'"' => json::unquote(text).map(Self::Text),
             b't' | b'f' => Some(Self::Bool(text == "true")),
             b'{' | b'[' => Some(Self::Json(text)),
             _ => Number::parse(text).map(Self::Number),
         };
-        decoded.ok_or_else(|| format!("{} is no valid text or number", self.shown()))
+        decoded.ok_or_else(|| format!("{} is no valid text or number", Self::Json(text).shown()))
     }
 
     /// Text counts if it is a number, as in a table. `None` for `null` and for [`MISSING`].

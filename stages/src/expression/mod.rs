@@ -11,6 +11,7 @@ use crate::{
     Reason,
     fields::{Field, Fields},
     inputs::Line,
+    json,
     number::Number,
     value::Value,
 };
@@ -72,6 +73,15 @@ impl Expression {
 
     /// `null` counts as false.
     pub(crate) fn holds(&self, scope: &Scope) -> Result<bool, Reason> {
+        // The most common condition, such as `type == 'bid'`, needs no values in between.
+        if let Self::Binary(operator @ (Operator::Equal | Operator::NotEqual), operands) = self
+            && let [Self::Field(field), Self::Constant(Value::Text(wanted))] = &**operands
+            && let Value::Json(string) = scope.line.record.get(*field)
+            && string.starts_with('"')
+            && let Some(text) = json::unquote(string)
+        {
+            return Ok((text == *wanted) == (*operator == Operator::Equal));
+        }
         match self.evaluate(scope)?.decoded()? {
             Value::Bool(value) => Ok(value),
             Value::Null => Ok(false),

@@ -32,6 +32,29 @@ fn damaged_lines_are_dead_exactly_if_another_parser_refuses_them() {
 }
 
 #[test]
+fn names_and_values_of_every_length_are_told_apart() {
+    for length in 1..50 {
+        let (name, digits) = ("a".repeat(length), "7".repeat(length));
+        let other = |at| format!("\"{}b{}\":0,", &name[..at], &name[at + 1..]);
+        let others: String = (0..length).map(other).collect();
+        let longer = "a".repeat(length + 32);
+        let line = format!(r#"{{"{name}":"{name}",{others}"{longer}":0,"n":{digits}}}"#);
+        let stage = Stage::new(&format!("select --where={name} == '{name}' --fields=n"));
+        assert_eq!(stage.run(&[line], true).lines, format!("{{\"n\":{digits}}}\n"));
+    }
+}
+
+#[test]
+fn a_condition_compares_text_however_it_is_written() {
+    let lines = [r#"{"a":"7"}"#, r#"{"a":"\u0037"}"#, r#"{"a":7.0}"#, r#"{"a":"7.0"}"#, "{}"];
+    for (operator, expected) in [("==", &lines[..3]), ("!=", &lines[3..])] {
+        let stage = Stage::new(&format!("select --where=a {operator} '7'"));
+        assert_eq!(stage.run(&lines, true).lines, expected.join("\n") + "\n");
+        assert_eq!(stage.run(&[r#"{"a":"\ud800"}"#], true).reasons().len(), 1);
+    }
+}
+
+#[test]
 fn bad_lines_are_dead_with_a_reason() {
     let mut stage = Stage::new("window --key=k --time=t --size=1s");
     let deep = format!("{{\"k\":{}", "[".repeat(100_000));
