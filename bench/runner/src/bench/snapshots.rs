@@ -14,18 +14,11 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    sync::LazyLock,
     time::{Duration, Instant},
 };
 use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(1_800);
-const SMALL_FILE_BYTES: usize = 10 << 10;
-/// More than the largest chunk of either side, so that compression finds no repetition.
-const POOL_BYTES: usize = 16 << 20;
-/// Less than the smallest piece into which either side cuts a file.
-const STRETCH_BYTES: usize = 64 << 10;
-const UNIQUE_BYTES: usize = 64;
 
 /// Runs the steps, and records their peak memory.
 struct Runner<'a> {
@@ -186,7 +179,7 @@ fn first_of_large_files(
 fn write_tree(dir: &Path, scale: usize) -> anyhow::Result<Vec<(PathBuf, usize)>> {
     let mut files = Vec::new();
     for (group, count, size) in
-        [("small", 100_000, SMALL_FILE_BYTES), ("medium", 400, 4 << 20), ("large", 64, 32_900_000)]
+        [("small", 100_000, 10 << 10), ("medium", 400, 4 << 20), ("large", 64, 32_900_000)]
     {
         for n in 0..count / scale {
             let path = dir.join(format!("{group}/{}/{n}", n / 100));
@@ -199,26 +192,8 @@ fn write_tree(dir: &Path, scale: usize) -> anyhow::Result<Vec<(PathBuf, usize)>>
     Ok(files)
 }
 
-/// Like [`generate`], which takes minutes for the tree in a debug build. This copies stretches from a
-/// pool, and begins each with bytes of its own, so that deduplication finds nothing.
-fn content(seed: u64, size: usize) -> Vec<u8> {
-    static POOLS: LazyLock<[Vec<u8>; 2]> =
-        LazyLock::new(|| [0, 1].map(|seed| generate(seed, POOL_BYTES + STRETCH_BYTES)));
-    let pool = &POOLS[seed as usize % 2];
-    let mut bytes = Vec::with_capacity(size);
-    for at in (0..size).step_by(STRETCH_BYTES) {
-        let length = STRETCH_BYTES.min(size - at);
-        let unique = generate(((at as u64 + 1) << 32) | seed, UNIQUE_BYTES.min(length));
-        // Neighboring small files are compressed together, so they must not overlap.
-        let from = (seed as usize / 2 * SMALL_FILE_BYTES + at) % POOL_BYTES;
-        bytes.extend_from_slice(&unique);
-        bytes.extend_from_slice(&pool[from + unique.len()..from + length]);
-    }
-    bytes
-}
-
 /// Random bytes for an even seed, and text for an odd one.
-fn generate(seed: u64, size: usize) -> Vec<u8> {
+fn content(seed: u64, size: usize) -> Vec<u8> {
     let mut state = (seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut bytes = Vec::with_capacity(size + 64);
     while bytes.len() < size {
