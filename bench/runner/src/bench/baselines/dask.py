@@ -40,10 +40,16 @@ def many(client, count, directory):
     return [time_map(client, count, directory) for _ in range(MAPS)]
 
 
-def time_map(client, count, directory):
-    # The scheduler first forgets the results of the last map.
-    while client.who_has():
+def wait_until_results_are_released(client: Client) -> None:
+    for _ in range(1200):
+        if not client.who_has():
+            return
         time.sleep(0.05)
+    raise TimeoutError("Dask still holds the results of the last map after a minute")
+
+
+def time_map(client: Client, count: int, directory: str) -> float:
+    wait_until_results_are_released(client)
     inputs = [os.urandom(SIZE) for _ in range(count)]
     start = time.perf_counter()
     for number, output in enumerate(client.gather(client.map(invert, inputs))):
