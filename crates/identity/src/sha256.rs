@@ -1,7 +1,7 @@
 //! SHA-256 from the fastest library for the target.
 //!
-//! Intel's servers before 2021 lack instructions for it. There `ring` uses vector code, which is
-//! about 1.6 times as fast as `sha2`. Other targets, such as a browser, then need no C compiler.
+//! On x86-64 processors without SHA instructions, `ring` is about 1.6 times as fast as `sha2`.
+//! Other targets, such as browsers, use `sha2`, which needs no C compiler.
 
 /// Computes the plain SHA-256 of bytes that arrive in parts.
 #[derive(Clone)]

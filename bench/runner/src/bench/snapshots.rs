@@ -84,7 +84,7 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let bytes = files.iter().map(|(_, size)| size).sum::<usize>() as f64;
     let mut network = LocalNetwork::start(env, 1, 1)?;
     let mut ours = Runner { env, peak_bytes: 0.0 };
-    // On some disks, space that was just freed is faster. This gives such space to both sides.
+    // A warm-up: some disks write faster to recently freed space, so both sides start with some.
     time_disk(env, 2_048 / scale)?;
     let mut disk = time_disk(env, 2_048 / scale)?;
     let mut create = network.home().polity(&["snapshot", "create", "tree"]);
@@ -128,8 +128,8 @@ pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let second = ours.time(&create, true)?;
     let their_second = theirs.time(&restic(0, &["backup"], Some(&tree)), true)?;
     let (back, their_back) = (env.unused_path("back"), env.unused_path("back"));
-    let mut restore = network.home().polity(&["snapshot", "restore", "tree", "-o"]);
-    let restore = ours.time(restore.arg(&back), true)?;
+    let mut command = network.home().polity(&["snapshot", "restore", "tree", "-o"]);
+    let restore = ours.time(command.arg(&back), true)?;
     process::run(&env.scratch, Command::new("diff").arg("-rq").arg(&tree).arg(&back), LIMIT)?;
     let their_restore =
         theirs.time(&restic(0, &["restore", "latest", "--target"], Some(&their_back)), true)?;

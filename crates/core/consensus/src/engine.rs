@@ -405,7 +405,7 @@ impl<E: Runtime> EngineBuilder<E> {
             fetch_timeout: NZDuration!(FETCH_TIMEOUT),
             fetch_retry_delay: FETCH_RETRY,
             // A view ends before the slowest votes arrive, so most silent voters have the block.
-            // One that lacks it fetches it; only the next leader has no time for that.
+            // The others can fetch it, but the next leader needs it immediately.
             forward: ForwardPolicy::SilentLeader,
         }
     }

@@ -38,7 +38,7 @@ fn inputs(ledger: &Ledger, agreements: &Agreements) -> Option<(Digest, Weak<Rost
     Some((*ledger.beacon_at(agreements.drawn)?, Arc::downgrade(ledger.roster())))
 }
 
-/// A cache makes no difference between two transactions.
+/// The cache is ignored when transactions are compared.
 impl PartialEq for FairDrawCache {
     fn eq(&self, _: &Self) -> bool {
         true

@@ -175,7 +175,7 @@ impl Ledger {
         self.buckets_after(account, costs, time).map(drop)
     }
 
-    /// The key of each quota in `costs`, and when it would be full again after paying them.
+    /// Each affected bucket's key, and the time at which it would be full again after the charge.
     fn buckets_after(
         &self,
         account: Account,

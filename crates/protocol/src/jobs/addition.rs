@@ -146,7 +146,8 @@ impl TaskSource {
         Self::with_id(addition.map_or(id, |addition| addition.id(&id)), order, addition, task)
     }
 
-    /// As [`Self::new`], for a caller that has computed [`Self::id`] already.
+    /// Like [`Self::new`], without hashing the order. `id` must be the addition's id if there is
+    /// an addition, and the order's id otherwise.
     pub fn with_id(
         id: JobId,
         order: &Job,

@@ -405,7 +405,7 @@ fn the_same_flow_may_have_other_limits_and_more_sinks_but_no_other_shards() {
 }
 
 #[test]
-fn only_a_ready_made_stage_is_the_same_with_the_program_of_another_release() {
+fn only_ready_made_stages_match_across_releases() {
     for (label, option, is_same) in
         [("select", "-a", true), ("select", "-b", false), ("a.wasm", "-a", false)]
     {
@@ -416,7 +416,7 @@ fn only_a_ready_made_stage_is_the_same_with_the_program_of_another_release() {
             spec
         };
         let (home, mut newer) = (Home::with(with("old", "-a")), with("new", option));
-        home.flow().keep_ready_made(&mut newer);
+        home.flow().reuse_ready_made_programs(&mut newer);
         assert_eq!(home.flow().conflict_with(&newer).is_none(), is_same, "{label} {option}");
     }
 }

@@ -31,8 +31,9 @@ impl FlowHandle {
 
     pub(crate) async fn tune(&self, mut spec: FlowSpec) -> Result<(), ApiError> {
         let name = &self.name;
+        // A conflict may only mean that the client comes from another release.
         if self.read(|flow| flow.conflict_with(&spec))?.is_some() {
-            self.read(|flow| flow.keep_ready_made(&mut spec))?;
+            self.read(|flow| flow.reuse_ready_made_programs(&mut spec))?;
         }
         if let Some(conflict) = self.read(|flow| flow.conflict_with(&spec))? {
             let message = format!("the flow named {name} differs from this one: {conflict}");

@@ -10,9 +10,9 @@ impl Flow {
         self.problems.clear();
     }
 
-    /// Gives the unchanged ready-made stages of `spec` the programs that they have in this flow, so
-    /// that a client of another release describes the same flow.
-    pub fn keep_ready_made(&self, spec: &mut FlowSpec) {
+    /// Reuses this flow's programs for the unchanged ready-made stages of `spec`. A client of
+    /// another release bundles different programs, which must not count as a conflict.
+    pub fn reuse_ready_made_programs(&self, spec: &mut FlowSpec) {
         for (name, stage) in spec.stages.iter_mut().filter(|(_, it)| it.code.is_ready_made()) {
             let Some(started) = self.spec.stages.get(name) else { continue };
             let mut known = [&started.code, &self.stages[name].current.code].into_iter();
