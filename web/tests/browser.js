@@ -16,6 +16,19 @@ import { chromium } from "playwright-core";
 /** How long anything may take on a busy machine. */
 const LIMIT_MS = 240_000;
 
+/** Playwright has no timeout for these calls, so a stalled browser would hold up all tests. */
+function limitCalls(page) {
+  for (const name of ["evaluate", "emulateMedia", "setViewportSize"]) {
+    const call = page[name].bind(page);
+    page[name] = (...args) =>
+      new Promise((resolve, reject) => {
+        const stalled = new Error(`Chromium did not answer ${name} at ${page.url()}`);
+        setTimeout(reject, LIMIT_MS, stalled).unref();
+        call(...args).then(resolve, reject);
+      });
+  }
+}
+
 /** A browser, and a directory that is also the home of every `polity`. */
 export async function start() {
   const dir = mkdtempSync(join(tmpdir(), "polity-"));
@@ -113,6 +126,7 @@ export async function start() {
     const context = await browser.newContext({ offline: isFile, ...options });
     context.setDefaultTimeout(LIMIT_MS);
     const page = await context.newPage();
+    limitCalls(page);
     const url = isFile ? pathToFileURL(place).href : place;
     const own = ["blob:", "data:", isFile ? url : `${new URL(url).origin}/`];
     const complaints = [];
@@ -162,7 +176,7 @@ export async function dropFiles(page, ...files) {
 
 /** Asserts that axe-core finds nothing, and that the page is not wider than its window. */
 async function assertAccessible(page) {
-  await page.evaluate(axe.source);
+  if (await page.evaluate(() => !window.axe)) await page.evaluate(axe.source);
   const { violations } = await page.evaluate(() => window.axe.run({ preload: false }));
   assert.deepEqual(
     violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0].html}`),
