@@ -18,6 +18,7 @@ mod receipt_groups;
 mod receipt_report;
 mod receipt_set;
 mod rerun;
+mod rerun_report;
 mod run_tasks;
 mod sample;
 pub mod single_owner;
@@ -35,7 +36,8 @@ pub use pins::NetworkPins;
 pub use proof::{Expectation, ProofCheck};
 pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
 pub use receipt_set::ReceiptSet;
-pub use rerun::{OnProgress, Rerun, RerunInputs, RerunOrder, RunTask};
+pub use rerun::{OnProgress, RerunInputs, RerunOrder, RunTask};
+pub use rerun_report::Rerun;
 pub use sample::{Sample, SampleReport};
 pub use summary::{Overview, Review, Summary, Verdict};
 

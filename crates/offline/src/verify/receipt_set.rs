@@ -4,7 +4,8 @@
 use super::{
     Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, Verify, files,
     receipt_groups::{self, ReceiptGroup},
-    rerun::{self, OnProgress, Rerun, RunTask},
+    rerun::{self, OnProgress, RunTask},
+    rerun_report::Rerun,
     row,
     summary::quoted,
     unsuccessful_tasks::UnsuccessfulTasks,

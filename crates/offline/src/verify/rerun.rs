@@ -3,22 +3,19 @@
 use super::{
     Sample, ValidEvidence, ValidReceipt,
     file_index::{CommonFiles, FileIndex, NeededFile},
-    row,
+    rerun_report::{Comparison, LISTED, Rerun, RerunTask},
 };
 use crate::{exit::Exit, failure::Failure, text};
 use bytes::Bytes;
-use identity::{Digest, PublicKey};
+use identity::Digest;
 use objects::Cid;
 use protocol::{
-    Checkpoints, Input, Job, JobId, JobTables, Limits, Outcome, OutcomeDigest, Proof, SizeCaps,
-    StatementIds, TaskIndex, TaskSpec, TaskTable,
+    Checkpoints, Input, Job, JobId, JobTables, Limits, Outcome, Proof, SizeCaps, StatementIds,
+    TaskIndex, TaskSpec, TaskTable,
     port::{SpillDir, StoredInputs},
 };
-use serde_json::{Value, json};
-use std::{borrow::Cow, collections::BTreeMap, fs, path::PathBuf, ptr, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, fs, mem, path::PathBuf, ptr, sync::Arc};
 
-/// The maximum number of items of a printed list.
-const LISTED: usize = 20;
 /// How much of its inputs a task gets in memory with [`RerunInputs::spill_dir`].
 const MEMORY_BYTES: u64 = 64 << 20;
 /// From this many common files on, each task reads only those that it opens.
@@ -59,26 +56,6 @@ impl RerunInputs {
     }
 }
 
-/// How the outcome on this machine compares with the expected one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Comparison {
-    /// The expected outcome: the agreed one, or that of the validators' verdict.
-    Same,
-    Other {
-        /// The parts that differ, if the file has the whole outcome.
-        differs: Vec<&'static str>,
-    },
-    /// The outcome that this node claimed, although the verdict refutes it.
-    Claimed(PublicKey),
-    /// Not comparable: the job requires an engine that this machine does not have.
-    OtherEngine {
-        /// The engine of the job.
-        theirs: Digest,
-        /// The engine of this machine.
-        ours: Digest,
-    },
-}
-
 /// A task to run again on this machine. All content was checked against its CID.
 #[derive(Clone, Debug)]
 pub struct RerunOrder {
@@ -111,120 +88,6 @@ pub type RunTask<'a> = &'a dyn Fn(RerunOrder) -> Result<Outcome, String>;
 /// Called before each task with the number of finished tasks and of all tasks.
 pub type OnProgress<'a> = &'a dyn Fn(usize, usize);
 
-/// The result of running one task again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RerunTask {
-    pub task: TaskIndex,
-    pub name: String,
-    pub expected: OutcomeDigest,
-    /// The outcome on this machine.
-    pub here: OutcomeDigest,
-    pub found: Comparison,
-    /// Nodes that claimed another outcome than the expected one. Their claims are false if this
-    /// machine has the expected outcome too.
-    pub others: Vec<PublicKey>,
-}
-
-/// The results of all tasks that ran again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rerun(pub Vec<RerunTask>);
-
-impl Rerun {
-    /// The exit code that follows from the results.
-    pub fn exit(&self) -> Exit {
-        let any = |is: fn(&Comparison) -> bool| self.0.iter().any(|task| is(&task.found));
-        if any(|found| matches!(found, Comparison::Other { .. } | Comparison::Claimed(_))) {
-            Exit::Unverified
-        } else if any(|found| matches!(found, Comparison::OtherEngine { .. })) {
-            Exit::NotComparable
-        } else {
-            Exit::Success
-        }
-    }
-
-    /// The results as text. `names` formats a node.
-    pub fn text(&self, names: impl Fn(&PublicKey) -> String) -> String {
-        let mut lines = Vec::new();
-        for task in self.0.iter().filter(|task| task.found != Comparison::Same).take(LISTED) {
-            lines.extend(task.mismatch_lines(&names));
-        }
-        let (all, same) =
-            (self.0.len(), self.0.iter().filter(|a| a.found == Comparison::Same).count());
-        let word = match self.exit() {
-            Exit::Success => "OK",
-            Exit::NotComparable => "??",
-            _ => "FAIL",
-        };
-        let noun = if all == 1 { "task" } else { "tasks" };
-        lines.push(format!(
-            "{word:<10}rerun: {same} of {all} {noun} gave the same result on this machine"
-        ));
-        let lies = self.0.iter().filter(|task| task.found == Comparison::Same);
-        let lies = lies.flat_map(|task| task.others.iter().map(move |node| (node, &task.name)));
-        for (node, task) in lies.take(LISTED) {
-            let node = names(node);
-            lines.push(row(
-                "",
-                &format!("{task}: this machine got the same result as the validators;"),
-            ));
-            lines.push(row("", &format!("that of {node} was wrong")));
-        }
-        lines.join("\n") + "\n"
-    }
-
-    pub fn json(&self) -> Value {
-        let one = |task: &RerunTask| {
-            let mut value = json!({
-                "task": task.task,
-                "name": task.name,
-                "expected": task.expected,
-                "here": task.here,
-                "same": task.found == Comparison::Same,
-                "lies": if task.found == Comparison::Same { task.others.as_slice() } else { &[] },
-            });
-            match &task.found {
-                Comparison::Same => {}
-                Comparison::Other { differs } => value["differs"] = json!(differs),
-                Comparison::Claimed(node) => value["claimed_by"] = json!(node),
-                Comparison::OtherEngine { theirs, ours } => {
-                    value["engine"] = json!({ "theirs": theirs, "ours": ours });
-                }
-            }
-            value
-        };
-        self.0.iter().map(one).collect()
-    }
-}
-
-impl RerunTask {
-    fn mismatch_lines(&self, names: &impl Fn(&PublicKey) -> String) -> Vec<String> {
-        let Self { name, expected, here, .. } = self;
-        let digests =
-            || [format!("          expected {expected}"), format!("          here     {here}")];
-        match &self.found {
-            Comparison::Same => Vec::new(),
-            Comparison::Other { differs } => {
-                let what = if differs.is_empty() { "" } else { ": it differs in " };
-                let differs = differs.join(", ");
-                let line = format!("{name}: a different result on this machine{what}{differs}");
-                let line = row("FAIL", &line);
-                [line].into_iter().chain(digests()).collect()
-            }
-            Comparison::Claimed(node) => {
-                let node = names(node);
-                let line = row("FAIL", &format!("{name}: this machine agrees with {node}:"));
-                let next = "          either the validators or this machine are wrong".into();
-                [line, next].into_iter().chain(digests()).collect()
-            }
-            Comparison::OtherEngine { theirs, ours } => vec![
-                row("??", &format!("{name}: not comparable; this machine has a different engine")),
-                format!("          the job's {theirs}"),
-                format!("          here      {ours}"),
-            ],
-        }
-    }
-}
-
 /// What is needed to run tasks of one job again.
 struct RerunContext<'a> {
     run_task: RunTask<'a>,
@@ -235,6 +98,8 @@ struct RerunContext<'a> {
     /// The ids in the outcomes of the tasks.
     ids: StatementIds,
     common: Option<CommonFiles<'a>>,
+    /// The previous task's program and in-memory inputs, which the next task often reuses.
+    loaded: BTreeMap<Cid, Bytes>,
 }
 
 impl<'a> RerunContext<'a> {
@@ -277,6 +142,7 @@ impl<'a> RerunContext<'a> {
                 job,
                 tables,
                 ids,
+                loaded: BTreeMap::new(),
             });
         }
         if let Some(program) = &inputs.program
@@ -323,7 +189,7 @@ impl<'a> RerunContext<'a> {
         (theirs != ours).then_some(Comparison::OtherEngine { theirs, ours })
     }
 
-    fn run(&self, task: TaskIndex, outputs_dir: Option<PathBuf>) -> Result<Outcome, Failure> {
+    fn run(&mut self, task: TaskIndex, outputs_dir: Option<PathBuf>) -> Result<Outcome, Failure> {
         let spec = self.spec(task)?;
         let (table, _) = self.tables.find(task).ok_or_else(|| no_task(task))?;
         let reader = &self.files.reader;
@@ -349,15 +215,21 @@ impl<'a> RerunContext<'a> {
             stdin: spec.stdin.and_then(|cid| Some((cid, size_if_stored(&cid)?))),
             spill_dir: SpillDir { path, reserve_bytes: RESERVE_BYTES },
         };
+        let earlier = mem::take(&mut self.loaded);
+        let mut load = |cid: Cid, read: fn(&FileIndex, &Cid) -> Result<Bytes, Failure>| {
+            let bytes = earlier.get(&cid).cloned().map_or_else(|| read(&self.files, &cid), Ok)?;
+            self.loaded.insert(cid, bytes.clone());
+            Ok::<_, Failure>(bytes)
+        };
         let mut inputs = Vec::new();
         for input in spec.inputs.iter().chain(others) {
             match size_if_stored(&input.cid) {
                 Some(size_bytes) => stored.own.push(Input { size_bytes, ..input.clone() }),
-                None => inputs.push((input.name.clone(), self.files.input(&input.cid)?)),
+                None => inputs.push((input.name.clone(), load(input.cid, FileIndex::input)?)),
             }
         }
         let stdin = spec.stdin.filter(|_| stored.stdin.is_none());
-        let stdin = stdin.map(|cid| self.files.input(&cid)).transpose()?;
+        let stdin = stdin.map(|cid| load(cid, FileIndex::input)).transpose()?;
         let order = RerunOrder {
             job: self.ids.get(task).ok_or_else(|| no_task(task))?,
             engine: self.job.engine,
@@ -366,7 +238,7 @@ impl<'a> RerunContext<'a> {
                 wall_ms: self.job.limits.wall_ms.max(protocol::limits::TASK_WALL_MS),
                 ..self.job.limits
             },
-            program: self.files.program(&self.job.program)?,
+            program: load(self.job.program, FileIndex::program)?,
             program_cid: self.job.program,
             args: table.args_of(&spec),
             inputs,
@@ -377,12 +249,14 @@ impl<'a> RerunContext<'a> {
             task,
             outputs_dir,
         };
+        // Frees unused inputs before the task runs.
+        drop(earlier);
         (self.run_task)(order).map_err(|error| {
             if let Some(cause) = reader.failure.get() {
                 return Failure::usage(cause.clone()).next("try again when nothing writes to it");
             }
             Failure::internal(format!("{}: no result on this machine: {error}", spec.name))
-                .next("try it on a faster machine, or one with more memory or disk space")
+                .next("check this machine with 'polity doctor', or try a faster or larger one")
         })
     }
 }
@@ -538,7 +412,7 @@ pub(super) fn evidence(
             .next("run the command without --task"));
     }
     let ids = StatementIds::new(job, &job.id(), addition);
-    let context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
+    let mut context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
     on_progress(0, 1);
     let outcome = context.run(task, None)?;
     let here = outcome.digest();

@@ -336,6 +336,22 @@ fn a_rerun_covers_all_steps_or_one_sample_of_them() {
 }
 
 #[test]
+fn a_rerun_reads_the_program_and_shared_inputs_once() {
+    let mut project = Project { program: cid("engine"), ..Project::new() };
+    project.write("any.wasm", "engine");
+    project.run("fits", &["fit.py"], &[["k=1", "", "fit", "one\n"], ["k=2", "", "fit", "two\n"]]);
+    let run_task = |order: RerunOrder| {
+        assert_eq!(order.program, "engine");
+        project.write("any.wasm", "changed");
+        project.write("fit.py", "changed");
+        Ok(project.outcomes.iter().find(|one| one.task == order.task).unwrap().clone())
+    };
+    let mut study = project.check();
+    study.rerun(&RerunInputs::default(), |_, _| Ok(()), &run_task, &|_, _| {}).unwrap();
+    expect(&study, 0, &["2 of 2 tasks"]);
+}
+
+#[test]
 fn a_resumed_task_leads_back_to_its_checkpoint() {
     let mut project = Project { program: cid("program"), ..Project::new() };
     project.write("long.wasm", "program");

@@ -6,10 +6,7 @@ use crate::{
     exit::Exit,
     failure::Failure,
     text,
-    verify::{
-        OnProgress, RerunInputs, RunTask, SampleReport,
-        rerun::{self, Comparison},
-    },
+    verify::{OnProgress, RerunInputs, RunTask, SampleReport, rerun, rerun_report::Comparison},
 };
 use protocol::{JobId, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};

@@ -12,7 +12,9 @@ pub use overview::Overview;
 pub(super) use overview::quoted;
 pub(super) use wording::{abridged, listed};
 
-use super::{Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun::Comparison};
+use super::{
+    Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun_report::Comparison,
+};
 use crate::{exit::Exit, failure::Failure, text};
 use computation::Computation;
 use identity::PublicKey;

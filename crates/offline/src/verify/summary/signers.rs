@@ -5,7 +5,7 @@ use crate::{
     exit::Exit,
     failure::Failure,
     thread_pool::ThreadPool,
-    verify::{read, rerun::Comparison},
+    verify::{read, rerun_report::Comparison},
 };
 use identity::PublicKey;
 use protocol::{
