@@ -55,7 +55,7 @@ impl Connect for Tcp {
                     let before = connected_before.load(Ordering::Relaxed);
                     let at = data.clone();
                     let started = tokio::task::spawn_blocking(move || start_node(&at, before));
-                    if !started.await.map_err(io::Error::other)?.map_err(io::Error::other)? {
+                    if !started.await.map_err(io::Error::other)?.map_err(explain_failed_start)? {
                         return Err(error);
                     }
                     open(&data).await?
@@ -81,6 +81,11 @@ async fn open(data: &DataDir) -> io::Result<Stream> {
     let connector = tls::connector(&authority).map_err(io::Error::other)?;
     let connected = connector.connect(host.try_into().map_err(io::Error::other)?, stream).await;
     Ok(Box::new(connected.map_err(explain_certificate)?.compat()))
+}
+
+/// Keeps the failure's own advice. The usual advice, to start the node, would not help.
+fn explain_failed_start(Failure { message, next, .. }: Failure) -> io::Error {
+    io::Error::other(ApiError { next, ..ApiError::new(Code::Unreachable, message) })
 }
 
 /// A node whose certificate is refused is running, so the usual advice would mislead.
@@ -168,6 +173,16 @@ pub fn no_node_failure(data: &DataDir) -> Failure {
 mod tests {
     use super::*;
     use std::fs::{self, File};
+
+    #[tokio::test]
+    async fn a_node_that_cannot_start_again_says_why() {
+        let dir = tempfile::tempdir().unwrap();
+        let start: StartNode = |_, _| Err(Failure::internal("it stopped").next("read its log"));
+        let tcp = Tcp::new(&DataDir::at(dir.path().join("node")), Some(start));
+        let client = Client::new(tcp, "localhost".to_string(), "token".to_string());
+        let error = api::NodeApi::status(&client).await.unwrap_err();
+        assert_eq!((&*error.message, error.next.as_deref()), ("it stopped", Some("read its log")));
+    }
 
     #[test]
     fn a_missing_node_is_explained_by_the_state_of_its_directory() {

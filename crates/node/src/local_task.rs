@@ -1,6 +1,6 @@
 //! Runs tasks on this machine without a node or a network.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow};
 use client::verify::RerunOrder;
 use concurrency::lock;
 use execution::{Engine, GuestInterface, RunResult};
@@ -11,7 +11,7 @@ use node_core::{
     worker::OutputBlocks,
 };
 use protocol::{
-    Outcome,
+    NoResult, Outcome,
     port::{Preparation, RunOutput, Runtime},
 };
 use std::{
@@ -64,7 +64,7 @@ pub async fn compile_task(
         match step {
             Ok(Preparation::Progress(permille)) => on_progress(permille),
             Ok(Preparation::Ready) => break,
-            Err(reason) => bail!("this machine has no result of the task: {reason}"),
+            Err(reason) => return Err(explain(reason)),
         }
     }
     Ok(())
@@ -103,7 +103,17 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         }
         RunResult::NoResult(reason) => Err(reason),
     };
-    outcome.map_err(|reason| anyhow!("this machine has no result of the task: {reason}"))
+    outcome.map_err(explain)
+}
+
+fn explain(reason: NoResult) -> anyhow::Error {
+    match reason {
+        // The usual text blames the store, which a rerun does not have.
+        NoResult::HostFailure => {
+            anyhow!("it lacks disk space or memory, or 'ulimit -v' is too low")
+        }
+        _ => anyhow!("{reason}"),
+    }
 }
 
 /// The files are numbered, because a rerun finds them by their content.

@@ -40,7 +40,11 @@ impl Machine {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(POLITY);
+        self.command_of(POLITY, args)
+    }
+
+    fn command_of(&self, program: &str, args: &[&str]) -> Command {
+        let mut command = Command::new(program);
         command.args(args).current_dir(self.path("project")).stdin(Stdio::null());
         command.env("HOME", self.path("home")).env("XDG_DATA_HOME", self.path("share"));
         command.env("XDG_CONFIG_HOME", self.path("config")).env_remove("POLITY_DATA");
@@ -49,6 +53,11 @@ impl Machine {
 
     pub(crate) fn polity(&self, args: &[&str]) -> CommandOutput {
         self.command(args).output().unwrap().into()
+    }
+
+    pub(crate) fn with_ulimit(&self, limit: &str, line: &str) -> CommandOutput {
+        let script = format!("ulimit {limit} && exec \"$0\" {line}");
+        self.command_of("sh", &["-c", &script, POLITY]).output().unwrap().into()
     }
 
     /// A command that runs three tasks and writes their results to `out`.

@@ -29,6 +29,7 @@ mod nat;
 mod new_addresses;
 mod newcomer;
 mod private_jobs;
+mod refusals;
 mod released;
 mod returning_validators;
 mod segments;

@@ -5,7 +5,7 @@ use crate::{
     local_node::{
         background, first_start,
         launch::{PermanentFailure, UpOptions},
-        node_user,
+        node_user, open_files,
     },
     options::addresses,
     terminal::{pasted, secret_line},
@@ -93,6 +93,7 @@ pub(super) struct Args {
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
     node_user::refuse_root(&data)?;
+    open_files::check_limit()?;
     if let Some(api) = args.api.filter(|api| !api.ip().is_loopback()) {
         return Err(Failure::usage(format!(
             "the API can only listen on this machine, not on {api}"

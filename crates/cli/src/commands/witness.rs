@@ -9,6 +9,7 @@ use client::{
     Exit, Failure,
     job::script::notebook,
     text,
+    verify::study::Study,
     witness::{WitnessOptions, WitnessSummary},
 };
 use protocol::accounts::Amount;
@@ -22,6 +23,8 @@ It saves their receipts in DIR/witnesses.polity, for 'polity verify'.
 
 Any member can do this, even long after the job. After Ctrl-C or --timeout the
 witnesses continue, and the same command collects their results.
+
+This command covers one step. For all steps of a study, use 'polity publish'.
 
 Exit codes:
   0    every result has its majority
@@ -59,6 +62,11 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let Args { results, mut inputs, timeout, price, budget } = args;
+    if results.is_dir() && Study::is_at(&results) {
+        let message = format!("{} is a study, not the results of one step", text::path(&results));
+        return Err(Failure::usage(message)
+            .next("name each step's results in turn, or run: polity publish RESULTS -o PATH"));
+    }
     let scripts = notebook::scripts_below(&inputs)?;
     inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
     inputs.extend(Some(rerun_files::saved_in(&results)).filter(|dir| dir.is_dir()));

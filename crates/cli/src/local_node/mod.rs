@@ -5,3 +5,4 @@ pub(crate) mod connect;
 pub(crate) mod first_start;
 pub(crate) mod launch;
 pub(crate) mod node_user;
+pub(crate) mod open_files;

@@ -38,7 +38,7 @@ fn an_executor_whose_disk_is_full_is_named_and_its_doctor_says_so() {
          head -c $((free > {LEFT_BYTES} ? free - {LEFT_BYTES} : 0)) /dev/zero >> '{at}/ballast'"
     ));
     let second = Order::of(RANDOM, "2of2").submit(&nodes[0]);
-    let facts = ["(run by owner 2): its disk is full, or its store failed"];
+    let facts = ["(run by owner 2): it lacks disk space or memory, or its store failed"];
     until_explained(
         &nodes[0],
         second,

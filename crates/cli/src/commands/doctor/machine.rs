@@ -1,6 +1,7 @@
-//! Checks cores, memory, UDP buffers, disk space and the limit for open files.
+//! Checks cores, memory, UDP buffers, disk space and the limits of the node's process.
 
 use super::{Check, NodeFacts};
+use crate::local_node::open_files::{MIN_FILES, RAISE_ADVICE};
 use client::{machine, text};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
@@ -13,8 +14,6 @@ const AVAILABLE_BYTES: u64 = 512 << 20;
 const DISK_BYTES: u64 = 1 << 30;
 /// The open files that a busy node may need.
 const FILES: u64 = 1_024;
-/// With a lower limit a node cannot start.
-const MIN_FILES: u64 = 128;
 /// The size that a node's QUIC transport asks for.
 const UDP_BUFFER_BYTES: u64 = 4 << 20;
 /// Linux's default buffers are enough for slower links.
@@ -99,29 +98,38 @@ pub(super) fn disk(facts: &NodeFacts<'_>) -> Check {
 
 /// Checks how many files the node may open, or a node that is started from here.
 pub(super) fn open_files(facts: &NodeFacts<'_>) -> Check {
-    let (whose, limit) = match facts.pid.and_then(limit_of) {
-        Some(limit) => ("The node", limit),
-        None => ("A node that is started here", getrlimit(Resource::Nofile).current),
-    };
+    let (whose, limit) = limit_of(facts, Resource::Nofile, "Max open files");
     let Some(limit) = limit else {
         return Check::good("files", format!("{whose} may open any number of files."));
     };
     let message = format!("{whose} may open {limit} files.");
-    let next = "raise the limit before starting the node: ulimit -n 4096, or LimitNOFILE=4096 in \
-        a systemd unit";
     match limit {
-        0..MIN_FILES => Check::bad("files", message).next(next),
-        MIN_FILES..FILES => Check::warn("files", message).next(next),
+        0..MIN_FILES => Check::bad("files", message).next(RAISE_ADVICE),
+        MIN_FILES..FILES => Check::warn("files", message).next(RAISE_ADVICE),
         _ => Check::good("files", message),
     }
 }
 
-/// The limit of a running process. The inner value is `None` if it is unlimited.
-fn limit_of(pid: i32) -> Option<Option<u64>> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
-    let soft = line.split_whitespace().next()?;
-    Some(soft.parse().ok())
+/// A warning if the address space is limited, as on the login nodes of many clusters.
+pub(super) fn address_space(facts: &NodeFacts<'_>) -> Option<Check> {
+    let (whose, limit_bytes) = limit_of(facts, Resource::As, "Max address space");
+    let size = text::format_size(limit_bytes?);
+    let message =
+        format!("{whose} is limited to {size} of address space. Each task reserves over 4 GiB.");
+    Some(
+        Check::warn("limits", message)
+            .next("remove the limit before starting the node: ulimit -v unlimited"),
+    )
+}
+
+/// Whose limit applies, and its value. `label` names the resource in `/proc`.
+fn limit_of(facts: &NodeFacts<'_>, resource: Resource, label: &str) -> (&'static str, Option<u64>) {
+    let of_node = facts.pid.and_then(|pid| {
+        let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+        let line = limits.lines().find_map(|line| line.strip_prefix(label))?;
+        Some(("The node", line.split_whitespace().next()?.parse().ok()))
+    });
+    of_node.unwrap_or(("A node that is started here", getrlimit(resource).current))
 }
 
 #[cfg(test)]

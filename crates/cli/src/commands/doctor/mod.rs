@@ -131,6 +131,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     let facts = NodeFacts { data, genesis, plan, pid, node: answers };
     checks.push(machine::disk(&facts));
     checks.push(machine::open_files(&facts));
+    checks.extend(machine::address_space(&facts));
     checks.push(directory::locks(&facts));
     checks.extend(ports::checks(&facts));
     checks.push(node);

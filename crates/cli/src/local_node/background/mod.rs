@@ -50,6 +50,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
                 ));
                 return Ok(api);
             }
+            super::open_files::check_limit()?;
             print_message(&format!(
                 "Updating the node in the background from version {} to {VERSION}",
                 run.version
@@ -59,6 +60,7 @@ pub(crate) fn ensure(data: &DataDir) -> Result<ApiEndpoint, Failure> {
         None => {}
     }
     super::node_user::refuse_root(data)?;
+    super::open_files::check_limit()?;
     found_alone(data)?;
     let pid = spawn::start(data)?;
     print_message(&format!(

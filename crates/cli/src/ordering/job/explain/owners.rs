@@ -191,7 +191,7 @@ impl JobFacts<'_> {
             NoResult::Cancelled => "the node was stopping".into(),
             NoResult::MissingObject => "it could not fetch the program or an input".into(),
             NoResult::BadProgram => "it cannot run this kind of program".into(),
-            NoResult::HostFailure => "its disk is full, or its store failed".into(),
+            NoResult::HostFailure => "it lacks disk space or memory, or its store failed".into(),
             NoResult::Busy => "it was too busy".into(),
             NoResult::LowPrice => "its price is higher than the job's".into(),
             NoResult::NoCredit => "your credit with its owner is used up".into(),

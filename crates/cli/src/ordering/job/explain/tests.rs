@@ -371,7 +371,11 @@ fn missing_results_are_explained_with_suggestions() {
             Some("polity doctor"),
         ),
         (NoResult::WallTime, "it took longer than 10 min", Some("--time")),
-        (NoResult::HostFailure, "disk is full, or its store failed", Some("polity doctor")),
+        (
+            NoResult::HostFailure,
+            "lacks disk space or memory, or its store failed",
+            Some("polity doctor"),
+        ),
         (NoResult::HostOutOfMemory, "ran out of memory", Some("less memory")),
         (NoResult::StackOverflow, "stack overflowed", Some("nested less deeply")),
         (NoResult::Refused, "it refused the job", Some("polity doctor")),
