@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream";
+import { test as nodeTest } from "node:test";
 import { pathToFileURL } from "node:url";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
@@ -16,7 +17,10 @@ import { chromium } from "playwright-core";
 /** How long anything may take on a busy machine. */
 const LIMIT_MS = 240_000;
 
-/** Playwright has no timeout for these calls, so a stalled browser would hold up all tests. */
+/** Many of Playwright's calls have no timeout, so a stalled browser would hold up all tests. */
+export const test = (name, body) => nodeTest(name, { timeout: 2 * LIMIT_MS }, body);
+
+/** Makes the most frequent of those calls fail earlier, with their place in the test. */
 function limitCalls(page) {
   for (const name of ["evaluate", "emulateMedia", "setViewportSize"]) {
     const call = page[name].bind(page);

@@ -1,8 +1,8 @@
 // The view of a simulated network.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
-import { inspect, start } from "./browser.js";
+import { after, before } from "node:test";
+import { inspect, start, test } from "./browser.js";
 
 let world, page, complaints;
 

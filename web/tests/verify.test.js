@@ -13,8 +13,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
-import { after, before, test } from "node:test";
-import { dropFiles, inspect, start, verdictAfter } from "./browser.js";
+import { after, before } from "node:test";
+import { dropFiles, inspect, start, test, verdictAfter } from "./browser.js";
 
 let world, file, out, genesis, liar, network;
 

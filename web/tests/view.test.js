@@ -6,8 +6,8 @@ import { once } from "node:events";
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
-import { dropFiles, inspect, start } from "./browser.js";
+import { after, before } from "node:test";
+import { dropFiles, inspect, start, test } from "./browser.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const NODE_LABEL = /^owner.* node \w{8}$/;
