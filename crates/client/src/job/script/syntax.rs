@@ -16,11 +16,11 @@ if sys.version_info < (3, 10):
 # Patterns for the line or the message, by the version that introduced the syntax.
 NEW_SYNTAX = [
     (11, r'\bexcept\s*\*'),
-    (11, r'[\[:](.*,)?\s*\*[\w(]'),  # a[*index], args: *Ts
+    (11, r'[\[:](.*,)?\s*\*\s*[\w(\[]'),  # a[*index], args: *Ts
     (12, r"""f-string|(?<![\w\\'"%])(r?f|fr)['"].*\{[^}]*(['"]|$)"""),  # f"{d["a"]}"
-    (13, r'\b(def|class)\s+\w+\s*\[|\btype\s+\w'),  # type parameters and aliases
+    (13, r'\b(def|class)\s+\w+\s*\[|\btype\s+\w+\s*[=\[]'),  # type parameters and aliases
     (14, r"""(?<![\w\\'"%])(r?t|tr)['"]|\bexcept\b.*,"""),  # t-strings; except A, B
-    (15, r'\blazy\s+\w|\bcase\b.*\+|[(\[{]\s*\*.*\bfor\b|unpacking.*comprehension'),
+    (15, r'\blazy\s+(import|from)\b|\bcase\b.*\+|[(\[{]\s*\*.*\bfor\b|unpacking.*comprehension'),
 ]
 def report(error):
     text = ''.join(traceback.format_exception_only(type(error), error))
@@ -125,6 +125,7 @@ mod tests {
             " print(f'{x}')",
             "print(f'{x}'",
             "open(p, 'rt'",
+            "input('type a name'",
             "print(a, sep='\\t'",
         ] {
             let next = check_source(source.as_bytes()).unwrap_err().next.unwrap();
