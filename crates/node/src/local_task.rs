@@ -14,6 +14,7 @@ use protocol::{
     NoResult, Outcome,
     port::{Preparation, RunOutput, Runtime},
 };
+use rustix::process::{Resource, getrlimit};
 use std::{
     fs,
     io::Write,
@@ -141,6 +142,14 @@ fn write_outputs(done: &RunOutput, dir: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// The program that had another outcome.
 pub fn self_test() -> anyhow::Result<Digest> {
-    Engine::new(&with_packaged_programs(execution::Config::default()), None)?.self_test()?;
+    test_engine(&Engine::new(&with_packaged_programs(execution::Config::default()), None)?)?;
     Ok(engine_fingerprint())
+}
+
+/// Runs the engine's self-test. Under `ulimit -v`, a failure says nothing about the hardware.
+pub(crate) fn test_engine(engine: &Engine) -> anyhow::Result<()> {
+    engine.self_test().map_err(|error| match getrlimit(Resource::As).current {
+        Some(_) => anyhow!("the address space is limited; try again after: ulimit -v unlimited"),
+        None => error.into(),
+    })
 }

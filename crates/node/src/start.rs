@@ -295,7 +295,7 @@ fn start_engine(startup: &StartupContext) -> JoinHandle<anyhow::Result<Engine>> 
     config.ceiling = ceilings::of_tasks(node_core::measure::memory_bytes());
     tokio::task::spawn_blocking(move || {
         let engine = Engine::new(&config, Some(&cache))?;
-        engine.self_test()?;
+        crate::local_task::test_engine(&engine)?;
         Ok(engine)
     })
 }

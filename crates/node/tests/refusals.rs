@@ -19,13 +19,16 @@ fn a_node_does_not_start_with_too_few_open_files() {
 }
 
 #[test]
-fn a_rerun_and_the_doctor_name_a_low_address_space_limit() {
+fn commands_name_a_low_address_space_limit() {
     let machine = machine_with_results();
     let limited = |line| machine.with_ulimit("-v 4000000", line);
     let rerun = limited("verify out --rerun --inputs .").err;
     assert!(rerun.contains("ulimit -v") && rerun.contains("polity doctor"), "{rerun}");
     let report = limited("doctor --json").out;
     assert!(report.contains("3.8 GiB of address space"), "{report}");
+    assert!(!report.contains("incorrect results"), "{report}");
+    let start = limited("run copy.wasm").err;
+    assert!(start.contains("ulimit -v unlimited"), "{start}");
 }
 
 #[test]

@@ -214,11 +214,10 @@ fn engine(context: &Context<'_>) -> Check {
                 "This machine computes the test programs correctly; its engine is {fingerprint}."
             ),
         ),
-        Err(error) => Check::bad(
-            "engine",
-            format!("This machine gets a wrong result for a test program: {error:#}."),
-        )
-        .next("do not run a node here; check the processor and the memory"),
+        Err(error) => {
+            Check::bad("engine", format!("A test program fails on this machine: {error:#}."))
+                .next("do not run a node here until this check passes")
+        }
     }
 }
 
