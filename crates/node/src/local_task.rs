@@ -146,10 +146,15 @@ pub fn self_test() -> anyhow::Result<Digest> {
     Ok(engine_fingerprint())
 }
 
-/// Runs the engine's self-test. Under `ulimit -v`, a failure says nothing about the hardware.
+/// Runs the engine's self-test. A program that cannot start under `ulimit -v` is no hardware fault.
 pub(crate) fn test_engine(engine: &Engine) -> anyhow::Result<()> {
-    engine.self_test().map_err(|error| match getrlimit(Resource::As).current {
-        Some(_) => anyhow!("the address space is limited; try again after: ulimit -v unlimited"),
-        None => error.into(),
+    let is_limited = getrlimit(Resource::As).current.is_some();
+    engine.self_test().map_err(|error| match &error {
+        execution::Error::KnownAnswer { found, .. }
+            if is_limited && found.starts_with("no result") =>
+        {
+            anyhow!("the address space is limited; try again after: ulimit -v unlimited")
+        }
+        _ => error.into(),
     })
 }
