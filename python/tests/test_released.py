@@ -13,9 +13,9 @@ import polity
 from polity import _node
 
 RELEASED = Path(__file__).with_name("released")
-ARCHIVE = Path(__file__).parents[2] / "crates/node/tests/released/v74de154/background.tar.xz"
+ARCHIVES = Path(__file__).parents[2] / "crates/node/tests/released"
 
-each_release = pytest.mark.parametrize("release", ["f90a517", "74de154"])
+each_release = pytest.mark.parametrize("release", ["f90a517", "74de154", "7dd813f"])
 
 
 @each_release
@@ -53,16 +53,47 @@ def test_a_break_of_the_http_api_is_noticed_and_an_addition_is_not_one():
     assert not broken_by(lambda fields: fields.update(new={"type": "string"}), *order, "properties")
 
 
-@pytest.mark.scientific
-def test_a_released_receipt_of_a_script_reruns(tmp_path, monkeypatch):
-    subprocess.run(["tar", "xJf", ARCHIVE, "-C", tmp_path, "./python"], check=True)
-    monkeypatch.chdir(tmp_path / "python")
+@pytest.fixture
+def reviewer(tmp_path, monkeypatch):
+    """Works in an empty directory, without a node."""
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     monkeypatch.delenv("POLITY_DATA", raising=False)
-    done = _node.command("verify", "out", "--genesis", "genesis.polity", "--rerun", "--inputs", ".")
+
+
+@pytest.mark.scientific
+@pytest.mark.parametrize("release", ["74de154", "7dd813f"])
+def test_a_released_receipt_of_a_script_reruns(reviewer, monkeypatch, release):
+    unpack(f"v{release}/background.tar.xz", "./python")
+    monkeypatch.chdir("python")
+    report = rerun("out", "--inputs", ".")
+    assert "3 of 3 tasks gave the same result" in report
+    assert "Program   Python 3.15.0" in report
+
+
+@pytest.mark.scientific
+@pytest.mark.parametrize("study", ["paper.zip", "study"])
+def test_a_released_study_reruns(reviewer, study):
+    unpack("v7dd813f/study.tar.xz")
+    assert "9 of 9 tasks gave the same result" in " ".join(rerun(study).split())
+
+
+@pytest.mark.scientific
+def test_a_released_task_in_segments_reruns(reviewer):
+    unpack("v7dd813f/study.tar.xz")
+    report = json.loads(rerun("segments", "--inputs", "sum.py", "--json"))
+    assert report["verdict"] == "repeated"
+    assert Path("segments/.polity/stdout/task").read_text() == "465\n"
+
+
+def unpack(archive, *members):
+    subprocess.run(["tar", "xJf", ARCHIVES / archive, *members], check=True)
+
+
+def rerun(results, *options):
+    done = _node.command("verify", results, "--genesis", "genesis.polity", "--rerun", *options)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "3 of 3 tasks gave the same result" in done.stdout
-    assert "Program   Python 3.15.0" in done.stdout
+    return done.stdout
 
 
 def released_document(release):

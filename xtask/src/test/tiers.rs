@@ -6,6 +6,11 @@ use super::tools::Tool;
 pub(super) const WHOLE_NODES: &str = "polity/processes/";
 /// The quick tests with whole nodes. No row of `NEEDS` applies to them.
 const MAIN_JOB: &str = "polity/processes/main_job::";
+/// Quick tests of the same program that start no node. No row of `NEEDS` applies to them either.
+const WITHOUT_NODES: &[&str] = &[
+    "polity/processes/released::v7dd813f::a_study_and_",
+    "polity/processes/released::v7dd813f::the_interpreters_",
+];
 
 /// Tests that need more than a C compiler and Python.
 const NEEDS: &[(&str, &[Tool])] = &[
@@ -104,13 +109,16 @@ pub(super) fn tools(test: &str) -> Vec<Tool> {
     if test.starts_with(MAIN_JOB) {
         return vec![Tool::SmallInterpreters];
     }
+    if WITHOUT_NODES.iter().any(|start| test.starts_with(start)) {
+        return Vec::new();
+    }
     let rows = NEEDS.iter().filter(|(start, _)| test.starts_with(start));
     rows.flat_map(|(_, tools)| tools.iter().copied()).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{LONG, MAIN_JOB, NEEDS, PEERS, Tier};
+    use super::{LONG, MAIN_JOB, NEEDS, PEERS, Tier, WITHOUT_NODES};
     use crate::{project::Project, test::names};
     use std::{collections::BTreeSet, fs};
 
@@ -127,7 +135,8 @@ mod tests {
     #[test]
     fn every_row_has_a_test() -> anyhow::Result<()> {
         let tests = all_tests()?;
-        let rows = NEEDS.iter().map(|(start, _)| start).chain(LONG).chain(PEERS).chain([&MAIN_JOB]);
+        let rows = NEEDS.iter().map(|(start, _)| start).chain(LONG).chain(PEERS);
+        let rows = rows.chain([&MAIN_JOB]).chain(WITHOUT_NODES);
         let unused: Vec<_> =
             rows.filter(|start| !tests.iter().any(|test| test.starts_with(*start))).collect();
         assert!(unused.is_empty(), "no test starts with {unused:?}; correct {}", file!());

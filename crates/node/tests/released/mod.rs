@@ -1,7 +1,7 @@
 //! Compatibility with released versions: their data directories, results, receipts, evidence files,
 //! saved jobs, and the JSON that scripts read. `d399c3e/` holds data that the release of that
 //! commit wrote.
-//! `f90a517/` and `v74de154/` hold the data of the next releases, and their tests.
+//! `f90a517/`, `v74de154/` and `v7dd813f/` hold the data of the next releases, and their tests.
 
 use crate::test_network;
 
@@ -11,6 +11,7 @@ mod owners;
 mod rust_paths;
 mod shapes;
 mod v74de154;
+mod v7dd813f;
 
 use std::{
     path::{Path, PathBuf},

@@ -22,6 +22,8 @@ use serde::{Deserialize, Serialize};
 /// stricter draws, disputes and admissions, tasks that the validators' owners settle, the engine
 /// for scripts, large files, tasks without limits, and tasks in segments ([`crate::Checkpoints`]).
 /// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]).
+///
+/// Version 0.3.0 was released with rules 9, so a new rule needs a higher number.
 pub const RULES: u32 = 9;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and

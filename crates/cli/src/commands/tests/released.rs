@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 const RELEASED: &str = concat!(
     include_str!("released_d399c3e.txt"),
     include_str!("released_f90a517.txt"),
-    include_str!("released_74de154.txt")
+    include_str!("released_74de154.txt"),
+    include_str!("released_7dd813f.txt")
 );
 
 #[test]

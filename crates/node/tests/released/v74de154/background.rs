@@ -1,6 +1,6 @@
 //! Data of a node in the background, whose user has tried each capability.
 
-use super::{IDS, SHAPES, assert_has, assert_lists, text, unpacked};
+use super::{RELEASE, Release, assert_has, assert_lists, text};
 use crate::{
     released::{User, f90a517::background as earlier},
     test_network::shell,
@@ -16,11 +16,16 @@ const WEEK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 #[test]
 fn an_old_node_continues_with_all_that_it_has_stored() {
-    let user = User::in_original_dir(unpacked("background"));
+    check_node(&RELEASE);
+}
+
+pub(in crate::released) fn check_node(release: &Release) {
+    let user = User::in_original_dir(release.unpacked("background"));
     // This begins with a garbage collection, which everything below must survive too.
-    earlier::check_content(&user, &IDS);
-    earlier::check_results(&user, &IDS);
-    earlier::check_json_fields(&user, &IDS, SHAPES.lines().filter(|line| !line.contains(": ")));
+    earlier::check_content(&user, &release.ids);
+    earlier::check_results(&user, &release.ids);
+    let shapes = release.shapes.lines().filter(|line| !line.contains(": "));
+    earlier::check_json_fields(&user, &release.ids, shapes);
     earlier::check_flow(&user);
     check_keys(&user);
     check_snapshot_record(&user);
@@ -31,7 +36,11 @@ fn an_old_node_continues_with_all_that_it_has_stored() {
 
 #[test]
 fn a_new_node_restores_from_an_old_tier_with_its_key() {
-    let user = User::at(unpacked("background"));
+    check_restore_from_tier(&RELEASE);
+}
+
+pub(in crate::released) fn check_restore_from_tier(release: &Release) {
+    let user = User::at(release.unpacked("background"));
     fs::remove_dir_all(user.path("polity-embedded")).unwrap();
     let tier = user.path("tier");
     let add = ["storage", "tier", "add", "warm", tier.to_str().unwrap()];

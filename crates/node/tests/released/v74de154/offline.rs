@@ -1,6 +1,6 @@
 //! Receipts, proofs and statements, which anybody can check without a node.
 
-use super::{IDS, assert_has, id, text, unpacked};
+use super::{RELEASE, Release, assert_has, id, text};
 use crate::{
     released::set_home,
     test_network::{CommandOutput, POLITY},
@@ -10,7 +10,7 @@ use std::{path::Path, process::Command};
 
 /// Runs a command in `dir` for somebody who has no node. It must succeed.
 #[track_caller]
-fn run(dir: &Path, line: &str) -> Value {
+pub(in crate::released) fn run(dir: &Path, line: &str) -> Value {
     let mut command = Command::new(POLITY);
     command.args(line.split(' ')).arg("--json").current_dir(dir);
     let output = set_home(&mut command, &dir.join("stranger")).output().unwrap();
@@ -25,11 +25,16 @@ fn verify(dir: &Path, args: &str) -> Value {
 
 #[test]
 fn receipts_of_one_owner_verify() {
-    let dir = unpacked("background");
+    check_files_of_one_owner(&RELEASE);
+}
+
+pub(in crate::released) fn check_files_of_one_owner(release: &Release) {
+    let dir = release.unpacked("background");
     let dir = dir.path();
-    assert_eq!(verify(dir, "out")["job"], IDS.sweep);
-    assert_eq!(verify(dir, "fleet")["job"], IDS.command);
-    assert_eq!(verify(dir, &format!("receipts/{}.polity", IDS.flow))["job"], IDS.flow);
+    assert_eq!(verify(dir, "out")["job"], release.ids.sweep);
+    assert_eq!(verify(dir, "fleet")["job"], release.ids.command);
+    let flow = release.ids.flow;
+    assert_eq!(verify(dir, &format!("receipts/{flow}.polity"))["job"], flow);
 
     // The tests of the Python package rerun this job, because they have the interpreter.
     let report = run(dir, "verify python/out --genesis python/genesis.polity");
@@ -40,7 +45,11 @@ fn receipts_of_one_owner_verify() {
 
 #[test]
 fn proofs_verify_and_a_commitment_answers_again() {
-    let dir = unpacked("background");
+    check_proofs(&RELEASE);
+}
+
+pub(in crate::released) fn check_proofs(release: &Release) {
+    let dir = release.unpacked("background");
     let dir = dir.path();
     let challenge = format!("--challenge {}", text(dir.join("proofs/challenge.txt")).trim());
     let key = verify(dir, &format!("proofs/key.proof {challenge}"));
@@ -48,7 +57,8 @@ fn proofs_verify_and_a_commitment_answers_again() {
     let absent = verify(dir, "proofs/absent.proof");
     assert_has(&absent, json!({"key": "ledger/absent", "present": false}));
     assert_has(&verify(dir, "proofs/name.proof"), json!({"name": "tool", "version": "1.2.0"}));
-    assert_has(&verify(dir, "proofs/log.proof"), json!({"kind": "log", "first": 0, "last": 58}));
+    let log = verify(dir, "proofs/log.proof");
+    assert_has(&log, json!({"kind": "log", "first": 0, "last": release.last_log_entry}));
 
     let options = format!("--commitment proofs/trial.commitment {challenge}");
     run(dir, &format!("proof possession trial {options} -o new.proof"));
@@ -60,7 +70,11 @@ fn proofs_verify_and_a_commitment_answers_again() {
 
 #[test]
 fn receipts_answers_and_statements_of_four_owners_verify() {
-    let dir = unpacked("owners");
+    check_files_of_four_owners(&RELEASE);
+}
+
+pub(in crate::released) fn check_files_of_four_owners(release: &Release) {
+    let dir = release.unpacked("owners");
     let dir = dir.path();
     let report = |path: &str| run(dir, &format!("verify {path} --genesis genesis.polity"));
     for results in ["out", "fleet", "rotated", "guest-out"] {
@@ -70,10 +84,10 @@ fn receipts_answers_and_statements_of_four_owners_verify() {
         assert_eq!(report(results)["job"], id(dir, results));
     }
 
-    assert_has(&report("answer"), json!({"checked": false, "totals": ["891"]}));
+    assert_has(&report("answer"), json!({"checked": false, "totals": [release.noisy_count]}));
     let checked = report("checked");
     assert_eq!(checked["checked"], true);
-    for row in ["count,,,,905,", "mean,age,,,59.950", "n,age,,,913,"] {
+    for row in release.checked_rows {
         assert!(checked["table"].as_str().unwrap().contains(row), "{checked}");
     }
 

@@ -1,6 +1,6 @@
 //! Data of a network of four validators, Lab 0 to Lab 3, and of a guest of Lab 0.
 
-use super::{SHAPES, assert_has, assert_lists, id, text, unpacked};
+use super::{RELEASE, Release, assert_has, assert_lists, id, text};
 use crate::{
     released::{ORIGINAL_DIR, f90a517::owners as earlier, files, set_home, shapes},
     test_network::{CommandOutput, Node, POLITY, address_on, namespace::Namespace, until},
@@ -11,7 +11,11 @@ use std::path::Path;
 
 #[test]
 fn old_validators_continue_with_all_that_they_have_stored() {
-    let dir = unpacked("owners");
+    check_validators(&RELEASE);
+}
+
+pub(in crate::released) fn check_validators(release: &Release) {
+    let dir = release.unpacked("owners");
     let dir = dir.path();
     // The addresses of the nodes are in the genesis, so the test needs a loopback of its own.
     let namespace = Namespace::network_with_alias(dir, ORIGINAL_DIR);
@@ -22,7 +26,7 @@ fn old_validators_continue_with_all_that_they_have_stored() {
         CommandOutput::from(command.output().unwrap())
     };
 
-    check_json_fields(&labs, &guest);
+    check_json_fields(release, &labs, &guest);
     check_jobs(&labs[0], dir);
     check_dataset(&labs, dir);
     check_trust(&labs);
@@ -32,8 +36,8 @@ fn old_validators_continue_with_all_that_they_have_stored() {
     earlier::check_and_stop(labs, dir, &id(dir, "job"));
 }
 
-fn check_json_fields(labs: &[Node], guest: &dyn Fn(&str) -> CommandOutput) {
-    shapes::check(SHAPES.lines().filter(|line| line.contains(": ")), |call| {
+fn check_json_fields(release: &Release, labs: &[Node], guest: &dyn Fn(&str) -> CommandOutput) {
+    shapes::check(release.shapes.lines().filter(|line| line.contains(": ")), |call| {
         let (caller, line) = call.split_once(": ").unwrap();
         if caller == "guest" {
             return guest(&format!("{line} --json"));
@@ -59,7 +63,7 @@ fn check_jobs(home: &Node, dir: &Path) {
 
 #[test]
 fn an_old_job_is_witnessed_after_the_labs_have_moved_apart() {
-    let dir = unpacked("owners");
+    let dir = RELEASE.unpacked("owners");
     let links = Links::new(&Profile::Near.links(4), 1).unwrap();
     let mut labs = Vec::new();
     let mut known: Vec<String> = Vec::new();
