@@ -1,7 +1,7 @@
 //! A program that was written against an earlier release still compiles and works: every name that
 //! the value crates offered exists, and earlier names of methods do what the new ones do.
 
-#![allow(deprecated, unused_imports, clippy::unwrap_used)]
+#![allow(deprecated, unused_imports)]
 
 // All public paths of 0.3.0, which include those of the earlier releases. `as _` marks a name that
 // occurs twice. `crates/node/tests/released/rust_paths.rs` has those of `client` and `node`.

@@ -1,7 +1,5 @@
 //! Every request keeps the HTTP form that released programs and nodes use.
 
-#![allow(clippy::unwrap_used)]
-
 #[path = "forms/datasets.rs"]
 mod datasets;
 #[path = "forms/fleet.rs"]

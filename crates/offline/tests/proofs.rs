@@ -1,7 +1,5 @@
 //! The files of `polity proof`: what their reports say, and every kind of forgery.
 
-#![allow(clippy::unwrap_used)]
-
 #[path = "../../protocol/tests/decoders/proofs.rs"]
 #[allow(dead_code, reason = "the messages between voters are for the tests of `protocol`")]
 mod specimens;

@@ -1,13 +1,9 @@
 //! What the reports say about files that prove less than a reader expects.
 
-#![allow(clippy::unwrap_used)]
-
 #[path = "../../protocol/tests/decoders/command.rs"]
 mod command;
-#[path = "../../protocol/tests/fixture/mod.rs"]
-mod fixture;
-mod studies;
 
+use crate::fixture;
 use fixture::{
     disputed, key, network, proven, segments,
     witnessed::{self, TRUE_FUEL, computed, confirmed_by},

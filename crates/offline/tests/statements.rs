@@ -1,10 +1,6 @@
 //! Statements of accounts: their files, forgeries, exports and differences.
 
-#![allow(clippy::unwrap_used)]
-
-#[path = "../../protocol/tests/fixture/mod.rs"]
-mod fixture;
-
+use crate::fixture;
 use fixture::{
     accounts::{bill, credit, day, licence, payment, recorded, signed, statement, work, writer},
     key, network, outcome,

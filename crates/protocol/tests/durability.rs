@@ -1,10 +1,6 @@
 //! Manifests, their pages and placements: valid ones are accepted, and all others refused.
 
-#![allow(clippy::unwrap_used)]
-
-#[path = "decoders/protected_object.rs"]
-mod protected_object;
-
+use crate::decoders::specimens::protected_object;
 use identity::{Digest, NetworkId, SecretKey, Signed, canonical};
 use objects::{Block, Cid, Codec};
 use protected_object::{NETWORK, groups, manifest, placement};

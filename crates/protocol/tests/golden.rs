@@ -1,18 +1,8 @@
 //! Golden test of all encodings. They change only with a new version of a type: set
 //! `UPDATE_GOLDEN=1`, and give the reason in a commit of its own.
 
-#![allow(clippy::unwrap_used)]
-
-#[path = "decoders/command.rs"]
-mod command;
-#[path = "decoders/dataset.rs"]
-mod dataset;
-mod fixture;
-#[path = "decoders/proofs.rs"]
-mod proofs;
-#[path = "decoders/protected_object.rs"]
-mod protected_object;
-
+use crate::decoders::specimens::{command, dataset, proofs, protected_object};
+use crate::fixture;
 use data_encoding::HEXLOWER;
 use fixture::disputed::{
     TASK, accusation, audit, contradictions, decided, dispute, evidence, evidence_of_verdict,

@@ -1,9 +1,6 @@
 //! Receipts: what they prove, and how false ones are refused.
 
-#![allow(clippy::unwrap_used)]
-
-mod fixture;
-
+use crate::fixture;
 use fixture::{
     admission, agreements, body, certificate, genesis, header, key, network, order, outcome, part,
     receipt,

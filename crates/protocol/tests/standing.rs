@@ -1,9 +1,6 @@
 //! The receipt of a standing order has all tasks that were added to it, and no others pass.
 
-#![allow(clippy::unwrap_used)]
-
-mod fixture;
-
+use crate::fixture;
 use fixture::{
     admission, key, network, order, outcome, part_with, segments, sign_statements_as,
     standing::{additions, agreements, body, covered_body, empty, found, id_of, standing, table},

@@ -1,9 +1,6 @@
 //! Receipts and proofs across changes of the validators and of keys.
 
-#![allow(clippy::unwrap_used)]
-
-mod fixture;
-
+use crate::fixture;
 use fixture::{
     agreements, body, certificate, certificate_of, genesis, header, key, network, part_with,
 };

@@ -1,9 +1,6 @@
 //! Only the owners of most validators can witness a result.
 
-#![allow(clippy::unwrap_used)]
-
-mod fixture;
-
+use crate::fixture;
 use fixture::{
     genesis, header, key, network, proven,
     witnessed::{TRUE_FUEL, computed, confirmed_by, hand_over_to},

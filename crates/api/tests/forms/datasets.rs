@@ -1,6 +1,6 @@
 //! The HTTP forms of the requests about datasets.
 
-use crate::cid;
+use super::cid;
 use api::request::{AnyRequest, Request};
 use identity::Digest;
 

@@ -3,8 +3,6 @@
 //!
 //! `cargo xtask guests` builds the programs; `cargo xtask test --systems` does so before the tests.
 
-#![allow(clippy::unwrap_used)]
-
 use bytes::Bytes;
 use execution::{Config, Engine, RunOutput, RunRequest, RunResult};
 use identity::Digest;

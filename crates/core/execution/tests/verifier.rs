@@ -1,8 +1,6 @@
 //! Runs the committed program of `verify.html` on files that today's `protocol` writes. The program
 //! must accept the genuine ones, and refuse each forgery that `protocol` refuses.
 
-#![allow(clippy::unwrap_used)]
-
 #[path = "../../../protocol/tests/decoders/command.rs"]
 mod command;
 #[path = "../../../protocol/tests/fixture/mod.rs"]

@@ -3,15 +3,15 @@
 #[path = "account.rs"]
 mod account;
 #[path = "command.rs"]
-mod command;
+pub(crate) mod command;
 #[path = "dataset.rs"]
-mod dataset;
+pub(crate) mod dataset;
 #[path = "disputed.rs"]
 mod disputed;
 #[path = "proofs.rs"]
-mod proofs;
+pub(crate) mod proofs;
 #[path = "protected_object.rs"]
-mod protected_object;
+pub(crate) mod protected_object;
 #[path = "service.rs"]
 mod service;
 

@@ -1,12 +1,12 @@
 //! Receipts of tasks that went to the owners of the validators.
 
 use crate::{
+    disputes::receipts::{after_verdict, part_of},
     fixture::{
         body,
         disputed::{TASK, claims, other, replica, third},
         key, network, order, outcome, sign_statements_as,
     },
-    receipts::{after_verdict, part_of},
 };
 use identity::Signed;
 use protocol::{

@@ -1,6 +1,6 @@
 //! What a device does next, from its journal and from a ledger that may be outdated.
 
-use crate::{
+use super::{
     completed,
     fixture::{completion, job},
     free, running,

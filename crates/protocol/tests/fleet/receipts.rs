@@ -1,6 +1,6 @@
 //! The receipt of a command, and the proofs of inclusion that it needs.
 
-use crate::fixture::{
+use super::fixture::{
     block, completion, control, edge_voucher, files, job, key, network, node_labels, order,
     receipt, record, sign, start,
 };

@@ -1,6 +1,6 @@
 //! When the home opens the next wave, and when nothing is left to wait for.
 
-use crate::{
+use super::{
     completed,
     fixture::{job, order},
     free, running,

@@ -1,7 +1,7 @@
 //! Tests that components have the same system interface, limits and results as modules.
 
-use crate::component_text::{CODES, bytes, component, text};
-use crate::support::{LIMITS, command, engine, no_result, output_of, request, stdout_of};
+use super::component_text::{CODES, bytes, component, text};
+use super::support::{LIMITS, command, engine, no_result, output_of, request, stdout_of};
 use bytes::Bytes;
 use execution::{Config, Engine, RunRequest, inspect};
 use identity::Digest;

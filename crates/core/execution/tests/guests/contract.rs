@@ -1,6 +1,6 @@
 //! The engine fulfils the contract of the port for runtimes.
 
-use crate::{
+use super::{
     rust_std::compile,
     support::{command, engine_of, module, request},
 };

@@ -1,6 +1,6 @@
 //! Tests that equal requests give equal results: again, in another engine, and from every cache.
 
-use crate::support::{CALLS, LIMITS, command, engine_of, module, request};
+use super::support::{CALLS, LIMITS, command, engine_of, module, request};
 use bytes::Bytes;
 use execution::{Config, Engine, GuestInterface, RunRequest, RunResult};
 use identity::Digest;

@@ -1,6 +1,6 @@
 //! Tests what a guest sees of its environment: the same on every machine, and nothing of the host.
 
-use crate::support::{
+use super::support::{
     LIMITS, command, earlier_stdout_of, errnos_of, output_of, request, stdout_of,
 };
 use execution::RunRequest;

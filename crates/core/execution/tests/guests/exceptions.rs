@@ -1,6 +1,6 @@
 //! Programs that throw exceptions.
 
-use crate::support::{LIMITS, engine_of, module, request};
+use super::support::{LIMITS, engine_of, module, request};
 use bytes::Bytes;
 use execution::{Ceiling, Config, Engine, GuestInterface, RunRequest, RunResult};
 use protocol::{End, Limits, NoResult, Trap, port::Runtime};

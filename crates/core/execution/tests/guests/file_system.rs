@@ -1,7 +1,7 @@
 //! Tests the file system of version 4 of the system interface: `/` with copies of the inputs, links,
 //! times and rights.
 
-use crate::{
+use super::{
     rust_std::compile,
     script::{
         CREAT, DIRECTORY, EXCL, EXIST, INVAL, NOENT, NOTDIR, PERM, READ, ROFS, Script, TRUNC, WRITE,

@@ -1,6 +1,6 @@
 //! Tests the preview 1 calls for files and directories.
 
-use crate::{
+use super::{
     script::{
         CREAT, DIRECTORY, EXCL, EXIST, ILSEQ, INVAL, ISDIR, NAMETOOLONG, NOENT, NOTDIR, NOTEMPTY,
         PERM, READ, ROFS, Script, TRUNC, WRITE,

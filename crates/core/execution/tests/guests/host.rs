@@ -1,6 +1,6 @@
 //! Runs a program with files and devices of its machine, as a module and as a component.
 
-use crate::{
+use super::{
     rust_std::compile,
     support::{LIMITS, command, engine, engine_of, request},
 };

@@ -1,7 +1,7 @@
 //! Tests which programs are refused before they run, and that the error names the reason.
 
-use crate::component_text::component;
-use crate::support::{command, module, no_result, request};
+use super::component_text::component;
+use super::support::{command, module, no_result, request};
 use bytes::Bytes;
 use execution::{Error, inspect};
 use proptest::prelude::{Strategy, any, prop, prop_oneof, proptest};

@@ -1,6 +1,6 @@
 //! Programs call the kernels, as imports and through `fd_advise`.
 
-use crate::support::{engine_of, module, request};
+use super::support::{engine_of, module, request};
 use execution::{GuestInterface, RunOutput, RunRequest, RunResult, inspect_for};
 use protocol::{End, NoResult};
 
@@ -72,7 +72,7 @@ async fn both_kinds_of_call_multiply_by_a_file_for_the_stated_price() {
         let mut block = block();
         let done = output(GuestInterface::V5, calling(call, &block)).await;
         assert_eq!((done.end, done.stdout.to_vec()), (End::Exit(0), bytes(&[13.0, 16.0])));
-        let stored = crate::stored_files::stored(calling(call, &block), |_| {});
+        let stored = super::stored_files::stored(calling(call, &block), |_| {});
         assert_eq!(output(GuestInterface::V5, stored).await, done, "the weights in a store");
         block[0] = 0;
         let empty = output(GuestInterface::V5, calling(call, &block)).await;

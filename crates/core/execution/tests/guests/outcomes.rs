@@ -1,6 +1,6 @@
 //! Tests how a run ends: with a result that machines can compare, or with none.
 
-use crate::support::{LIMITS, command, engine, errnos_of, module, no_result, output_of, request};
+use super::support::{LIMITS, command, engine, errnos_of, module, no_result, output_of, request};
 use bytes::Bytes;
 use execution::{Ceiling, Config, Engine, RunRequest, RunResult};
 use futures::StreamExt;

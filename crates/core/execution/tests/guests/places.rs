@@ -1,6 +1,6 @@
 //! Only version 6 takes the places of inputs, and it charges for the entries that they hide.
 
-use crate::support::{engine_of, module, request};
+use super::support::{engine_of, module, request};
 use execution::{GuestInterface, RunRequest, RunResult};
 use protocol::InputPlace;
 

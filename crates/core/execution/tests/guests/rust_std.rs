@@ -1,7 +1,7 @@
 //! Runs a Rust program that uses the standard library, compiled here as a module and as a
 //! component.
 
-use crate::{
+use super::{
     stored_files::{TestReader, loaded, stored},
     support::{LIMITS, engine, request},
 };

@@ -1,6 +1,6 @@
 //! Builds programs that make preview 1 calls, and compares the error numbers.
 
-use crate::{
+use super::{
     stored_files::{loaded, stored},
     support::{engine_of, errnos_of, request},
 };

@@ -1,6 +1,6 @@
 //! Tests the time and size limits of the IPFS gateway, with slow nodes and slow clients.
 
-use crate::fake::{BlockFault, FakeNode, TestServer, config};
+use super::fake::{BlockFault, FakeNode, TestServer, config};
 use gateway::{
     Error,
     ipfs::{Config, serve},

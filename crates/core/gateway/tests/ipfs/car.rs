@@ -1,6 +1,6 @@
 //! Tests CAR streams the way a client that trusts no gateway reads them.
 
-use crate::fake::{BlockFault, FakeNode, TestServer};
+use super::fake::{BlockFault, FakeNode, TestServer};
 use objects::{
     Block, CHUNK_BYTES, Cid, Codec, DagLimits, DagWalker, DirectoryWalker, FileWalker, Resolver,
     car::{Part, Reader},

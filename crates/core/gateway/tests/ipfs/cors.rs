@@ -1,6 +1,6 @@
 //! Tests which web pages can read what the gateway sends.
 
-use crate::fake::{TestServer, config};
+use super::fake::{TestServer, config};
 use gateway::ipfs::Config;
 
 const ALLOWED: &str = "access-control-allow-origin";

@@ -1,6 +1,6 @@
 //! Tests files, directories and symbolic links in the form that browsers get.
 
-use crate::fake::{BlockFault, HttpResponse, TestServer};
+use super::fake::{BlockFault, HttpResponse, TestServer};
 use objects::{Block, CHUNK_BYTES, Cid, Codec, symlink};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{io::AsyncReadExt, sync::Notify};

@@ -1,6 +1,6 @@
 //! Tests the responses with single raw blocks.
 
-use crate::fake::{BlockFault, TestServer};
+use super::fake::{BlockFault, TestServer};
 use objects::{Block, Cid, Codec, Hash};
 
 const RAW: &str = "application/vnd.ipld.raw";

@@ -1,6 +1,6 @@
 //! Tests that CIDs stay as links and clients spell them, and that unusual ones harm no neighbours.
 
-use crate::fake::{FakeNode, TestServer};
+use super::fake::{FakeNode, TestServer};
 use objects::{
     Block, Cid, Codec, LinkCid,
     car::{Part, Reader},

@@ -86,7 +86,7 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::AddSigner(_) => AddSigner::reply(ok(())),
         Any::RemoveSigner(_) => RemoveSigner::reply(ok(())),
         Any::Attest(_) => {
-            let tx = crate::fake::tx().digest();
+            let tx = super::fake::tx().digest();
             Attest::reply(ok(AttestedRequest {
                 tx,
                 height: Height(2),

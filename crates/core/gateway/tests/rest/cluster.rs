@@ -1,6 +1,6 @@
 //! Tests the REST handlers of the cluster with the real client.
 
-use crate::fake::{FakeNode, TestServer};
+use super::fake::{FakeNode, TestServer};
 use api::{
     BackupBytes, ClusterApi, ClusterChange, ClusterInfo, MemberInfo, Quota, QuotaInfo, Reply,
     Reservation,

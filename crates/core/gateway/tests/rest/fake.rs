@@ -1,6 +1,6 @@
 //! A fake node with fixed answers, its REST server, and a client.
 
-use crate::{
+use super::{
     catalog, fleet, flows,
     ledger_samples::{
         dispute, expulsion, invitation, owner_keys, proven, recovery, sanction, validators,
@@ -310,14 +310,14 @@ impl RequestHandler for FakeNode {
             Any::AgreeToRecovery(_) => AgreeToRecovery::reply(reply(recovery())),
             Any::GetOwnerKeys(_) => GetOwnerKeys::reply(reply(owner_keys())),
             Any::GetKeySchedule(_) => {
-                GetKeySchedule::reply(reply(Some(crate::boot::key_schedule())))
+                GetKeySchedule::reply(reply(Some(super::boot::key_schedule())))
             }
-            Any::SetKeySchedule(_) => SetKeySchedule::reply(reply(crate::boot::key_schedule())),
+            Any::SetKeySchedule(_) => SetKeySchedule::reply(reply(super::boot::key_schedule())),
             Any::EndKeySchedule(_) => EndKeySchedule::reply(reply(())),
-            Any::GetTpm(_) => GetTpm::reply(reply(crate::boot::tpm())),
-            Any::EnrolTpm(_) => EnrolTpm::reply(reply(crate::boot::checked())),
-            Any::PinBoot(_) => PinBoot::reply(reply(crate::boot::checked())),
-            Any::CheckBoot(_) => CheckBoot::reply(reply(vec![crate::boot::checked()])),
+            Any::GetTpm(_) => GetTpm::reply(reply(super::boot::tpm())),
+            Any::EnrolTpm(_) => EnrolTpm::reply(reply(super::boot::checked())),
+            Any::PinBoot(_) => PinBoot::reply(reply(super::boot::checked())),
+            Any::CheckBoot(_) => CheckBoot::reply(reply(vec![super::boot::checked()])),
             Any::RemoveTpm(_) => RemoveTpm::reply(reply(())),
             Any::ChangeKey(_) => ChangeKey::reply(reply(owner_keys())),
             Any::RemoveNode(RemoveNode { .. }) => RemoveNode::reply(reply(())),
@@ -364,13 +364,13 @@ impl RequestHandler for FakeNode {
             other => fleet::answer(&other)
                 .or_else(|| catalog::answer(other.clone()))
                 .or_else(|| services::answer(&other))
-                .or_else(|| crate::tiers::answer(&other))
-                .or_else(|| crate::slurm::answer(&other))
-                .or_else(|| crate::trust::answer(&other))
-                .or_else(|| crate::accounts::answer(&other))
-                .or_else(|| crate::buckets::answer(&other))
-                .or_else(|| crate::kv::answer(&other))
-                .or_else(|| crate::datasets::answer(&other))
+                .or_else(|| super::tiers::answer(&other))
+                .or_else(|| super::slurm::answer(&other))
+                .or_else(|| super::trust::answer(&other))
+                .or_else(|| super::accounts::answer(&other))
+                .or_else(|| super::buckets::answer(&other))
+                .or_else(|| super::kv::answer(&other))
+                .or_else(|| super::datasets::answer(&other))
                 .or_else(|| live::answer(other))
                 .unwrap_or_else(unsupported),
         }

@@ -1,6 +1,6 @@
 //! Tests file downloads and directory listings by path, with plain HTTP requests.
 
-use crate::{
+use super::{
     assert_fails,
     fake::{TOKEN, TestServer},
     send_raw,

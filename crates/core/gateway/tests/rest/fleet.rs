@@ -1,6 +1,6 @@
 //! Has the fake node's answers about commands, and tests what the holder of a grant may request.
 
-use crate::{
+use super::{
     fake::{self, TestServer, job},
     send_raw,
 };

@@ -1,6 +1,6 @@
 //! Tests the requests about flows, and has the fake node's answers to them.
 
-use crate::{
+use super::{
     assert_fails,
     fake::{TestServer, job},
     request_of_type, send_raw,

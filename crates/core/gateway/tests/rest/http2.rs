@@ -1,6 +1,6 @@
 //! HTTP/2 on the address of the API, where it carries gRPC and nothing else.
 
-use crate::fake::{TOKEN, TestServer};
+use super::fake::{TOKEN, TestServer};
 use api::NodeApi;
 use bytes::Bytes;
 use gateway::Config;

@@ -1,6 +1,6 @@
 //! What the fake node answers about its ledger.
 
-use crate::fake::{job, tx};
+use super::fake::{job, tx};
 use api::{
     ClaimInfo, DisputeInfo, DisputeState, EvidenceInfo, ExpulsionInfo, InvitationInfo,
     InvitationState, NamedOwner, NextValidators, OwnerKeysInfo, RecoveryInfo, SanctionInfo,

@@ -82,11 +82,11 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
             GetLoadHistory::reply(ready(Ok(vec![api::HourlyLoad::default()])))
         }
         Any::ListFailedTasks(ListFailedTasks { from, .. }) => {
-            ListFailedTasks::reply(ready(Ok(crate::fake::detail(from).tasks)))
+            ListFailedTasks::reply(ready(Ok(super::fake::detail(from).tasks)))
         }
         Any::GetTaskDefinition(_) => {
             let file =
-                view::TaskFile { path: "fit.py".into(), cid: crate::fake::job().0, size_bytes: 9 };
+                view::TaskFile { path: "fit.py".into(), cid: super::fake::job().0, size_bytes: 9 };
             let definition = view::TaskDefinition { script: Some(file), ..Default::default() };
             api::request::list::GetTaskDefinition::reply(ready(Ok(definition)))
         }
@@ -101,12 +101,12 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
             presence: vec![view::PresenceChange { time: Time(1), node, online: false }],
         }))),
         Any::ListPrograms(_) => {
-            let (job, name) = (crate::fake::job(), Some("fit.py".into()));
+            let (job, name) = (super::fake::job(), Some("fit.py".into()));
             ListPrograms::reply(ready(Ok(vec![api::JobProgram { job, program: job.0, name }])))
         }
         Any::NameProgram(_) => NameProgram::reply(ready(Ok(()))),
         Any::ListNodeTasks(_) => ListNodeTasks::reply(ready(Ok(vec![api::NodeTask {
-            job: crate::fake::job(),
+            job: super::fake::job(),
             task: protocol::TaskIndex(3),
             name: "a.csv".into(),
             since: Some(Time(1)),

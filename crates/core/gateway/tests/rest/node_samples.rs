@@ -1,6 +1,6 @@
 //! What the fake node answers about itself and its peers.
 
-use crate::fake::genesis;
+use super::fake::genesis;
 use api::{LostRight, NodeInfo, PeerStatusInfo, Status};
 use identity::{Digest, PublicKey};
 use protocol::{Distinct, Height, Right, Time};

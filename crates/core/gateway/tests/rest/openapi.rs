@@ -1,6 +1,6 @@
 //! Tests the description of the API: it needs no token, and real answers are as it says.
 
-use crate::{
+use super::{
     fake::{self, TestServer, job},
     request,
     schema::Checker,
@@ -264,14 +264,14 @@ async fn real_answers_match_their_schemas() {
                 .replace("TX", &fake::tx().digest().to_string())
                 .replace("DIRECTORY", &empty.cid.to_string())
                 .replace("SIGNATURE", &serde_json::json!(identity::Signature([5; 64])).to_string())
-                .replace("CHAIN", &serde_json::json!(crate::fleet::chain()).to_string())
-                .replace("ORDER", &serde_json::json!(crate::fleet::order()).to_string())
+                .replace("CHAIN", &serde_json::json!(super::fleet::chain()).to_string())
+                .replace("ORDER", &serde_json::json!(super::fleet::order()).to_string())
         };
         let (path, body) = (named(path), named(body));
         let sent = request(method, &path, body.as_bytes());
         let sent = match method {
             "POST" if path == path::JOBS_PATH => {
-                crate::orders::submission(path::JSON, body.as_bytes())
+                super::orders::submission(path::JSON, body.as_bytes())
             }
             _ => sent,
         };

@@ -1,6 +1,6 @@
 //! Tests orders in JSON, uploads of whole files, and results.
 
-use crate::{
+use super::{
     assert_fails,
     fake::{self, TestServer, blob, job, order},
     request, send_raw,
@@ -23,7 +23,7 @@ fn program() -> Cid {
 
 /// A submission with this content type.
 pub(crate) fn submission(media: &str, body: &[u8]) -> Vec<u8> {
-    crate::request_of_type("POST", path::JOBS_PATH, media, body)
+    super::request_of_type("POST", path::JOBS_PATH, media, body)
 }
 
 fn json(answer: &str) -> serde_json::Value {

@@ -1,6 +1,6 @@
 //! Tests the REST handlers of the store with the real client.
 
-use crate::{
+use super::{
     assert_fails,
     fake::{FakeNode, TestServer, blob},
     request, send_raw,

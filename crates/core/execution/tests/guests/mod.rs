@@ -1,5 +1,4 @@
 //! Runs WebAssembly programs through the public interface of the engine.
-#![allow(clippy::unwrap_used)]
 
 mod component_text;
 mod components;

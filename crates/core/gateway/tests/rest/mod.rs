@@ -1,7 +1,5 @@
 //! Tests the REST server over loopback with the real client; the node behind it is a fake.
 
-#![allow(clippy::unwrap_used)]
-
 mod accounts;
 mod boot;
 mod buckets;

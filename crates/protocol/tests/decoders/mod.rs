@@ -2,7 +2,7 @@
 
 mod list;
 mod mutate;
-mod specimens;
+pub(crate) mod specimens;
 
 use list::DECODERS;
 use mutate::Random;

@@ -1,14 +1,10 @@
 //! Proofs that a node lied, and similar statements that prove nothing.
 
-#![allow(clippy::unwrap_used)]
-
 mod claims;
 mod contests;
 mod contradictions;
 mod draw;
 mod evidence;
-#[path = "../fixture/mod.rs"]
-mod fixture;
 mod proven_leaves;
 mod receipts;
 

@@ -1,14 +1,11 @@
 //! Commands to devices: the steps of a device, the decisions of the home, and receipts.
 
-#![allow(clippy::unwrap_used)]
-
-#[path = "../decoders/command.rs"]
-mod fixture;
 mod journal;
 mod licences;
 mod receipts;
 mod waves;
 
+use crate::decoders::specimens::command as fixture;
 use identity::Digest;
 use protocol::{
     Height, Time,

@@ -1,7 +1,5 @@
 //! Tests the IPFS gateway over loopback; the node behind it is a fake.
 
-#![allow(clippy::unwrap_used)]
-
 mod bounds;
 mod car;
 mod cors;

@@ -1,0 +1,8 @@
+//! The tests of this crate that need no private items, in one program, because each one links
+//! everything.
+
+#![allow(clippy::unwrap_used)]
+
+mod examples;
+mod guests;
+mod verifier;
