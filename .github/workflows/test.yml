@@ -1,4 +1,4 @@
-# Runs both tiers of tests. It passes actionlint, but has never run.
+# Runs both tiers of tests, and checks the dependencies. It passes actionlint, but has never run.
 name: test
 
 on:
@@ -36,6 +36,18 @@ jobs:
           useradd --create-home tester
           chown -R tester: .
       - run: runuser -u tester -- cargo xtask test
+
+  # Without advisories: a new one would fail a commit that has nothing to do with it.
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          command: check bans licenses sources
 
   systems:
     runs-on: ubuntu-24.04
