@@ -9,21 +9,22 @@ const PURE: [&str; 6] = ["identity", "objects", "protocol", "api", "ledger", "wo
 /// Runs all checks.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
-    lint(project, steps);
+    lint(project, steps, true);
     let mut rules = debug_build::cargo(steps, "test --quiet --package xtask --test rules");
     steps.check("project rules", &mut rules);
     Ok(())
 }
 
-/// The lints, and the tests outside the workspace's test programs.
-pub(crate) fn for_system_tests(project: &Project, steps: &mut Steps) {
-    lint(project, steps);
+/// The lints, and the tests outside the workspace's test programs. `keep_going` lints the other
+/// crates after one has failed; a deadline could then cut cargo off before it reports the failure.
+pub(crate) fn for_system_tests(project: &Project, steps: &mut Steps, keep_going: bool) {
+    lint(project, steps, keep_going);
     steps.attempt(|steps| guests::test(project, steps));
     let mut examples = debug_build::cargo(steps, "test --workspace --doc --quiet");
     steps.check("examples in the documentation", &mut examples);
 }
 
-fn lint(project: &Project, steps: &mut Steps) {
+fn lint(project: &Project, steps: &mut Steps, keep_going: bool) {
     let mut format = steps.cargo("fmt --all --check");
     steps.check("formatting (to correct it: cargo xtask fix)", &mut format);
     steps.attempt(|steps| lint_guests(project, steps));
@@ -32,7 +33,7 @@ fn lint(project: &Project, steps: &mut Steps) {
     let mut pure = debug_build::cargo(steps, "check --quiet --target wasm32-unknown-unknown");
     pure.args(PURE.iter().flat_map(|name| ["--package", name]));
     steps.check("value crates and state machines for wasm32-unknown-unknown", &mut pure);
-    steps.attempt(lints_and_links);
+    steps.attempt(|steps| lints_and_links(steps, keep_going));
 }
 
 fn lint_guests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
@@ -49,15 +50,15 @@ fn lint_guests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn lints_and_links(steps: &mut Steps) -> anyhow::Result<()> {
-    let mut lint =
-        debug_build::cargo(steps, "clippy --quiet --workspace --all-targets --keep-going");
-    steps.check("lints", lint.args(["--", "-Dwarnings"]));
+fn lints_and_links(steps: &mut Steps, keep_going: bool) -> anyhow::Result<()> {
+    let keep_going = keep_going.then_some("--keep-going");
+    let mut lint = debug_build::cargo(steps, "clippy --quiet --workspace --all-targets");
+    steps.check("lints", lint.args(keep_going).args(["--", "-Dwarnings"]));
     // `cargo doc` reuses the results of the lints if features and variables are the same.
     // `--examples` gives the same features. The two variables are internal to `cargo clippy`, and
     // the second repeats its arguments. If they differ, cargo only checks the crates again.
     let mut links = debug_build::cargo(steps, "doc --quiet --workspace --lib --bins --examples");
-    links.args(["--no-deps", "--document-private-items", "--keep-going"]);
+    links.args(["--no-deps", "--document-private-items"]).args(keep_going);
     links.env("RUSTC_WORKSPACE_WRAPPER", setup::sysroot(steps)?.join("bin/clippy-driver"));
     links.env("CLIPPY_ARGS", "-Dwarnings__CLIPPY_HACKERY__");
     // The documentation is for people who read the sources, so links to private items are allowed.

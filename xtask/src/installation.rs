@@ -1,7 +1,12 @@
 //! Directories with installed tools. They stay from one run to the next.
 
+use crate::included::entries;
 use anyhow::Context as _;
-use std::{fs, path::Path};
+use std::{
+    fs,
+    hash::{DefaultHasher, Hash, Hasher},
+    path::Path,
+};
 
 /// The file that is written last. It holds the version of what is installed.
 const MARK: &str = ".installed";
@@ -23,6 +28,22 @@ pub fn install_once(
     fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
     install()?;
     fs::write(&mark, version).with_context(|| mark.display().to_string())
+}
+
+/// A version of these files and directories that is the same in every clone. It ignores pinned CIDs.
+pub(crate) fn digest(root: &Path, sources: &[&str]) -> anyhow::Result<String> {
+    let mut hasher = DefaultHasher::new();
+    let mut paths = Vec::from_iter(sources.iter().map(|source| root.join(source)));
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(entries(&path)?.into_iter().filter(|path| !path.ends_with("target")));
+            paths.sort();
+        } else if path.extension().is_none_or(|end| end != "cid") {
+            let content = fs::read(&path).with_context(|| path.display().to_string())?;
+            (path.strip_prefix(root)?, content).hash(&mut hasher);
+        }
+    }
+    Ok(format!("{:016x}", hasher.finish()))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod assemblyscript;
 pub mod background_node;
 mod c_compiler;
 mod check;
+mod deadline;
 pub mod debian;
 pub mod debug_build;
 mod demo;
@@ -47,6 +48,8 @@ Every project command.
 
     cargo xtask test            runs the quick tests; installs nothing on the system (also: --quick)
     cargo xtask test --systems  runs the lints and the other tests; if run as root, installs servers
+    cargo xtask test --systems --seconds N
+                                stops after that time and lists what is left; changed crates first
     cargo xtask test NAME…      runs some tests: streams::sinks, ledger/, python/tests/test_kv.py
     cargo xtask test --peers    runs the long comparisons with outside programs, such as Helia
     cargo xtask check           checks formatting, lints and project rules; changes nothing

@@ -2,13 +2,16 @@
 //! them for the builds of `polity` in the target directory.
 
 use crate::{
-    included::entries, installation::install_once, project::Project, python::copy, setup,
-    steps::Steps, wasm_compiler::WasmCompiler,
+    installation::{digest, install_once},
+    project::Project,
+    python::copy,
+    setup,
+    steps::Steps,
+    wasm_compiler::WasmCompiler,
 };
 use anyhow::{Context as _, bail, ensure};
 use std::{
     fs,
-    hash::{DefaultHasher, Hash, Hasher},
     path::{Path, PathBuf},
 };
 
@@ -97,18 +100,7 @@ fn pin_file(project: &Project, name: &str) -> PathBuf {
 }
 
 fn digest_of_sources(root: &Path) -> anyhow::Result<String> {
-    let mut hasher = DefaultHasher::new();
-    let mut paths = vec![root.join("models"), root.join("rust-toolchain.toml")];
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(entries(&path)?.into_iter().filter(|path| !path.ends_with("target")));
-            paths.sort();
-        } else if path.extension().is_none_or(|end| end != "cid") {
-            let content = fs::read(&path).with_context(|| path.display().to_string())?;
-            (path.strip_prefix(root)?, content).hash(&mut hasher);
-        }
-    }
-    Ok(format!("{:016x}", hasher.finish()))
+    digest(root, &["models", "rust-toolchain.toml"])
 }
 
 #[cfg(test)]

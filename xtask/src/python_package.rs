@@ -80,16 +80,13 @@ pub(crate) fn lint(project: &Project, steps: &mut Steps) {
 
 pub(crate) fn install_for_tests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = install(project, steps)?;
-    let mut pip = steps.command(tools.join("pip"));
-    pip.args([
-        "install",
-        "--quiet",
-        "--disable-pip-version-check",
-        "--no-deps",
-        PYCANON,
-        LIFELINES,
-    ]);
-    steps.run("checkers of k-anonymity and survival curves", &mut pip)
+    // Pip would take a package for complete whose installation was killed.
+    install_once(&tools.with_file_name("checkers"), &format!("{PYCANON} {LIFELINES}"), || {
+        let mut pip = steps.command(tools.join("pip"));
+        pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-installed"]);
+        pip.args(["--no-deps", PYCANON, LIFELINES]);
+        steps.run("checkers of k-anonymity and survival curves", &mut pip)
+    })
 }
 
 /// Builds the wheel with a release binary, and returns its path.

@@ -1,11 +1,16 @@
 //! Runs other programs as named steps, one after the other, and measures how long each takes.
 
-use crate::project::{Project, cargo};
-use anyhow::{Context as _, bail};
+use crate::{
+    deadline::Deadline,
+    project::{Project, cargo},
+};
+use anyhow::{Context as _, bail, ensure};
 use std::{
+    collections::BTreeSet,
     ffi::OsStr,
+    fmt,
     path::{Path, PathBuf},
-    process::{Command, ExitCode, ExitStatus, Stdio},
+    process::{Command, ExitCode, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
 };
 
@@ -17,27 +22,44 @@ pub struct Steps {
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
     /// Whether programs get only processor time that nothing else wants.
-    is_background: bool,
+    is_nice: bool,
     done: Vec<(String, Duration)>,
     failures: Vec<String>,
+    pub(crate) deadline: Deadline,
+    /// The steps that the deadline has cut off, or kept from starting.
+    pub(crate) unfinished: BTreeSet<String>,
+}
+
+/// The error of a step that neither passed nor failed before the deadline, with its title.
+#[derive(Debug)]
+struct Unfinished(String);
+
+impl fmt::Display for Unfinished {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
 }
 
 impl Steps {
     pub fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        let root = project.root.clone();
-        Self { root, setpriv, is_background: false, done: Vec::new(), failures: Vec::new() }
+        Self::empty(project.root.clone(), setpriv, Deadline::default())
     }
 
-    /// Runs two series of steps at the same time, the first with the lowest priority.
+    fn empty(root: PathBuf, setpriv: bool, deadline: Deadline) -> Self {
+        let (done, failures, unfinished) = Default::default();
+        Self { root, setpriv, is_nice: false, done, failures, deadline, unfinished }
+    }
+
+    /// Runs two series of steps at the same time, the first with the lowest priority if `is_nice`.
     pub(crate) fn with_background<T>(
         &mut self,
+        is_nice: bool,
         background: impl FnOnce(&mut Self) + Send,
         foreground: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let root = self.root.clone();
-        let mut other =
-            Self { root, is_background: true, done: Vec::new(), failures: Vec::new(), ..*self };
+        let mut other = Self::empty(self.root.clone(), self.setpriv, self.deadline.clone());
+        other.is_nice = is_nice;
         let value = std::thread::scope(|scope| {
             scope.spawn(|| background(&mut other));
             foreground(self)
@@ -46,13 +68,16 @@ impl Steps {
             other.done.into_iter().map(|(title, time)| (format!("meanwhile: {title}"), time)),
         );
         self.failures.extend(other.failures);
+        self.unfinished.extend(other.unfinished);
         value
     }
 
     /// Runs some steps. If they fail, the command goes on, and fails at its end.
     pub(crate) fn attempt(&mut self, steps: impl FnOnce(&mut Self) -> anyhow::Result<()>) {
-        if let Err(error) = steps(self) {
-            self.failures.push(format!("{error:#}"));
+        match steps(self) {
+            Ok(()) => {}
+            Err(error) if error.is::<Unfinished>() => self.unfinished.extend([error.to_string()]),
+            Err(error) => self.failures.push(format!("{error:#}")),
         }
     }
 
@@ -69,11 +94,11 @@ impl Steps {
     /// for any reason, if `setpriv` is installed.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let setpriv = SETPRIV.iter().filter(|_| self.setpriv);
-        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_background);
+        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_nice);
         let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
-        command.current_dir(&self.root);
+        command.current_dir(&self.root).envs([self.deadline.mark()]);
         // `cargo run` sets variables that describe this package. Build scripts watch them, so a
         // cargo that inherits them would rebuild what a plain cargo has built.
         for (name, _) in std::env::vars_os().filter(|(name, _)| describes_package(name)) {
@@ -110,8 +135,7 @@ impl Steps {
     /// # Errors
     /// If the program cannot be started, or fails.
     pub(crate) fn output(&mut self, title: &str, command: &mut Command) -> anyhow::Result<String> {
-        let output = self.timed(title, || command.stderr(Stdio::inherit()).output());
-        let output = output.with_context(|| cannot_run(title, command))?;
+        let output = self.execute(title, command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
         check_status(title, command, output.status)?;
         String::from_utf8(output.stdout).with_context(|| title.to_owned())
     }
@@ -122,7 +146,16 @@ impl Steps {
         title: &str,
         command: &mut Command,
     ) -> anyhow::Result<ExitStatus> {
-        self.timed(title, || command.status()).with_context(|| cannot_run(title, command))
+        Ok(self.execute(title, command)?.status)
+    }
+
+    fn execute(&mut self, title: &str, command: &mut Command) -> anyhow::Result<Output> {
+        ensure!(!self.deadline.has_passed(), Unfinished(title.into()));
+        let output = self.timed(title, || command.spawn()?.wait_with_output());
+        let output =
+            output.with_context(|| format!("{title}: cannot run {}", command_line(command)))?;
+        ensure!(!self.deadline.has_killed(output.status), Unfinished(title.into()));
+        Ok(output)
     }
 
     /// Runs a function as one step.
@@ -144,20 +177,19 @@ impl Steps {
         ExitCode::SUCCESS
     }
 
-    /// Prints how long each step took, and the steps that failed.
+    /// Prints how long each step took, and the steps that are unfinished or failed.
     pub(crate) fn summary(&self) {
         eprintln!();
         for (title, time) in &self.done {
             eprintln!("{:>7.1} s  {title}", time.as_secs_f64());
         }
+        for title in &self.unfinished {
+            eprintln!("unfinished {title}");
+        }
         for failure in &self.failures {
             eprintln!("\nFAILED: {failure}");
         }
     }
-}
-
-fn cannot_run(title: &str, command: &Command) -> String {
-    format!("{title}: cannot run {}", command_line(command))
 }
 
 fn check_status(title: &str, command: &Command, status: ExitStatus) -> anyhow::Result<()> {

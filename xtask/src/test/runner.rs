@@ -1,11 +1,11 @@
 //! Runs tests side by side, each in a process of its own, and to the end after a failure.
 
 use super::report::Report;
-use crate::steps::Steps;
+use crate::{deadline::Deadline, steps::Steps};
 use std::{
     ffi::OsStr,
     io::{self, Read as _, Write as _},
-    process::{self, Command, Stdio},
+    process::{self, Command, ExitStatus, Stdio},
     sync::{Mutex, mpsc},
     thread,
     time::{Duration, Instant},
@@ -32,7 +32,7 @@ pub(super) fn with_timeout(steps: &Steps, minutes: u32, program: impl AsRef<OsSt
     command
 }
 
-pub(super) fn run(tests: Vec<Test>) -> Report {
+pub(super) fn run(tests: Vec<Test>, deadline: &Deadline) -> Report {
     let (with_nodes, others): (Vec<_>, Vec<_>) =
         tests.into_iter().partition(|test| test.starts_nodes);
     let queues = [with_nodes, others].map(|tests| Mutex::new(tests.into_iter()));
@@ -46,7 +46,7 @@ pub(super) fn run(tests: Vec<Test>) -> Report {
             let report = &report;
             scope.spawn(move || {
                 while let Some(test) = next() {
-                    let result = test.run();
+                    let result = test.run(deadline);
                     report.lock().expect("no panic").add(result);
                 }
             });
@@ -56,13 +56,24 @@ pub(super) fn run(tests: Vec<Test>) -> Report {
 }
 
 impl Test {
-    fn run(self) -> Report {
+    fn run(self, deadline: &Deadline) -> Report {
+        let unfinished = Report { unfinished: [self.name.clone()].into(), ..Report::default() };
+        if deadline.has_passed() {
+            return unfinished;
+        }
         let start = Instant::now();
-        let (succeeded, output) =
-            capture(self.command).unwrap_or_else(|error| (false, error.to_string()));
+        let (status, output) =
+            capture(self.command).unwrap_or_else(|error| (None, error.to_string()));
         let mut report = (self.parse)(&output);
         let line = format!("{:>7.1} s  {}", start.elapsed().as_secs_f64(), self.name);
-        if succeeded && report.has_passed() {
+        if status.is_some_and(|status| deadline.has_killed(status)) {
+            report = Report { failed: report.failed, ..unfinished };
+            if report.failed.is_empty() {
+                print(&format!("cut off{line}"));
+                return report;
+            }
+        }
+        if status.is_some_and(|status| status.success()) && report.has_passed() {
             print(&format!("ok     {line}"));
             return report;
         }
@@ -81,8 +92,9 @@ fn print(text: &str) {
     }
 }
 
-/// Runs a command. Returns whether it succeeded, and all that it printed.
-fn capture(mut command: Command) -> io::Result<(bool, String)> {
+/// Runs a command. Returns its status and all that it printed. A command that succeeds but leaves a
+/// process running has no status.
+fn capture(mut command: Command) -> io::Result<(Option<ExitStatus>, String)> {
     let (mut reader, writer) = io::pipe()?;
     let mut child =
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
@@ -108,24 +120,32 @@ fn capture(mut command: Command) -> io::Result<(bool, String)> {
     };
     let leak = if has_leaked { "; the test left a process running" } else { "" };
     let output = String::from_utf8_lossy(&output);
-    Ok((status.success() && !has_leaked, format!("{output}({status}{leak})\n")))
+    Ok((
+        (!has_leaked || !status.success()).then_some(status),
+        format!("{output}({status}{leak})\n"),
+    ))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Command, Report, Test, run};
+    use super::{Command, Deadline, Report, Test, run};
+    use std::{fs, thread};
 
     fn shell(script: &str) -> Test {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
-        let parse = |text: &str| Report { passed: text.matches("good").count(), failed: vec![] };
+        let parse = |text: &str| Report {
+            passed: text.matches("good").count(),
+            failed: text.matches("bad").map(String::from).collect(),
+            ..Report::default()
+        };
         Test { name: script.into(), command, starts_nodes: script.contains("nodes"), parse }
     }
 
     #[test]
     fn all_tests_run_after_a_failure_and_a_silent_one_fails() {
         let scripts = ["exit 1", "kill -9 $$", "true", "echo good nodes", "echo good good >&2"];
-        let mut report = run(scripts.map(shell).into());
+        let mut report = run(scripts.map(shell).into(), &Deadline::default());
         report.failed.sort();
         assert_eq!(report.passed, 3);
         assert_eq!(report.failed, scripts[..3]);
@@ -135,6 +155,38 @@ mod tests {
     fn a_test_that_leaves_a_process_running_fails() {
         // The process ends when the runner closes its output.
         let script = "echo good; while sleep 0.1 && echo; do :; done &";
-        assert_eq!(run(vec![shell(script)]).failed, [script]);
+        assert_eq!(run(vec![shell(script)], &Deadline::default()).failed, [script]);
+    }
+
+    #[test]
+    fn the_deadline_keeps_failures_and_counts_nothing_unfinished_as_passed() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let pipes = ["a", "b"].map(|name| directory.path().join(name));
+        assert!(Command::new("mkfifo").args(&pipes).status()?.success());
+        let scripts = [
+            "echo good nodes",
+            "false nodes",
+            "echo good nodes; echo > a; sleep infinity",
+            "echo good bad nodes; echo > b; sleep infinity",
+            "echo good late nodes",
+        ];
+        let deadline = Deadline::default();
+        let mut tests = scripts.map(shell);
+        for test in &mut tests {
+            test.command.current_dir(&directory).envs([deadline.mark()]);
+        }
+        let report = thread::scope(|scope| {
+            scope.spawn(|| {
+                for pipe in pipes {
+                    fs::read(pipe).expect("the test has started");
+                }
+                deadline.pass();
+            });
+            run(tests.into(), &deadline)
+        });
+        assert_eq!(report.passed, 1);
+        assert_eq!(report.failed, ["false nodes", "bad"]);
+        assert_eq!(Vec::from_iter(report.unfinished), [scripts[3], scripts[4], scripts[2]]);
+        Ok(())
     }
 }

@@ -95,5 +95,5 @@ pub(super) fn list(program: &Path) -> anyhow::Result<Vec<String>> {
 fn parse(output: &str) -> Report {
     let result = output.rsplit_once("test result: ");
     let has_passed = result.is_some_and(|(_, result)| result.starts_with("ok. 1 passed"));
-    Report { passed: has_passed.into(), failed: Vec::new() }
+    Report { passed: has_passed.into(), ..Report::default() }
 }

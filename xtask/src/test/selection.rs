@@ -38,6 +38,8 @@ pub(super) struct Selection<'a> {
     pub(super) builds: Vec<String>,
     /// Each with the path of the tests to run; `None` for all.
     pub(super) suites: Vec<(Suite, Option<&'a str>)>,
+    /// The names of all Rust tests in the sources, selected or not.
+    pub(super) known: Vec<String>,
     pub(super) tools: BTreeSet<Tool>,
 }
 
@@ -62,6 +64,7 @@ impl<'a> Selection<'a> {
             let mut programs = String::new();
             for program in member.test_programs() {
                 let mut tests = names::full_names(member, program)?;
+                selection.known.extend_from_slice(&tests);
                 tests.retain(|test| filter.accepts(test));
                 unmatched.retain(|part| !tests.iter().any(|test| matches(test, part)));
                 selection.tools.extend(tests.iter().flat_map(|test| tiers::tools(test)));

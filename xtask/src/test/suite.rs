@@ -23,6 +23,10 @@ pub(super) enum Suite {
 impl Suite {
     pub(super) const ALL: [Self; 4] = [Self::Filecoin, Self::Pages, Self::Scientific, Self::Python];
 
+    pub(super) fn names() -> [String; 4] {
+        Self::ALL.map(|suite| suite.prefix().into())
+    }
+
     /// The start of its tests' names. The rest is a path below the suite's directory.
     pub(super) fn prefix(self) -> &'static str {
         match self {
@@ -30,6 +34,14 @@ impl Suite {
             Self::Pages => "web/",
             Self::Scientific => "scientific/",
             Self::Python => "python/",
+        }
+    }
+
+    pub(super) fn directory(self) -> &'static str {
+        match self {
+            Self::Filecoin => "examples/filecoin",
+            Self::Pages => "web",
+            Self::Scientific | Self::Python => "python",
         }
     }
 
@@ -72,7 +84,7 @@ impl Suite {
             command
                 .args(["-p", "no:cacheprovider", "--color=no", "-rpfEs", "-m", marks])
                 .args(path);
-            command.arg("--continue-on-collection-errors");
+            command.args(["--continue-on-collection-errors", "--verbosity=1"]);
             command.current_dir(project.root.join("python")).env("PYTHONDONTWRITEBYTECODE", "1");
             command
         };
@@ -109,7 +121,7 @@ impl Suite {
         Ok(Test { name, command, starts_nodes: true, parse })
     }
 
-    /// Reads pytest's short summary. A skipped test has failed.
+    /// Reads pytest's short summary, or its progress if it was cut off. A skipped test has failed.
     fn parse_pytest(self, output: &str) -> Report {
         let mut report = Report::default();
         for line in output.lines().skip_while(|line| !line.contains("short test summary info")) {
@@ -124,20 +136,40 @@ impl Suite {
             };
             report.failed.extend(failed.map(|path| format!("{}{path}", self.prefix())));
         }
+        if report == Report::default() {
+            let failed = output.lines().filter_map(failure_in_progress);
+            report.failed.extend(failed.map(|path| format!("{}{path}", self.prefix())));
+        }
         report
     }
 
-    /// Reads the summary of Node's test runner. A failed test goes by the name of its file.
+    /// Reads the summary of Node's test runner. A failed test goes by the name of its file, or by
+    /// that of the suite if the runner was cut off.
     fn parse_node(self, output: &str) -> Report {
         let after =
             |start: &'static str| output.lines().filter_map(move |line| line.strip_prefix(start));
         let files = after("test at ").filter_map(|place| place.split(':').next());
         let skipped = after("ℹ skipped ").filter(|count| *count != "0").map(|_| "");
+        let mut failed = Vec::from_iter(files.chain(skipped));
+        if failed.is_empty() && output.lines().any(|line| line.trim().starts_with(['✖', '﹣'])) {
+            failed.push("");
+        }
         Report {
             passed: after("ℹ pass ").find_map(|count| count.parse().ok()).unwrap_or(0),
-            failed: files.chain(skipped).map(|file| self.prefix().to_owned() + file).collect(),
+            failed: failed.iter().map(|file| self.prefix().to_owned() + file).collect(),
+            ..Report::default()
         }
     }
+}
+
+/// The test that has failed in a line of pytest's progress; empty if pytest could not load a file.
+fn failure_in_progress(line: &str) -> Option<&str> {
+    if line.starts_with("collecting ") {
+        return (line.contains(" error") || line.contains(" skipped")).then_some("");
+    }
+    let (test, _) =
+        [" FAILED", " ERROR", " SKIPPED"].iter().find_map(|word| line.split_once(word))?;
+    (test.starts_with("tests/") && !line.contains(" PASSED")).then_some(test)
 }
 
 #[cfg(test)]
@@ -166,5 +198,19 @@ mod tests {
         assert_eq!(report.passed, 34);
         assert_eq!(report.failed, ["web/tests/view.test.js"]);
         assert_eq!(Suite::Pages.parse_node("ℹ pass 34\nℹ skipped 1\n").failed, ["web/"]);
+    }
+
+    #[test]
+    fn a_suite_that_is_cut_off_keeps_its_failures() {
+        let good = "collecting ... collected 9 items / 1 deselected / 8 selected\n\
+                    tests/a.py::one[an ERROR] PASSED [ 12%]\ntests/a.py::two[x y] ";
+        let python = |output: &str| Suite::Python.parse_pytest(output).failed;
+        assert!(python(good).is_empty());
+        for word in ["FAILED", "ERROR", "SKIPPED (why)"] {
+            assert_eq!(python(&format!("{good}{word} [ 25%]")), ["python/tests/a.py::two[x y]"]);
+        }
+        assert_eq!(python(&good.replace("deselected", "error")), ["python/"]);
+        assert!(Suite::Pages.parse_node("✔ one (1ms)\n").failed.is_empty());
+        assert_eq!(Suite::Pages.parse_node("✖ one (1ms)\n✔ two (1ms)\n").failed, ["web/"]);
     }
 }

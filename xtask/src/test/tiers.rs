@@ -148,12 +148,15 @@ mod tests {
         let mut left_out = all_tests()?;
         left_out.retain(|test| !matches!(Tier::of(test), Tier::Quick | Tier::Systems));
         assert_eq!(left_out.len(), 4, "CI leaves out {left_out:#?}");
-        for file in [".ci/run", ".github/workflows/test.yml"] {
+        for (file, systems) in [
+            (".ci/run", r#"--systems --seconds "$seconds_left""#),
+            (".github/workflows/test.yml", "--systems"),
+        ] {
             let text = fs::read_to_string(Project::find()?.root.join(file))?;
             let code = text.lines().filter(|line| !line.trim_start().starts_with('#'));
             let calls = code.filter_map(|line| line.split_once("cargo xtask test"));
             let options = calls.filter_map(|(_, rest)| rest.split(['|', '\'']).next());
-            assert_eq!(Vec::from_iter(options.map(str::trim)), ["", "--systems"], "{file}");
+            assert_eq!(Vec::from_iter(options.map(str::trim)), ["", systems], "{file}");
         }
         Ok(())
     }
