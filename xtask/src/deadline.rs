@@ -13,25 +13,25 @@ use std::{
 /// Marks the processes. A process group would miss background nodes, which leave it.
 const VARIABLE: &str = "XTASK_RUN";
 const KILL_INTERVAL: Duration = Duration::from_secs(1);
-/// Ends the search among processes that cannot be stopped, and keep starting others.
+/// Bounds the search if a process cannot be stopped and keeps forking.
 const MAX_SEARCHES: usize = 100;
 
-/// Passes only during [`Deadline::enforce`]. Clones pass together.
+/// Expires only during [`Deadline::enforce`]. Clones share one state.
 #[derive(Clone, Default)]
 pub(crate) struct Deadline(Arc<OnceLock<()>>);
 
 impl Deadline {
-    /// Runs `work`, and lets the deadline pass after `limit`.
+    /// Runs `work`, and lets the deadline expire after `limit`.
     pub(crate) fn enforce<T>(&self, limit: Duration, work: impl FnOnce() -> T) -> T {
         if limit.is_zero() {
-            self.pass();
+            self.expire();
         }
         thread::scope(|scope| {
             let (_working, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
                 let mut wait = limit;
                 while ended.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
-                    self.pass();
+                    self.expire();
                     // Another thread may have been about to start a process.
                     wait = KILL_INTERVAL;
                 }
@@ -40,12 +40,12 @@ impl Deadline {
         })
     }
 
-    pub(crate) fn has_passed(&self) -> bool {
+    pub(crate) fn has_expired(&self) -> bool {
         self.0.get().is_some()
     }
 
     pub(crate) fn has_killed(&self, status: ExitStatus) -> bool {
-        self.has_passed() && status.code().is_none()
+        self.has_expired() && status.code().is_none()
     }
 
     /// The environment variable of the processes to kill, with a value that no other deadline has.
@@ -54,7 +54,7 @@ impl Deadline {
     }
 
     /// Stops all processes before it kills them, so that no test reports the death of its node.
-    pub(crate) fn pass(&self) {
+    pub(crate) fn expire(&self) {
         self.0.get_or_init(|| ());
         let (name, value) = self.mark();
         let mut stopped = BTreeSet::new();
@@ -112,7 +112,7 @@ mod tests {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut output = BufReader::new(child.stdout.take().expect("a pipe"));
         assert_eq!((&mut output).lines().take(2).count(), 2);
-        steps.deadline.pass();
+        steps.deadline.expire();
         // `wait` closes the input, so a survivor goes on.
         assert!(steps.deadline.has_killed(child.wait()?));
         assert_eq!(io::read_to_string(output)?, "");

@@ -105,13 +105,26 @@ pub(crate) fn install(steps: &mut Steps, packages: &BTreeSet<&str>) -> anyhow::R
          users, but are not started:\n  {names}"
     );
     steps.run("Debian's list of packages", &mut apt(steps, "update"))?;
+    steps.run("downloads from Debian", apt(steps, &line).arg("--download-only"))?;
+    // A killed dpkg would need a repair by hand.
+    let deadline = std::mem::take(&mut steps.deadline);
+    let installed = install_without_services(steps, &line, packages);
+    steps.deadline = deadline;
+    installed
+}
+
+fn install_without_services(
+    steps: &mut Steps,
+    line: &str,
+    packages: &BTreeSet<&str>,
+) -> anyhow::Result<()> {
     let needs_policy = !Path::new(SERVICE_POLICY).exists();
     if needs_policy {
         fs::write(SERVICE_POLICY, NO_SERVICES)
             .and_then(|()| fs::set_permissions(SERVICE_POLICY, fs::Permissions::from_mode(0o755)))
             .context(SERVICE_POLICY)?;
     }
-    let installed = steps.run("Debian packages", apt(steps, &line).env("POLITY_NO_SERVICES", "1"));
+    let installed = steps.run("Debian packages", apt(steps, line).env("POLITY_NO_SERVICES", "1"));
     if needs_policy {
         fs::remove_file(SERVICE_POLICY).context(SERVICE_POLICY)?;
     }

@@ -52,7 +52,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
 }
 
 /// Builds the interpreters for the debug build of `polity`, unless the target directory has them for
-/// this engine: the current one, and that of the last release, whose receipts the tests rerun.
+/// this engine: the current one, and that of version 0.2.1, whose receipts the tests rerun.
 pub(crate) fn install_if_outdated(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     debug_build::example(project, steps, "script")?;
     let (released, released_cid) = RELEASED[0];

@@ -80,7 +80,7 @@ pub(crate) fn lint(project: &Project, steps: &mut Steps) {
 
 pub(crate) fn install_for_tests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     let tools = install(project, steps)?;
-    // Pip would take a package for complete whose installation was killed.
+    // Pip would treat a half-installed package as complete.
     install_once(&tools.with_file_name("checkers"), &format!("{PYCANON} {LIFELINES}"), || {
         let mut pip = steps.command(tools.join("pip"));
         pip.args(["install", "--quiet", "--disable-pip-version-check", "--ignore-installed"]);

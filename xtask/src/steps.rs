@@ -17,12 +17,13 @@ use std::{
 const SETPRIV: [&str; 4] = ["setpriv", "--pdeathsig", "TERM", "--"];
 
 /// The steps of one `cargo xtask` command.
+#[derive(Default)]
 pub struct Steps {
     root: PathBuf,
     /// Whether `setpriv` is installed, which makes child processes end when this program ends.
     setpriv: bool,
     /// Whether programs get only processor time that nothing else wants.
-    is_nice: bool,
+    has_low_priority: bool,
     done: Vec<(String, Duration)>,
     failures: Vec<String>,
     pub(crate) deadline: Deadline,
@@ -43,23 +44,23 @@ impl fmt::Display for Unfinished {
 impl Steps {
     pub fn new(project: &Project) -> Self {
         let setpriv = succeeds(Command::new("setpriv").args(["--pdeathsig", "TERM", "true"]));
-        Self::empty(project.root.clone(), setpriv, Deadline::default())
+        Self { root: project.root.clone(), setpriv, ..Self::default() }
     }
 
-    fn empty(root: PathBuf, setpriv: bool, deadline: Deadline) -> Self {
-        let (done, failures, unfinished) = Default::default();
-        Self { root, setpriv, is_nice: false, done, failures, deadline, unfinished }
-    }
-
-    /// Runs two series of steps at the same time, the first with the lowest priority if `is_nice`.
+    /// Runs two series of steps at the same time. The priority is that of the first.
     pub(crate) fn with_background<T>(
         &mut self,
-        is_nice: bool,
+        has_low_priority: bool,
         background: impl FnOnce(&mut Self) + Send,
         foreground: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let mut other = Self::empty(self.root.clone(), self.setpriv, self.deadline.clone());
-        other.is_nice = is_nice;
+        let mut other = Self {
+            root: self.root.clone(),
+            setpriv: self.setpriv,
+            has_low_priority,
+            deadline: self.deadline.clone(),
+            ..Self::default()
+        };
         let value = std::thread::scope(|scope| {
             scope.spawn(|| background(&mut other));
             foreground(self)
@@ -94,7 +95,7 @@ impl Steps {
     /// for any reason, if `setpriv` is installed.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let setpriv = SETPRIV.iter().filter(|_| self.setpriv);
-        let nice = ["nice", "-n", "19"].iter().filter(|_| self.is_nice);
+        let nice = ["nice", "-n", "19"].iter().filter(|_| self.has_low_priority);
         let words: Vec<_> = setpriv.chain(nice).map(OsStr::new).chain([program.as_ref()]).collect();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
@@ -150,7 +151,7 @@ impl Steps {
     }
 
     fn execute(&mut self, title: &str, command: &mut Command) -> anyhow::Result<Output> {
-        ensure!(!self.deadline.has_passed(), Unfinished(title.into()));
+        ensure!(!self.deadline.has_expired(), Unfinished(title.into()));
         let output = self.timed(title, || command.spawn()?.wait_with_output());
         let output =
             output.with_context(|| format!("{title}: cannot run {}", command_line(command)))?;

@@ -39,10 +39,10 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[&str]) -> anyhow
         let limit = Duration::from_secs(seconds.parse().context(USAGE)?);
         steps.deadline.clone().enforce(limit, || run.until_deadline(steps))?
     } else {
-        run.whole(steps)?
+        run.without_deadline(steps)?
     };
     steps.summary();
-    println!("{}", report.text(steps, &run.selection.known));
+    println!("{}", report.text(steps, &run.selection.all_tests));
     let is_empty = report == Report::default();
     let has_failed = is_empty || !report.failed.is_empty() || !steps.failures().is_empty();
     Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
@@ -55,13 +55,13 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn whole(&self, steps: &mut Steps) -> anyhow::Result<Report> {
+    fn without_deadline(&self, steps: &mut Steps) -> anyhow::Result<Report> {
         let mut tests = self.build(steps)?;
         self.add_tools_and_suites(steps, &mut tests);
         // The checks use the time in which the tests wait.
         let checks = |steps: &mut Steps| {
             if self.filter == Filter::Tier(Tier::Systems) {
-                check::for_system_tests(self.project, steps, true);
+                check::for_system_tests(self.project, steps);
             }
             for (suite, _) in self.selection.suites.iter().filter(|(_, path)| path.is_none()) {
                 steps.attempt(|steps| suite.lint(self.project, steps));
@@ -76,23 +76,22 @@ impl Run<'_> {
         let history = History::load(project)?;
         let mut tests = match self.build(steps) {
             Ok(tests) => tests,
-            Err(error) if !steps.deadline.has_passed() => return Err(error),
+            Err(error) if !steps.deadline.has_expired() => return Err(error),
             Err(error) => {
                 steps.attempt(|_| Err(error));
                 steps.unfinished.insert("all lints".into());
-                let tests = self.selection.known.iter().filter(|test| self.filter.accepts(test));
+                let tests =
+                    self.selection.all_tests.iter().filter(|test| self.filter.accepts(test));
                 let names = tests.cloned().chain(Suite::names());
                 return Ok(Report { unfinished: names.collect(), ..Report::default() });
             }
         };
-        let mut names = Vec::from_iter(tests.iter().map(|test| test.name.clone()));
-        names.extend(Suite::names());
         tests.sort_by_key(|test| history.rank(&test.name));
         let is_early =
             |test: &Test| history.has_changed(&test.name) && tiers::tools(&test.name).is_empty();
         let (early, mut late) = tests.into_iter().partition(is_early);
         let checks = |steps: &mut Steps| {
-            check::for_system_tests(project, steps, false);
+            check::for_system_tests(project, steps);
             for (suite, tool) in [(Suite::Python, Tool::PythonTools), (Suite::Pages, Tool::Browser)]
             {
                 steps.attempt(|steps| {
@@ -104,13 +103,12 @@ impl Run<'_> {
         let mut report = steps.with_background(false, checks, |steps| run_tests(steps, early));
 
         self.add_tools_and_suites(steps, &mut late);
-        if steps.deadline.has_passed() {
+        if steps.deadline.has_expired() {
             report.unfinished.extend(Suite::names());
         }
         late.sort_by_key(|test| history.rank(&test.name));
         report.add(run_tests(steps, late));
-        names.retain(|name| !report.lists(name));
-        steps.attempt(|_| history.save(&names, SystemTime::now()));
+        steps.attempt(|_| history.save(&report.succeeded, SystemTime::now()));
         Ok(report)
     }
 
@@ -132,7 +130,7 @@ impl Run<'_> {
         let project = self.project;
         for tool in &self.selection.tools {
             steps.attempt(|steps| tool.set_up(project, steps));
-            if steps.deadline.has_passed() {
+            if steps.deadline.has_expired() {
                 return;
             }
         }

@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Report {
     pub(super) passed: usize,
+    /// The Rust tests and the whole suites that passed.
+    pub(super) succeeded: Vec<String>,
     /// Names that `cargo xtask test` accepts.
     pub(super) failed: Vec<String>,
     /// The tests and suites that the deadline has cut off, or kept from starting.
@@ -15,6 +17,7 @@ pub(super) struct Report {
 impl Report {
     pub(super) fn add(&mut self, other: Self) {
         self.passed += other.passed;
+        self.succeeded.extend(other.succeeded);
         self.failed.extend(other.failed);
         self.unfinished.extend(other.unfinished);
     }
@@ -24,18 +27,13 @@ impl Report {
         self.passed > 0 && self.failed.is_empty()
     }
 
-    /// Whether a test, or anything in a suite, has failed or is unfinished.
-    pub(super) fn lists(&self, name: &str) -> bool {
-        self.unfinished.contains(name) || self.failed.iter().any(|test| test.starts_with(name))
-    }
-
-    /// Each step that failed or is unfinished, such as a lint, counts as one test. `known` has the
+    /// Each step that failed or is unfinished, such as a lint, counts as one test. `all_tests` has the
     /// names of all Rust tests.
-    pub(super) fn text(&self, steps: &Steps, known: &[String]) -> String {
+    pub(super) fn text(&self, steps: &Steps, all_tests: &[String]) -> String {
         let mut text = String::new();
         if !self.unfinished.is_empty() {
             text += "\nThese tests did not finish before the deadline. To run them:\n";
-            text += &self.commands_for_unfinished(known);
+            text += &self.commands_for_unfinished(all_tests);
         }
         if !self.failed.is_empty() {
             text += "\nThese tests failed; their output is above. To repeat one, run its line:\n";
@@ -52,8 +50,9 @@ impl Report {
     }
 
     /// One line for each crate. A program or module stands for its tests if all are unfinished.
-    fn commands_for_unfinished(&self, known: &[String]) -> String {
-        let others = Vec::from_iter(known.iter().filter(|test| !self.unfinished.contains(*test)));
+    fn commands_for_unfinished(&self, all_tests: &[String]) -> String {
+        let others =
+            Vec::from_iter(all_tests.iter().filter(|test| !self.unfinished.contains(*test)));
         let mut crates = BTreeMap::<_, BTreeSet<_>>::new();
         for name in &self.unfinished {
             let separators = name.match_indices('/').chain(name.match_indices("::"));
@@ -85,11 +84,12 @@ mod tests {
 
     #[test]
     fn unfinished_tests_are_grouped_without_any_other_test() -> anyhow::Result<()> {
-        let known = ["a/p/m::done", "a/p/m::x", "a/p/n::x", "a/p/n::y", "a/q/x", "b/p/x", "web/"];
-        let known = known.map(String::from);
+        let all_tests =
+            ["a/p/m::done", "a/p/m::x", "a/p/n::x", "a/p/n::y", "a/q/x", "b/p/x", "web/"];
+        let all_tests = all_tests.map(String::from);
         let report =
-            Report { unfinished: known[1..].iter().cloned().collect(), ..Report::default() };
-        let text = report.text(&Steps::new(&Project::find()?), &known[..6]);
+            Report { unfinished: all_tests[1..].iter().cloned().collect(), ..Report::default() };
+        let text = report.text(&Steps::new(&Project::find()?), &all_tests[..6]);
         let end = ":\n  cargo xtask test a/p/m::x a/p/n:: a/q/\n  cargo xtask test b/\n  \
                    cargo xtask test web/\n\n0 passed, 0 failed, 6 unfinished";
         assert!(text.ends_with(end), "{text}");

@@ -58,7 +58,7 @@ pub(super) fn run(tests: Vec<Test>, deadline: &Deadline) -> Report {
 impl Test {
     fn run(self, deadline: &Deadline) -> Report {
         let unfinished = Report { unfinished: [self.name.clone()].into(), ..Report::default() };
-        if deadline.has_passed() {
+        if deadline.has_expired() {
             return unfinished;
         }
         let start = Instant::now();
@@ -75,6 +75,7 @@ impl Test {
         }
         if status.is_some_and(|status| status.success()) && report.has_passed() {
             print(&format!("ok     {line}"));
+            report.succeeded.push(self.name);
             return report;
         }
         print(&format!("FAILED {line}\n{output}"));
@@ -180,7 +181,7 @@ mod tests {
                 for pipe in pipes {
                     fs::read(pipe).expect("the test has started");
                 }
-                deadline.pass();
+                deadline.expire();
             });
             run(tests.into(), &deadline)
         });

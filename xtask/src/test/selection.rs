@@ -39,7 +39,7 @@ pub(super) struct Selection<'a> {
     /// Each with the path of the tests to run; `None` for all.
     pub(super) suites: Vec<(Suite, Option<&'a str>)>,
     /// The names of all Rust tests in the sources, selected or not.
-    pub(super) known: Vec<String>,
+    pub(super) all_tests: Vec<String>,
     pub(super) tools: BTreeSet<Tool>,
 }
 
@@ -64,7 +64,7 @@ impl<'a> Selection<'a> {
             let mut programs = String::new();
             for program in member.test_programs() {
                 let mut tests = names::full_names(member, program)?;
-                selection.known.extend_from_slice(&tests);
+                selection.all_tests.extend_from_slice(&tests);
                 tests.retain(|test| filter.accepts(test));
                 unmatched.retain(|part| !tests.iter().any(|test| matches(test, part)));
                 selection.tools.extend(tests.iter().flat_map(|test| tiers::tools(test)));
@@ -73,10 +73,11 @@ impl<'a> Selection<'a> {
                 }
             }
             // One build for each crate: `--lib` would build the unit tests of every selected crate.
-            // In a build of the whole workspace, a crate has all its features, too.
+            // In a build of the whole workspace, each crate but xtask has all its features, too.
             if !programs.is_empty() {
                 let package = &member.name;
-                selection.builds.push(format!("--package {package} --all-features{programs}"));
+                let features = if package == "xtask" { "" } else { " --all-features" };
+                selection.builds.push(format!("--package {package}{features}{programs}"));
             }
         }
         // The built programs have the last word on which tests exist, so these tiers miss none.
@@ -111,7 +112,7 @@ mod tests {
     #[test]
     fn a_name_selects_its_program_and_only_the_tools_of_its_test() -> anyhow::Result<()> {
         let own = select(Filter::Names(&["tests::a_name_selects_its_program"]))?;
-        assert_eq!(own.builds, ["--package xtask --all-features --lib"]);
+        assert_eq!(own.builds, ["--package xtask --lib"]);
         assert!(own.tools.is_empty());
 
         let peers = select(Filter::Tier(Tier::Peers))?;

@@ -28,16 +28,21 @@ fn archives_dir() -> PathBuf {
     crate_dir().join("tests/released/d399c3e")
 }
 
+/// The default filter of newer Pythons would drop the modes of directories.
+const UNPACK: &str = "import sys, tarfile
+archive = tarfile.open(sys.argv[1])
+archive.extraction_filter = lambda member, _: member
+archive.extractall(sys.argv[2])";
+
 /// Unpacks these archives into a temporary directory.
 fn unpacked(archives: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     for archive in archives {
-        let mut tar = Command::new("tar");
-        tar.arg("xJf")
-            .arg(archives_dir().join(format!("{archive}.tar.xz")))
-            .arg("-C")
-            .arg(dir.path());
-        assert!(tar.status().unwrap().success(), "{archive}: is `xz` installed?");
+        // The quick tests can count on Python, but not on `xz`.
+        let mut tar = Command::new("python3");
+        tar.args(["-c", UNPACK]);
+        tar.arg(archives_dir().join(format!("{archive}.tar.xz"))).arg(dir.path());
+        assert!(tar.status().unwrap().success(), "{archive}");
     }
     dir
 }
