@@ -1,6 +1,7 @@
 //! The command `check`: formatting, lints and project rules. It changes no source file.
 
 use crate::{debug_build, guests, models, project::Project, setup, steps::Steps};
+use std::process::Command;
 
 /// Value crates and state machines, which must build without an operating system (ARCHITECTURE.md,
 /// "Rules").
@@ -9,31 +10,37 @@ const PURE: [&str; 6] = ["identity", "objects", "protocol", "api", "ledger", "wo
 /// Runs all checks.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     setup::targets(project, steps)?;
-    lint(project, steps, true);
+    lint(project, steps);
     let mut rules = debug_build::cargo(steps, "test --quiet --package xtask --test rules");
     steps.check("project rules", &mut rules);
     Ok(())
 }
 
-/// The lints, and the tests outside the workspace's test programs. `keep_going` lints the other
-/// crates after one has failed; a deadline could then cut cargo off before it reports the failure.
-pub(crate) fn for_system_tests(project: &Project, steps: &mut Steps, keep_going: bool) {
-    lint(project, steps, keep_going);
+/// The lints, and the tests outside the workspace's test programs.
+pub(crate) fn for_system_tests(project: &Project, steps: &mut Steps) {
+    lint(project, steps);
     steps.attempt(|steps| guests::test(project, steps));
     let mut examples = debug_build::cargo(steps, "test --workspace --doc --quiet");
     steps.check("examples in the documentation", &mut examples);
 }
 
-fn lint(project: &Project, steps: &mut Steps, keep_going: bool) {
+fn lint(project: &Project, steps: &mut Steps) {
     let mut format = steps.cargo("fmt --all --check");
     steps.check("formatting (to correct it: cargo xtask fix)", &mut format);
     steps.attempt(|steps| lint_guests(project, steps));
     steps.attempt(|steps| models::check(project, steps));
     lint_fuzz_target(project, steps);
+    steps.check("the gRPC code", grpc_generator(steps, "run").arg("--check"));
+    steps.check("lints of the gRPC generator", grpc_generator(steps, "clippy").arg("-Dwarnings"));
     let mut pure = debug_build::cargo(steps, "check --quiet --target wasm32-unknown-unknown");
     pure.args(PURE.iter().flat_map(|name| ["--package", name]));
     steps.check("value crates and state machines for wasm32-unknown-unknown", &mut pure);
-    steps.attempt(|steps| lints_and_links(steps, keep_going));
+    steps.attempt(lints_and_links);
+}
+
+/// A command of cargo for `xtask/examples/grpc.rs`.
+pub(crate) fn grpc_generator(steps: &Steps, verb: &str) -> Command {
+    steps.cargo(&format!("{verb} --quiet --locked -p xtask --features grpc --example grpc --"))
 }
 
 fn lint_guests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
@@ -50,15 +57,15 @@ fn lint_guests(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn lints_and_links(steps: &mut Steps, keep_going: bool) -> anyhow::Result<()> {
-    let keep_going = keep_going.then_some("--keep-going");
+/// With `--keep-going`, a deadline could cut cargo off before it reports an earlier failure.
+fn lints_and_links(steps: &mut Steps) -> anyhow::Result<()> {
     let mut lint = debug_build::cargo(steps, "clippy --quiet --workspace --all-targets");
-    steps.check("lints", lint.args(keep_going).args(["--", "-Dwarnings"]));
+    steps.check("lints", lint.args(["--", "-Dwarnings"]));
     // `cargo doc` reuses the results of the lints if features and variables are the same.
     // `--examples` gives the same features. The two variables are internal to `cargo clippy`, and
     // the second repeats its arguments. If they differ, cargo only checks the crates again.
     let mut links = debug_build::cargo(steps, "doc --quiet --workspace --lib --bins --examples");
-    links.args(["--no-deps", "--document-private-items"]).args(keep_going);
+    links.args(["--no-deps", "--document-private-items"]);
     links.env("RUSTC_WORKSPACE_WRAPPER", setup::sysroot(steps)?.join("bin/clippy-driver"));
     links.env("CLIPPY_ARGS", "-Dwarnings__CLIPPY_HACKERY__");
     // The documentation is for people who read the sources, so links to private items are allowed.

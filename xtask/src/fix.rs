@@ -1,9 +1,10 @@
-//! The command `fix`: corrects formatting, and lints that clippy can correct.
+//! The command `fix`: corrects generated code, formatting, and lints that clippy can correct.
 
-use crate::{guests, project::Project, steps::Steps};
+use crate::{check, guests, project::Project, steps::Steps};
 
 /// Corrects the workspace, the guests and the fuzz target.
 pub(crate) fn run(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
+    steps.run("the gRPC code", &mut check::grpc_generator(steps, "run"))?;
     let mut lint =
         steps.cargo("clippy --fix --allow-dirty --allow-staged --workspace --all-targets");
     steps.run("lints", &mut lint)?;

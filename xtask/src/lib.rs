@@ -53,7 +53,7 @@ Every project command.
     cargo xtask test NAME…      runs some tests: streams::sinks, ledger/, python/tests/test_kv.py
     cargo xtask test --peers    runs the long comparisons with outside programs, such as Helia
     cargo xtask check           checks formatting, lints and project rules; changes nothing
-    cargo xtask fix             corrects formatting, and lints that clippy can correct
+    cargo xtask fix             corrects generated code, formatting, and lints that clippy can correct
     cargo xtask features        updates the list of features that the tests of all crates share
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
     cargo xtask stages          builds the ready-made stages of flows, which polity includes

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Libraries by the start of their names, and the crates that may use them.
-const OWNERS: [(&str, &[&str]); 22] = [
+const OWNERS: [(&str, &[&str]); 23] = [
     ("libp2p", &["network"]),
     ("commonware-", &["consensus"]),
     ("openraft", &["cluster"]),
@@ -25,6 +25,7 @@ const OWNERS: [(&str, &[&str]); 22] = [
     ("axum", &["gateway"]),
     // Services serve HTTP to boxes, and the client speaks it to services. `inference` serves models.
     ("hyper", &["gateway", "client", "grpc-endpoint", "inference", "node-services", "s3-endpoint"]),
+    ("tonic-prost-build", &["xtask"]),
     ("tonic", &["grpc-endpoint"]),
     ("clap", &["cli"]),
     ("indicatif", &["cli"]),

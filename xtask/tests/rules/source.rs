@@ -100,7 +100,7 @@ fn collect_files(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in entries {
         let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
+            if path.file_name().is_some_and(|name| name != "target" && name != "generated") {
                 collect_files(&path, found);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {

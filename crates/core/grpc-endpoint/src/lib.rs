@@ -25,10 +25,10 @@ pub use endpoint::{Endpoint, Timeouts, is_public};
 pub use rest::{Chunks, Rest, RestRequest};
 
 /// `proto/polity.proto` and its imports, as an encoded `FileDescriptorSet`.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/descriptors.bin");
 
-/// The generated messages and servers.
+/// The messages and servers, which `cargo xtask fix` generates.
 #[allow(clippy::all, clippy::wildcard_imports, dead_code, unreachable_pub, rustdoc::all)]
 mod pb {
-    tonic::include_proto!("polity.v1");
+    include!("../generated/polity.v1.rs");
 }

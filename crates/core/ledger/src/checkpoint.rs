@@ -123,7 +123,7 @@ impl Ledger {
             rules: None,
             members_root: None,
         };
-        Some(Checkpoint { root: self.root(), content: canonical::encode(&state) })
+        Some(Checkpoint { root: self.root(), content: state.encode() })
     }
 
     /// The state after a final block, from its checkpoint. The caller has checked that `header` is
@@ -138,8 +138,20 @@ impl Ledger {
             let reason = "its block commits to another state".into();
             return Err(Error::Invalid { noun: "checkpoint", reason });
         }
-        let mut state: Self = canonical::decode(content, limits::CHECKPOINT_BYTES)?;
+        let mut state = Self::decode(content, limits::CHECKPOINT_BYTES)?;
         state.tip = header;
         Ok(state)
+    }
+
+    /// The canonical bytes. Not generic or inlined, so only this crate compiles the large encoder.
+    #[inline(never)]
+    pub fn encode(&self) -> Vec<u8> {
+        canonical::encode(self)
+    }
+
+    /// The inverse of [`Self::encode`].
+    #[inline(never)]
+    pub fn decode(bytes: &[u8], limit_bytes: usize) -> Result<Self, identity::Error> {
+        canonical::decode(bytes, limit_bytes)
     }
 }

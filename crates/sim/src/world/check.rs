@@ -322,7 +322,7 @@ impl World {
     fn check_size(&self, tip: &Ledger) {
         let blocks = self.chain.blocks().iter().map(|made| canonical::encode(&made.block).len());
         let chain_bytes = self.polity.genesis.encode().len() + blocks.sum::<usize>();
-        assert!(canonical::encode(tip).len() <= 4 * chain_bytes, "the state outgrows the chain");
+        assert!(tip.encode().len() <= 4 * chain_bytes, "the state outgrows the chain");
     }
 
     /// Checks that the ledger has a finding for everyone that the verdict refutes.

@@ -132,7 +132,7 @@ impl Chain {
         self.0.log.set(HISTORY, canonical::encode(&history).into()).await?;
         self.state().history = Arc::new(history);
         self.0.log.set(START, canonical::encode(&height).into()).await?;
-        self.0.log.set(SNAPSHOT, canonical::encode(&ledger).into()).await?;
+        self.0.log.set(SNAPSHOT, ledger.encode().into()).await?;
         self.0.log.purge(height.next().0).await?;
         let checkpoint = Bytes::from(canonical::encode(&checkpoint));
         self.0.log.set(OLDEST, checkpoint.clone()).await?;

@@ -169,7 +169,7 @@ impl Chain {
         log: Arc<dyn Log>,
         config: &Config,
     ) -> Result<Self, ChainError> {
-        let snapshot: Option<Ledger> = read_value(log.as_ref(), SNAPSHOT).await?;
+        let snapshot = read_value_with(log.as_ref(), SNAPSHOT, Ledger::decode).await?;
         let ledger = snapshot.unwrap_or_else(|| Ledger::genesis(&genesis));
         let (network, height) = (genesis.network(), ledger.tip().height);
         if ledger.network() != network {
@@ -352,7 +352,7 @@ impl Chain {
             }
         }
         if checkpoint.is_some() || height.0 / SNAPSHOT_BLOCKS > tip.0 / SNAPSHOT_BLOCKS {
-            let snapshot = canonical::encode(after.as_ref());
+            let snapshot = after.encode();
             self.0.log.set(SNAPSHOT, snapshot.into()).await?;
         }
         if let Some(state) = checkpoint {
@@ -543,8 +543,16 @@ async fn read_value<T: Serialize + DeserializeOwned>(
     log: &dyn Log,
     name: &'static str,
 ) -> Result<Option<T>, ChainError> {
+    read_value_with(log, name, canonical::decode).await
+}
+
+async fn read_value_with<T>(
+    log: &dyn Log,
+    name: &'static str,
+    decode: fn(&[u8], usize) -> Result<T, identity::Error>,
+) -> Result<Option<T>, ChainError> {
     let Some(bytes) = log.value(name).await? else { return Ok(None) };
-    canonical::decode(&bytes, usize::MAX).map(Some).map_err(|error| ChainError::Damaged {
+    decode(&bytes, usize::MAX).map(Some).map_err(|error| ChainError::Damaged {
         height: Height(log.range().start),
         reason: format!("its value '{name}': {error}"),
     })
