@@ -5,7 +5,7 @@ use crate::{
     state::{CommitmentSet, JobRecord},
     step::StepContext,
 };
-use protocol::{Attempt, JobId, NotAgreed, TaskIndex, set_digest};
+use protocol::{Attempt, JobId, NoResult, NotAgreed, TaskIndex, set_digest};
 use std::collections::BTreeSet;
 
 /// The next step of a task.
@@ -54,7 +54,12 @@ impl Work {
     fn is_poison(&self, job: &JobId, task: TaskIndex) -> bool {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
-        let enough = attempts.failures() >= self.config.poison.max(1) as usize;
+        // Another executor in the same process would reach the same limit.
+        let would_repeat = self.one_process
+            && attempts.replicas.iter().any(|replica| {
+                matches!(replica.no_result, Some(NoResult::WallTime | NoResult::StackOverflow))
+            });
+        let enough = would_repeat || attempts.failures() >= self.config.poison.max(1) as usize;
         let k = usize::from(record.order.payload.verification.k);
         enough && !attempts.dissent && attempts.live().len() < k
     }

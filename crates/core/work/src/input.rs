@@ -286,4 +286,7 @@ pub enum Input {
         /// Whether the leader has sent blocks to any node in that time.
         is_uploading: bool,
     },
+    /// All executors are in the home's process, so none does better with a slow task than another.
+    /// This is an input, not a setting, so that older logs replay to the same state.
+    OneProcess,
 }

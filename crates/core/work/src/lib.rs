@@ -138,6 +138,8 @@ pub struct Work {
     strict_classes: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     wide_area: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    one_process: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     judgements: Option<products::judgements::Judgements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -195,6 +197,7 @@ impl Work {
             kv: kv::KvTable::default(),
             strict_classes: false,
             wide_area: false,
+            one_process: false,
             judgements: None,
             verdict_fuel: None,
             validator_owners: None,
@@ -219,6 +222,11 @@ impl Work {
     /// Whether the log contains [`Input::WideArea`].
     pub fn has_wide_area_rules(&self) -> bool {
         self.wide_area
+    }
+
+    /// Whether the log contains [`Input::OneProcess`].
+    pub fn is_one_process(&self) -> bool {
+        self.one_process
     }
 
     /// The job whose task a statement with this id is about.
@@ -388,6 +396,7 @@ impl Machine for Work {
             Input::Tick => self.on_tick(&mut step),
             Input::StrictClasses => self.strict_classes = true,
             Input::WideArea => self.wide_area = true,
+            Input::OneProcess => self.one_process = true,
             Input::Preparing { node, replicas, is_uploading } => {
                 self.on_preparing(node, &replicas, is_uploading, &mut step);
             }

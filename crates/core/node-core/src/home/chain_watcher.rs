@@ -2,7 +2,7 @@
 
 use super::{Home, HomeError};
 use ledger::DisputeStatus;
-use protocol::{Block, Claim, Height, JobEvent, JobId, Ruled, TaskIndex, Time, Tx};
+use protocol::{Block, Claim, Distinct, Height, JobEvent, JobId, Ruled, TaskIndex, Time, Tx};
 use std::collections::BTreeMap;
 use work::{Input, JobRecord, TaskStatus, Work};
 
@@ -14,6 +14,10 @@ const STRICT_CLASS_RULES: u32 = 8;
 impl Home {
     /// Reads final blocks, starting with the first one that may concern a live job.
     pub(super) async fn watch_chain(self) -> Result<(), HomeError> {
+        let is_one_process = self.chain.ledger().params().distinct == Distinct::Nodes;
+        if is_one_process && !self.cluster.read_local(Work::is_one_process).0 {
+            self.submit_input(Input::OneProcess).await?;
+        }
         let mut head = self.chain.head();
         let last = *head.borrow();
         let mut next = self.first_height_to_read(last).await?.next();

@@ -95,7 +95,7 @@ impl Work {
     ) {
         let Some(record) = self.jobs.get(&job) else { return };
         // Earlier run times say nothing about a segment, whose length the program chooses.
-        if record.order.payload.has_checkpoints() {
+        if self.one_process || record.order.payload.has_checkpoints() {
             return;
         }
         let alone = record.order.payload.verification.k == 1;

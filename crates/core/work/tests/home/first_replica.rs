@@ -165,6 +165,19 @@ fn a_task_that_no_node_can_run_ends_after_the_configured_number_of_failures() {
     }
 }
 
+#[test]
+fn one_process_does_not_repeat_a_task_that_ran_out_of_time() {
+    for (reason, starts) in [(NoResult::WallTime, 1), (NoResult::HostOutOfMemory, 3)] {
+        let config = Config { poison: 3, ..Config::default() };
+        let mut world = World::scored(&[Unable(reason); 4], &[0, 1, 2, 3], config);
+        world.connect_all();
+        world.step(Input::OneProcess);
+        let job = world.submit(1, "single");
+        world.finish(job);
+        assert_eq!((world.why(job, 0), world.started().len()), (Some(NotAgreed::Poison), starts));
+    }
+}
+
 /// Runs a job of tiny tasks, so that their run time is known, and then assigns one more task to a
 /// node that does not answer.
 fn long() -> (World, JobId, PublicKey, PublicKey) {
@@ -206,6 +219,18 @@ fn a_slow_replica_gets_a_copy_and_the_first_to_commit_counts() {
         let slots: u32 = world.work.nodes().map(|node| node.load.used).sum();
         assert_eq!(slots, 0, "no slot is in use");
     }
+}
+
+#[test]
+fn one_process_makes_no_copy_of_a_slow_replica() {
+    let (mut world, earlier, ..) = long();
+    world.finish(earlier);
+    world.store(earlier);
+    world.step(Input::OneProcess);
+    world.submit(1, "single");
+    world.messages.clear();
+    world.tick();
+    assert_eq!(world.work.counts().copies, 0);
 }
 
 #[test]

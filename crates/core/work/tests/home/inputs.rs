@@ -144,7 +144,7 @@ fn inputs() -> Vec<Input> {
         Input::Validators(protocol::ValidatorOwners::new(&[node], |node| Some(*node))),
         Input::NeedsMajority { job, tx: Digest([4; 32]), task },
     ])
-    .chain([Input::ReplaceExecutors { job, tx, node }])
+    .chain([Input::ReplaceExecutors { job, tx, node }, Input::OneProcess])
     .collect()
 }
 
@@ -198,6 +198,7 @@ fn name(input: &Input) -> &'static str {
         Input::Led { .. } => "led",
         Input::Tick => "tick",
         Input::WideArea => "wide_area",
+        Input::OneProcess => "one_process",
         Input::Preparing { .. } => "preparing",
         Input::Unconnected(_) => "unconnected",
         Input::StrictClasses => "strict_classes",
