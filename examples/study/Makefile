@@ -1,5 +1,5 @@
 # Polity compares contents and repeats only the tasks that changed, so make may always ask it.
-# For a quick draft: make RUN_OPTIONS="--verify single"
+# For a quick draft in a network: make RUN_OPTIONS="--verify single"
 .PHONY: figure fits cleaned
 
 figure: fits

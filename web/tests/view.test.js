@@ -79,6 +79,7 @@ test("a script that is dropped with its files runs to a receipt", async () => {
     write(`data/${name}`, `1 2 ${name.length}`);
   await dropFiles(page, write("sum.py", SCRIPT), join(world.dir, "data"));
   await sees(/^3 tasks/);
+  await page.getByLabel("Nodes that must agree").selectOption("3of3");
   await inspect(page, "run");
   await click("Run");
   await sees("3 final");

@@ -36,7 +36,7 @@ fn next_commands(project: &Project) -> anyhow::Result<String> {
     let example = readme.lines().skip_while(|line| *line != "```console");
     let example = example.take_while(|line| *line != "```");
     let typed = example
-        .filter_map(|line| line.strip_prefix("$ ").or(line.starts_with(' ').then_some(line)));
+        .filter_map(|line| line.strip_prefix("$ ").or(line.starts_with("    ").then_some(line)));
     let root = quoted(project.root.as_os_str());
     let programs = quoted(project.target.join("debug").as_os_str());
     let start = format!(
@@ -70,7 +70,7 @@ mod tests {
              run examples/warmest.py --each examples/data/JFK-2013-W0*.csv \
              --collect all.csv=warmest.csv --collect-header -o out\n\
              verify out\n\
-             verify out --rerun --inputs examples\n"
+             verify out --rerun\n"
         );
         Ok(())
     }

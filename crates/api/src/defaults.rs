@@ -52,7 +52,8 @@ pub fn seed(text: Option<&str>) -> Digest {
 }
 
 /// Chooses how many replicas must agree: as the order asks, or the best that the connected parties
-/// allow. Also returns a description.
+/// allow. Executors in one process share engine and store, so one of them is enough. Also returns a
+/// description.
 ///
 /// # Errors
 /// The reason, if too few parties are connected.
@@ -68,10 +69,8 @@ pub fn verification(
             Err(format!("{asked} needs {} different {kind}, but {have}", asked.k))
         }
         Some(asked) => Ok((asked, format!("{asked}, as you asked"))),
-        // With one owner no further replicas would be asked after a disagreement, so all three run
-        // at once.
-        None if parties >= 3 && distinct == Distinct::Nodes => {
-            Ok((of(3, 3), "3of3 (3 replicas, 1 owner: shows determinism, not honesty)".to_string()))
+        None if distinct == Distinct::Nodes => {
+            Ok((Verification::SINGLE, "single (this machine runs each task once)".into()))
         }
         None if parties >= 3 => Ok((of(2, 3), format!("2of3 ({have})"))),
         None if parties == 2 => Ok((of(2, 2), format!("2of2, the best available ({have})"))),

@@ -9,7 +9,7 @@ use toml::{Table, Value};
 /// The node's first configuration file. The owner may edit it.
 const CONFIG: &str = "\
 # Settings of the node that commands start in the background on this machine.
-# The number of executors. Their agreement shows that a result is reproducible.
+# The number of executors. With --verify 3of3, three of them run each task.
 executors = 3
 # The node stops after this many milliseconds without jobs or requests; 0: never.
 idle_exit_ms = 600000
@@ -46,8 +46,8 @@ pub fn found_alone(data: &DataDir) -> Result<(), Failure> {
     let founder = Signed::new(founder, NetworkId::FOUNDING, &owner);
     let params = Params {
         distinct: Distinct::Nodes,
-        // There is no other owner: a sanction would only stop the owner's own work, and every node
-        // that could audit a task has run it already.
+        // There is no other owner: a sanction would only stop the owner's own work, and an audit
+        // would repeat a task in the same process.
         sanctions_ms: vec![1],
         audit_per_mille: 0,
         rules: RULES,

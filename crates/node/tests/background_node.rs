@@ -177,7 +177,13 @@ fn a_command_without_a_node_starts_one_and_its_result_verifies() {
 
     let result = CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
     assert!(result.err.contains("started a node in the background (pid "), "{}", result.err);
-    assert!(result.err.contains(LABEL), "{}", result.err);
+    let start = "copy.wasm: 3 tasks, verification single (this machine runs each task once)";
+    assert_eq!(result.err.lines().nth(1), Some(start), "{}", result.err);
+    let end = "results and receipt are in out\nCheck with:\n  polity verify out\n";
+    assert!(result.err.ends_with(end), "{}", result.err);
+    for (words, count) in [("3 of 3 tasks final", 1), ("replica", 0), ("Fuel", 0)] {
+        assert_eq!(result.err.matches(words).count(), count, "{}", result.err);
+    }
     for n in 0..3 {
         let path = |dir: &str| machine.path(&format!("project/{dir}/{n}.txt"));
         assert_eq!(fs::read(path("in")).unwrap(), fs::read(path("out")).unwrap(), "{n}");
@@ -195,24 +201,77 @@ fn a_command_without_a_node_starts_one_and_its_result_verifies() {
     assert_eq!(mode(&machine.embedded().join("api.token")), 0o600);
     assert_eq!(mode(&machine.embedded()), 0o700);
 
-    let described = machine.polity(&["job", "describe"]).ok();
-    assert!(described.out.contains(LABEL), "{}", described.out);
     let verified = machine.polity(&["verify", "out", "--details"]).ok();
     assert!(verified.out.starts_with("ONLY ITS AUTHOR computed this"), "{}", verified.out);
-    assert!(verified.out.contains(LABEL), "{}", verified.out);
 
     let again = CommandOutput::from(machine.sweep("again").output().unwrap()).ok();
     assert!(!again.err.contains("started"), "{}", again.err);
     let status = machine.polity(&["status", "--json"]).ok().json();
     assert_eq!(status["pid"], process.pid);
     assert_eq!(status["jobs_running"], 0);
-    assert!(status["receipts"].as_str().unwrap().contains("not honesty"), "{status}");
+    assert!(status["receipts"].as_str().unwrap().contains("each task once"), "{status}");
 
     machine.polity(&["down"]).ok();
     assert!(!process.is_running(), "the command `down` waits for the end of the node");
     assert_eq!(machine.polity(&["down"]).code, Some(122));
     // Verifying needs no node.
     machine.polity(&["verify", "out"]).ok();
+}
+
+#[test]
+fn one_machine_runs_each_task_once_unless_more_replicas_are_asked_for() {
+    let machine = Machine::new();
+    let run = |out: &str, args: &[&str], replicas: usize| {
+        let ran = machine.sweep(out).arg("--json").args(args).output().unwrap();
+        let ran = CommandOutput::from(ran).ok();
+        let report = machine.polity(&["verify", out, "--json"]).ok().json();
+        assert!(ran.json()["shows"].is_string() && report["shows"].is_string(), "{report}");
+        assert_eq!(report["tasks"][0]["executors"].as_array().unwrap().len(), replicas, "{report}");
+        ran
+    };
+    run("once", &["--seed", "1"], 1);
+    run("private", &["--private"], 1);
+    assert_eq!(run("thrice", &["--verify", "3of3"], 3).err.matches(LABEL).count(), 1);
+    assert!(machine.polity(&["job", "describe"]).ok().out.contains(LABEL));
+    assert!(machine.polity(&["verify", "thrice", "--details"]).ok().out.contains(LABEL));
+    let known = CommandOutput::from(machine.sweep("known").arg("--json").output().unwrap()).ok();
+    assert_eq!(known.json()["known"], 3);
+}
+
+#[test]
+fn verify_finds_the_inputs_of_the_users_own_run() {
+    let machine = Machine::new();
+    CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
+    let report = machine.polity(&["verify", "out", "--rerun"]).ok().out;
+    assert!(report.starts_with("REPEATED") && !report.contains("not compared"), "{report}");
+
+    let mut from_inside = machine.command(&["verify", "."]);
+    let report = from_inside.current_dir(machine.path("project/out")).output().unwrap();
+    assert!(CommandOutput::from(report).ok().out.contains("add --inputs PATH"));
+
+    fs::write(machine.path("project/in/1.txt"), "edited").unwrap();
+    let report = machine.polity(&["verify", "out"]).ok().out;
+    assert!(report.contains("1.txt: changed"), "{report}");
+}
+
+#[test]
+fn publish_without_witnesses_offers_a_rerun_that_works() {
+    let machine = Machine::new();
+    CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
+    for line in ["-o all.zip", "-o some.zip --withhold in out"] {
+        let mut args = vec!["publish", "out", "--yes"];
+        args.extend(line.split(' '));
+        let printed = machine.polity(&args).ok().err;
+        let advice: Vec<_> = printed.lines().last().unwrap().split_whitespace().skip(1).collect();
+        assert!(machine.polity(&advice).ok().out.starts_with("REPEATED"), "{printed}");
+    }
+}
+
+#[test]
+fn the_demo_fits_on_one_screen_and_ends_without_a_doubt() {
+    let story = Machine::new().polity(&["demo"]).ok().err;
+    assert!(story.lines().count() <= 24, "{story}");
+    assert!(story.contains("WITNESSED by") && !story.contains("BUT"), "{story}");
 }
 
 #[test]
@@ -281,7 +340,12 @@ fn every_example_runs_on_a_machine_that_has_never_seen_polity() {
     ];
     for (name, args) in examples {
         let program = guest(name);
-        let result = machine.command(&["run"]).arg(program).args(args).args(["-o", name]).output();
+        let result = machine
+            .command(&["run", "--verify", "3of3"])
+            .arg(program)
+            .args(args)
+            .args(["-o", name])
+            .output();
         let result = CommandOutput::from(result.unwrap()).ok();
         assert!(result.err.contains(LABEL), "{name}: {}", result.err);
         machine.polity(&["verify", name]).ok();

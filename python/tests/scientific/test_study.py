@@ -17,8 +17,6 @@ def content(directory):
 
 def test_the_guide_to_a_paper_works_and_a_reviewer_reruns_the_study(node, tmp_path, monkeypatch):
     study = shutil.copytree(DOCS.parent / "examples/study", tmp_path / "study", ignore=OUTPUTS)
-    # The rerun compares the results, so one replica is enough.
-    monkeypatch.setenv("RUN_OPTIONS", "--verify single")
     follow("guides/paper.md", study)
 
     before = content(study)

@@ -142,7 +142,7 @@ export function runScreen({ signal }) {
       add(new Map());
     };
     const verifications = [
-      ["", "as many as the network allows"],
+      ["", "the default of this network"],
       ["2of3", "2 of 3 nodes"],
       ["3of3", "3 of 3 nodes"],
       ["single", "1 node, not compared"],

@@ -1,5 +1,5 @@
 //! The bench `pool`: calls of Python functions through an open `polity.Executor` on the node in the
-//! background, beside Dask and the processes of Python's own pool.
+//! background, beside Dask and the processes of Python's own pool. It also times a sweep there.
 
 use super::{
     baselines,
@@ -10,7 +10,12 @@ use super::{
     sample::Sample,
 };
 use anyhow::{Context as _, ensure};
-use std::{fs, path::PathBuf, process::Command, time::Duration};
+use std::{
+    fs,
+    path::PathBuf,
+    process::Command,
+    time::{Duration, Instant},
+};
 use xtask_lib::{background_node::BackgroundNode, project::Project, steps::Steps};
 
 const LIMIT: Duration = Duration::from_secs(900);
@@ -66,6 +71,9 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
             figures.push(pool.ungrouped(verify, replicas)?.compared_with(&dask_map));
         }
     }
+    if !env.summary {
+        figures.push(pool.sweep()?);
+    }
     Ok(figures)
 }
 
@@ -96,6 +104,27 @@ impl<'a> Pool<'a> {
         let title = format!("`map` of {CALLS} small Python calls, {verify}, `chunksize=1`");
         let figure = per_second(&title, &taken)?.with(NAME, cpu_ms, Unit::Ms);
         Ok(figure.goal(NAME, Goal::AtMost(REPLICA_MS)))
+    }
+
+    /// The wall time of a CPU-bound sweep at each level of verification.
+    fn sweep(&self) -> anyhow::Result<Figure> {
+        let script = self.env.new_dir("sweep")?.join("squares.py");
+        fs::write(&script, "print(sum(n * n for n in range(1_000_000)))")?;
+        let mut figure = Figure::new("16 Python tasks on one machine, defaults over `single`");
+        let mut times_ms = Vec::new();
+        for verify in [Some("3of3"), Some("single"), None] {
+            let mut run = self.node.polity(&["run", "--fresh", "--array", "16", "-o"]);
+            run.arg(self.env.new_dir("out")?).arg(&script);
+            run.args(verify.map(|level| format!("--verify={level}")));
+            let start = Instant::now();
+            process::run(&self.env.scratch, &mut run, LIMIT)?;
+            let time_ms = start.elapsed().as_secs_f64() * 1e3;
+            figure = figure.with(verify.unwrap_or("defaults"), time_ms, Unit::Ms);
+            times_ms.push(time_ms);
+        }
+        Ok(figure
+            .with("ratio", times_ms[2] / times_ms[1], Unit::Ratio)
+            .goal("ratio", Goal::AtMost(1.1)))
     }
 
     fn measure(

@@ -9,8 +9,8 @@ use crate::{
     verifying::{
         proofs,
         report::{print_headline, write_page},
-        rerun_files,
-        trusted_networks::load_pins,
+        rerun_files, source_paths,
+        trusted_networks::{data_dirs, load_pins},
         zip_files,
     },
 };
@@ -18,7 +18,7 @@ use client::{
     embargo,
     exit::Exit,
     failure::Failure,
-    job::interpreter,
+    job::{interpreter, manifest::Manifest},
     text,
     verify::{
         self, Checked, Expectation, NetworkPins, OnProgress, Overview, ProofCheck, QuestionCheck,
@@ -40,8 +40,10 @@ The report of a job begins with a verdict, which says whom you have to trust:
   FAILED           a file or a signature is wrong
 
 Lines marked BUT weaken the verdict. Scripts, data and prompts among the results
-and below --inputs are compared with the signed ones. For evidence the command
-prints which node gave a wrong result, and what the validators found.
+and below --inputs are compared with the signed ones. Without --inputs the
+command looks where your own 'polity run' took them from, if that is below the
+current directory. For evidence it prints which node gave a wrong result, and
+what the validators found.
 
 Anybody can found a network and invent its members. So ask a member whom you
 know for its hash, and give it with --genesis. A genesis file may have come from
@@ -157,6 +159,7 @@ impl Args {
         let is_file = |named: &str| named.parse::<NetworkId>().is_err();
         Ok(Review {
             inputs: self.inputs.clone(),
+            sources: Vec::new(),
             owners: self.owners.iter().copied().collect(),
             has_genesis_file: self.genesis.as_deref().is_some_and(is_file),
         })
@@ -216,14 +219,21 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         args.refuse_review()?;
     }
     let directory = args.file.parent().filter(|_| !args.file.is_dir()).unwrap_or(&args.file);
+    let results = args.outputs.as_deref().unwrap_or(directory);
+    let mut review = args.review()?;
+    if args.inputs.is_empty() && !checked.valid_receipts().is_empty() {
+        review.sources = sources_of(results, context).unwrap_or_else(|failure| {
+            context.out.print_message(format!("Cannot look up the inputs: {}", failure.message));
+            Vec::new()
+        });
+    }
     if args.rerun {
         let mut inputs = RerunInputs {
             program: args.program.clone(),
-            inputs: args.inputs.clone(),
+            inputs: review.paths(),
             tasks: args.tasks.clone(),
             ..args.rerun_options()?
         };
-        let results = args.outputs.as_deref().unwrap_or(directory);
         let _temporary = rerun_files::prepare(&checked, results, &mut inputs, context)?;
         let unit = if inputs.state_dir.is_some() { "segment" } else { "task" };
         with_engine(unit, context, |run_task, on_progress| {
@@ -231,7 +241,7 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         })?;
     }
     let out = context.out;
-    let summary = Summary::of(&checked, &args.review()?);
+    let summary = Summary::of(&checked, &review);
     let summary = if args.sample.is_some() { summary.map(Summary::of_sample) } else { summary };
     let mut report = if out.json { checked.lazy_json() } else { json!({}).into() };
     let exit = summary.as_ref().map_or(checked.exit(), |summary| summary.exit);
@@ -259,6 +269,17 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     }
     print_headline(exit, &caveats, out);
     Ok(exit)
+}
+
+/// The script and inputs of the user's own run, if they are below the current directory.
+fn sources_of(results: &Path, context: &Context<'_>) -> Result<Vec<PathBuf>, Failure> {
+    let Some(manifest) = Manifest::read(results)? else { return Ok(Vec::new()) };
+    let here = std::env::current_dir().map_err(Failure::internal)?;
+    let mut files = Vec::new();
+    for data in data_dirs(context)? {
+        files.extend(source_paths::find_below(&here, &data, &manifest.run)?);
+    }
+    Ok(files)
 }
 
 fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Result<Exit, Failure> {

@@ -16,7 +16,7 @@ use crate::{
         advice::{command_line, path_arg},
         out::Out,
     },
-    verifying::report::write_page,
+    verifying::{report::write_page, source_paths},
 };
 use api::{NodeApi, request::list::NameProgram};
 use client::{
@@ -37,7 +37,7 @@ use client::{
     text,
     witness::WitnessOptions,
 };
-use objects::{CHUNK_BYTES, Cid};
+use objects::CHUNK_BYTES;
 use protocol::{JobId, Limits, Placement, TaskSpec, Verification, limits};
 use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
@@ -110,8 +110,9 @@ pub(crate) async fn order_with_dir(
         missing.remove(&table);
         missing.insert(plan.table_block.cid);
     }
-    let mut request =
-        run_request(&session, data, plan, missing, &execution, old_verification, out).await?;
+    let title = origin.files.first().map_or_else(|| name_base.clone(), |file| text::path(file));
+    let request = run_request(&session, data, plan, &title, &execution, old_verification, out);
+    let mut request = RunRequest { missing, ..request.await? };
     settle_limits(&mut request, &execution, has_default_limits, &session, data, out).await?;
     if result_options.witness {
         let job = request.plan.job(&session.home, &request.options)?;
@@ -136,6 +137,7 @@ pub(crate) async fn order_with_dir(
         }
         return Ok((describe(draft.request(), draft.known(), out)?, None));
     }
+    remember_sources(&draft.request().plan, &origin.files, data, out);
     let (mut run, remaining) = draft.decide(&mut out).await?;
     program_names::send(program_name, &session.node, data).await;
     let results = open_results(&mut run, &result_options, &name_base, out)?;
@@ -157,7 +159,8 @@ pub(crate) async fn order_with_dir(
         limits: run.limits,
         known: run.known_results(),
         receipt: run.main_receipt().cloned(),
-        shows: run.known.parts.iter().find_map(|part| part.shows.clone()),
+        // The labels begin with the number of replicas, and the lowest one counts.
+        shows: run.known.parts.iter().filter_map(|part| part.shows.clone()).min(),
         results: &mut results,
         collect: &result_options.collect,
         header: result_options.collect_header,
@@ -184,6 +187,19 @@ pub(crate) async fn order_with_dir(
         put_and_spread(node, &dir, durability, out).await?;
     }
     Ok((exit, has_results.then_some(dir)))
+}
+
+/// The names of a private job's files must not outlast the job.
+fn remember_sources(plan: &Plan, files: &[PathBuf], data: &DataDir, out: Out) {
+    if files.is_empty() || plan.table.private().is_some() {
+        return;
+    }
+    let remember = |dir: PathBuf| source_paths::remember(data, &plan.run(), &dir, files);
+    if let Err(error) = std::env::current_dir().and_then(remember) {
+        out.print_message(format!(
+            "Cannot save the paths of the inputs: {error}. 'polity verify' will need --inputs."
+        ));
+    }
 }
 
 /// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job
@@ -221,7 +237,7 @@ async fn run_request(
     session: &Session<impl NodeApi>,
     data: &DataDir,
     plan: Plan,
-    missing: BTreeSet<Cid>,
+    title: &str,
     execution: &ExecutionOptions,
     old_verification: bool,
     out: Out,
@@ -265,16 +281,12 @@ async fn run_request(
     let how = if old_verification { format!("{verification}, as before") } else { how };
     let placement = execution.placement.unwrap_or(Placement::Fast);
     let count = text::plural(plan.table.len(), "task");
-    let size = match plan.size_bytes() {
-        0 => String::new(),
-        bytes => format!(", {} of program and inputs", text::format_size(bytes)),
-    };
     let queue = execution.needs.queue_text().map(|text| format!(", {text}")).unwrap_or_default();
     let draw = match placement {
         Placement::Fast => "",
         Placement::Sealed => ", nodes drawn after the ledger has the job",
     };
-    out.print_message(format!("{count}{size}, verification {how}{draw}{queue}"));
+    out.print_message(format!("{title}: {count}, verification {how}{draw}{queue}"));
     let mut after = Vec::new();
     for text in &execution.after {
         let job = select::job(node, data, text).await?;
@@ -297,7 +309,7 @@ async fn run_request(
     let timeout = execution.timeout;
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
-    Ok(RunRequest { plan, options, after, missing, refusal })
+    Ok(RunRequest { plan, options, after, missing: BTreeSet::new(), refusal })
 }
 
 /// Completes the limits, which depend on whose nodes may run the job, and checks that enough nodes

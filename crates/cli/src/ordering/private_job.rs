@@ -5,7 +5,7 @@ use super::run_options::ExecutionOptions;
 use crate::{lookup::device_names::DeviceNames, terminal::out::Out};
 use api::NodeApi;
 use client::{Session, failure::Failure, job::private, text};
-use protocol::{Class, Limits, Verification, limits};
+use protocol::{Class, Distinct, Limits, Verification, limits};
 use std::collections::BTreeSet;
 
 /// Refuses the first of these options that is given.
@@ -40,7 +40,10 @@ pub(crate) async fn verification(
     let needs = options.scheduling(&nodes, &names)?.needs;
     nodes.retain(|node| private::includes(&needs, &me, &node.owner));
     let parties: BTreeSet<_> = nodes.iter().map(|node| node.party).collect();
-    let chosen = private::verification(execution.verify, parties.len())?;
+    let chosen = match (execution.verify, session.home.status.distinct) {
+        (None, Distinct::Nodes) => client::job::order::verification(None, 1, Distinct::Nodes)?,
+        (asked, _) => private::verification(asked, parties.len())?,
+    };
     let others = nodes.iter().filter(|node| node.owner != me);
     let others: BTreeSet<_> = others
         .map(|node| format!("{} (…{})", text::escape(&node.owner_name), node.owner.short()))

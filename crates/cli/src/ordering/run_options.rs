@@ -126,8 +126,7 @@ pub(crate) struct TaskOptions {
 #[command(next_help_heading = "How they run")]
 pub(crate) struct ExecutionOptions {
     /// How many owners must get the same result: 2of3 is 2 of at most 3, single compares nothing.
-    /// Default: 2of3; 2of2 with two owners; 3of3 on your machine alone, which runs each task three
-    /// times
+    /// Default: 2of3; 2of2 with two owners; single on your machine alone
     #[arg(long, value_name = "single|KofN")]
     pub(crate) verify: Option<Verification>,
     /// When nodes are drawn: fast, at once; sealed, after the ledger has the job. Your node could

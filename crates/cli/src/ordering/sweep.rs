@@ -17,7 +17,7 @@ use client::{
     },
     run::Reuse,
 };
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Checks everything that needs no node, and builds the plan.
 pub(crate) fn check(options: &RunOptions, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
@@ -38,6 +38,7 @@ pub(crate) async fn order_and_wait(
     let RunOptions { program, tasks, execution, result_options, .. } = options;
     let has_script_per_file = Interpreter::of(&program).is_some() && !tasks.each.is_empty();
     let origin = RunOrigin {
+        files: source_files(&program, &plan),
         script_dir: program.parent().unwrap_or(Path::new("")).into(),
         has_requirements: tasks.requirements.is_some(),
         drops_file_name: has_script_per_file && RunOrigin::omit_file_name(&tasks.args.0),
@@ -58,4 +59,11 @@ pub(crate) async fn order_and_wait(
         dry_run: flags.dry_run,
     };
     order(request, data, out).await
+}
+
+/// The script or program, and then the inputs. An interpreter is not among them.
+pub(crate) fn source_files(program: &Path, plan: &Plan) -> Vec<PathBuf> {
+    let inputs = plan.contents.iter().filter(|item| item.cids.root.cid != plan.program);
+    let inputs = inputs.filter_map(|item| item.content.path()).filter(|path| *path != program);
+    [program].into_iter().chain(inputs).map(PathBuf::from).collect()
 }

@@ -109,10 +109,6 @@ pub(crate) fn command_line(data: &DataDir, words: &str, args: &[String]) -> Stri
     for_data_dir(data, &format!("polity {words}")) + &text::shell_args(args)
 }
 
-/// What `polity verify` needs on a machine that does not know which network to trust.
-pub(crate) const ON_ANOTHER_MACHINE: &str =
-    "(on another machine, add --genesis HASH from 'polity status')";
-
 /// A path as an argument that is not an option.
 pub(crate) fn path_arg(path: &Path) -> String {
     let shown = text::path(path);

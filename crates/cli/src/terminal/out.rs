@@ -34,6 +34,8 @@ pub(crate) struct Out {
     pub(crate) terminal: bool,
     /// The directory of `--data` or `--network`, which suggested commands name again.
     named_dir: Option<&'static Path>,
+    /// Whether [`Self::print_message`] prints nothing. Progress bars stay.
+    is_muted: bool,
 }
 
 /// The meaning of a word, which decides its colour.
@@ -72,7 +74,19 @@ impl Out {
         // `dumb` is the name, in terminfo(5), of a terminal that cannot move its cursor.
         let terminal = terminal && env("TERM").is_none_or(|name| name != "dumb");
         let colour = terminal && !no_colour;
-        Self { json, colour, colour_data: false, terminal_data: false, terminal, named_dir: None }
+        Self {
+            json,
+            colour,
+            colour_data: false,
+            terminal_data: false,
+            terminal,
+            named_dir: None,
+            is_muted: false,
+        }
+    }
+
+    pub(crate) fn muted(self) -> Self {
+        Self { is_muted: true, ..self }
     }
 
     /// Leaks a copy of the path, once for each command line, so that this type stays `Copy`.
@@ -92,6 +106,9 @@ impl Out {
 
     /// Prints a message on stderr. On a terminal, long lines are wrapped.
     pub(crate) fn print_message(&self, text: impl AsRef<str>) {
+        if self.is_muted {
+            return;
+        }
         let text = text.as_ref();
         self.print_lines(&if self.terminal { text::wrap_message(text) } else { text.into() });
     }

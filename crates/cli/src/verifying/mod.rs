@@ -4,6 +4,7 @@ pub(crate) mod evidence;
 pub(crate) mod proofs;
 pub(crate) mod report;
 pub(crate) mod rerun_files;
+pub(crate) mod source_paths;
 pub(crate) mod trusted_networks;
 pub(crate) mod witnesses;
 pub(crate) mod zip_files;

@@ -7,15 +7,17 @@ pub(crate) fn load_pins(
     genesis: Option<&str>,
     context: &Context<'_>,
 ) -> Result<NetworkPins, Failure> {
-    // A missing data directory is not an error here: the directories are only searched for pinned
-    // networks.
-    let data = match &context.data {
+    pins::load(genesis, &data_dirs(context)?)
+}
+
+/// The data directories of all the user's networks. They need not exist.
+pub(crate) fn data_dirs(context: &Context<'_>) -> Result<Vec<DataDir>, Failure> {
+    Ok(match &context.data {
         Some(_) => vec![context.data()?],
         None => [DataDir::own(), DataDir::embedded()]
             .into_iter()
             .flatten()
             .chain(DataDir::networks()?)
             .collect(),
-    };
-    pins::load(genesis, &data)
+    })
 }

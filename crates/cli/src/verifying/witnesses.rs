@@ -70,7 +70,7 @@ fn print_dissent(summary: &WitnessSummary, out: Out) {
     }
 }
 
-fn print_ending(summary: &WitnessSummary, results: &Path, out: Out) {
+pub(crate) fn print_ending(summary: &WitnessSummary, results: &Path, out: Out) {
     let tasks = text::plural(summary.tasks, "task");
     if summary.exit == Exit::Success {
         let done = format!("owners of most validators confirm the receipt for {tasks}");

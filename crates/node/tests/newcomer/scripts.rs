@@ -29,7 +29,7 @@ fn a_notebook_runs_for_each_file_and_its_failures_get_advice() {
 
     write("%time sizes.of(sys.argv[1]) > 0", "new");
     let again = machine.polity(&["run", "job.toml"]).ok();
-    assert!(again.err.contains("known from earlier runs") && again.err.contains(note), "{again:?}");
+    assert!(again.err.contains("known from 1 receipt") && again.err.contains(note), "{again:?}");
     let rerun = machine.polity(&["verify", "out", "--rerun", "--inputs", "."]).ok();
     assert!(rerun.out.contains("3 of 3 tasks gave the same result"), "{rerun:?}");
     assert!(rerun.out.contains("a.ipynb): unchanged"), "{rerun:?}");

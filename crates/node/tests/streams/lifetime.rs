@@ -97,7 +97,7 @@ fn orders_are_renewed_and_without_the_key_the_flow_halts_and_loses_nothing() {
         assert!(flow.0.receipt(order.job).body.unsettled.is_empty(), "{report:?}");
     }
     let traced = flow.trace("all", 1).batches.remove(0).step.unwrap().tasks.remove(0);
-    assert!(traced.height.is_some() && traced.signers.len() == 3, "{traced:?}");
+    assert!(traced.height.is_some() && traced.signers.len() == 1, "{traced:?}");
 }
 
 #[test]

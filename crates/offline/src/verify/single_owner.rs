@@ -5,6 +5,9 @@ use identity::PublicKey;
 use protocol::{Distinct, Genesis, Report};
 use std::collections::BTreeSet;
 
+/// The label for a machine that ran each task once.
+pub const UNCOMPARED: &str = "1 replica, 1 owner: compared with nothing";
+
 /// The label for a receipt, if all replicas belong to one owner.
 pub fn label_receipt(genesis: &Genesis, report: &Report) -> Option<String> {
     // In other networks the ledger accepts no two replicas of one owner.
@@ -12,7 +15,7 @@ pub fn label_receipt(genesis: &Genesis, report: &Report) -> Option<String> {
         return None;
     }
     let tasks = report.settled.values().map(|task| task.executors.as_slice());
-    label_replicas(tasks)
+    label_replicas(tasks).or_else(|| (!report.settled.is_empty()).then(|| UNCOMPARED.into()))
 }
 
 /// The label for replicas, if all belong to one owner. Each item has the nodes and owners of one

@@ -1,6 +1,6 @@
 //! Checks that the ledger accuses the demo's lying nodes, and no others.
 
-use crate::{diagnosis::sanctions, local_node::connect};
+use crate::local_node::connect;
 use api::{EvidenceInfo, NodeApi, SanctionInfo};
 use client::{data::DataDir, exit::Exit, failure::Failure};
 use identity::{Digest, PublicKey};
@@ -28,13 +28,6 @@ pub(super) struct Findings {
     pub(super) evidence: Vec<Digest>,
 }
 
-impl Findings {
-    /// A table of the sanctions.
-    pub(super) fn table(&self) -> String {
-        sanctions::table(&self.sanctions)
-    }
-}
-
 /// Waits until the ledger has accused every lying node.
 ///
 /// # Errors
@@ -59,7 +52,7 @@ pub(super) async fn wait_for_findings(data: &DataDir, liars: &[Liar]) -> Result<
 /// Compares the ledger's findings with the lying nodes. The inner error is the name of one that is
 /// not accused yet.
 fn check_findings(
-    sanctions: Vec<SanctionInfo>,
+    mut sanctions: Vec<SanctionInfo>,
     evidence: &[EvidenceInfo],
     liars: &[Liar],
 ) -> Result<Result<Findings, String>, Failure> {
@@ -76,11 +69,10 @@ fn check_findings(
     {
         return innocent(&found.owner_name);
     }
+    sanctions.retain(|info| info.sanction.right == Right::Execute);
     let mut files = Vec::new();
     for liar in liars {
-        let lost = |s: &&SanctionInfo| {
-            s.sanction.owner == liar.owner && s.sanction.right == Right::Execute
-        };
+        let lost = |s: &&SanctionInfo| s.sanction.owner == liar.owner;
         let by_verdict = |e: &&EvidenceInfo| {
             e.finding.node == liar.node && matches!(e.finding.cause, Cause::Refuted { .. })
         };

@@ -28,9 +28,8 @@ use client::{
     exit::Exit,
     failure::Failure,
     job::{
-        content::Content,
+        interpreter,
         layout::{EVIDENCE, RECEIPT},
-        order::Plan,
     },
     model::program::LLAMA,
     text,
@@ -225,13 +224,21 @@ impl Demo<'_> {
             DemoSubject::Hospitals => self.run_private().await,
             DemoSubject::Sweep(order) => {
                 let plan = sweep::check(&order, context.launch, context.out)?;
-                let inputs = rerun_inputs(&plan, &order);
+                let inputs = RerunInputs {
+                    inputs: sweep::source_files(&order.program, &plan),
+                    interpreters: interpreter::all_installed(),
+                    ..RerunInputs::default()
+                };
                 let started =
                     self.start(nodes, liars, "wrong-result", "lie about some results").await?;
-                self.step("A job: nodes of two different owners must agree on every result");
+                let tasks = text::plural(plan.table.len(), "task");
+                self.step(&format!("A job of {tasks}: two owners must agree on each result"));
+                // The user's own program may fail, and then the job's messages say why.
+                let is_example = order.program.starts_with(self.dir);
+                let out = if is_example { self.out.muted() } else { self.out };
                 let home = started.network.first();
                 let flags = RunFlags::default();
-                let exit = sweep::order_and_wait(*order, &flags, plan, home, self.out).await?;
+                let exit = sweep::order_and_wait(*order, &flags, plan, home, out).await?;
                 if exit != Exit::Success {
                     self.step(why_it_ends(exit));
                     return Ok(exit);
@@ -263,10 +270,6 @@ impl Demo<'_> {
         let mut network = network.start()?;
         network.wait().await?;
         self.print_indented(&format!("network {network_id}"));
-        self.print_indented(&format!(
-            "{nodes} nodes are connected; {} are validators",
-            network.validators()
-        ));
         for Liar { node, name, .. } in &liars {
             self.print_indented(&format!("{name} tells its node …{} to {action}", node.short()));
         }
@@ -281,11 +284,13 @@ impl Demo<'_> {
     ) -> Result<Exit, Failure> {
         let StartedDemo { network, network_id, liars } = started;
         let evidence = self.check_liars_are_accused(network.first(), &liars).await?;
-        self.step("An author can choose who runs a job, so most owners repeat it as witnesses");
+        self.step("The author could pick friends, so most owners repeat it as witnesses");
         let results = self.dir.join("out");
         let options = WitnessOptions::default();
-        let witnesses = witnesses::ask(&results, options, network.first(), self.out).await?;
+        let witnesses =
+            witnesses::ask(&results, options, network.first(), self.out.muted()).await?;
         if witnesses.exit != Exit::Success {
+            witnesses::print_ending(&witnesses, &results, self.out);
             return Ok(witnesses.exit);
         }
         self.step("All nodes stop. The receipt can be verified without them");
@@ -300,12 +305,14 @@ impl Demo<'_> {
         if exit != Exit::Success {
             return Ok(exit);
         }
-        self.step("What a reviewer sees");
+        self.step("The verdict that a reviewer gets");
         let checked = verify::check_at(&results, None, &pins)?;
         let review = Review { inputs: rerun_inputs.inputs.clone(), ..Review::default() };
         let summary = Summary::of(&checked, &review);
         let summary = summary.ok_or_else(|| Failure::internal("the demo's job has no receipt"))?;
-        self.print_indented(summary.text().trim_end());
+        let mut overview = summary.overview(true);
+        overview.facts.retain(|(label, _)| ["You trust", "Program"].contains(label));
+        self.out.print_lines(overview.text().trim_end());
         Ok(summary.exit)
     }
 
@@ -321,12 +328,14 @@ impl Demo<'_> {
             self.print_indented("No node lied, and no owner is sanctioned.");
             return Ok(None);
         };
-        self.step("The ledger names the node that lied, and its owner gets no tasks for a while");
-        self.print_indented(named.table().trim_end());
+        self.step("The ledger names the node that lied");
+        for info in &named.sanctions {
+            let until = text::format_time(info.sanction.until);
+            self.print_indented(&format!("{} gets no tasks until {until}.", info.owner_name));
+        }
         let path = self.dir.join("out").join(EVIDENCE);
         let node = connect::node(data)?;
         evidence::fetch(&node, data, *first, &path).await?;
-        self.print_indented(&format!("The evidence against it is in {}", text::path(&path)));
         Ok(Some(path))
     }
 
@@ -352,7 +361,6 @@ impl Demo<'_> {
         if verify::check(&receipt, None, pins)?.exit() != Exit::Success {
             return Err(Failure::new(Exit::Unverified, "the restored file does not verify"));
         }
-        self.print_indented("Changed back, it verifies again.");
         Ok(Exit::Success)
     }
 
@@ -367,14 +375,16 @@ impl Demo<'_> {
         self.step("The lie is checked again, by running the task on this machine");
         let mut checked = verify::check_any(evidence, None, pins)?;
         rerun_on_own_thread(&mut checked, rerun_inputs, launch)?;
-        self.print_indented(checked.text().trim_end());
+        match checked.exit() {
+            Exit::Success => self.print_indented("The ledger is right: that result was wrong."),
+            _ => self.print_indented(checked.text().trim_end()),
+        }
         Ok(checked.exit())
     }
 
     fn step(&self, text: &str) {
         let at = text::format_duration(self.started.elapsed());
-        self.out
-            .print_message(format!("\n{} {text}", self.out.paint(Tone::Dim, &format!("[{at}]"))));
+        self.out.print_message(format!("{} {text}", self.out.paint(Tone::Dim, &format!("[{at}]"))));
     }
 
     fn print_indented(&self, text: &str) {
@@ -399,12 +409,7 @@ impl Demo<'_> {
                  polity ledger head --data {dir}/owner-1"
             ));
         } else {
-            self.step(&format!("Done. The demo removes {dir}. What to run next"));
-            self.print_indented(
-                "polity demo --keep …                the same, and keep the results\n\
-                 polity key show --listen 4870       your own keys, to found a network\n\
-                 polity --help",
-            );
+            self.step("Done. To keep the results and check them yourself, add --keep");
         }
         Ok(())
     }
@@ -419,16 +424,6 @@ fn why_it_ends(exit: Exit) -> &'static str {
         }
         _ => "The demo ends here, because the job did not succeed",
     }
-}
-
-/// The program and the inputs of the demo, for running tasks again.
-fn rerun_inputs(plan: &Plan, order: &RunOptions) -> RerunInputs {
-    let files = plan.contents.iter().filter_map(|item| match &item.content {
-        Content::File(path) => Some(path.clone()),
-        Content::Bytes(_) | Content::Stored(_) => None,
-    });
-    let program = Some(order.program.clone());
-    RerunInputs { program, inputs: files.collect(), ..RerunInputs::default() }
 }
 
 /// The engine may need its own runtime, which cannot start on a thread that already has one.

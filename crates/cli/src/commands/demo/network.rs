@@ -88,7 +88,7 @@ impl DemoNetwork {
         for data in self.homes {
             nodes.push(NodeProcess::start(&exe, data, &self.genesis_path)?);
         }
-        Ok(RunningNetwork { nodes, validators: self.genesis.validators.len() })
+        Ok(RunningNetwork { nodes })
     }
 }
 
@@ -119,17 +119,12 @@ fn free_ports(count: u8) -> Result<Vec<u16>, Failure> {
 /// A network whose nodes run.
 pub(super) struct RunningNetwork {
     nodes: Vec<NodeProcess>,
-    validators: usize,
 }
 
 impl RunningNetwork {
     /// The data directory of the first owner.
     pub(super) fn first(&self) -> &DataDir {
         &self.nodes[0].data
-    }
-
-    pub(super) fn validators(&self) -> usize {
-        self.validators
     }
 
     /// Waits until every node is admitted and sees every owner.

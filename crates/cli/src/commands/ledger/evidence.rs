@@ -52,8 +52,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let shown = text::path(&path);
     context.out.data(&report, || shown.to_string())?;
     context.out.print_advice(format!(
-        "Check it {}:\n  polity verify{}",
-        advice::ON_ANOTHER_MACHINE,
+        "Check it (on another machine, add --genesis HASH from 'polity status'):\n  polity verify{}",
         text::shell_args(&[advice::path_arg(&path)])
     ));
     Ok(Exit::Success)

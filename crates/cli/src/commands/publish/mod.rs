@@ -8,12 +8,13 @@ use crate::{
     content::bar::Bar,
     context::Context,
     local_node::connect,
-    terminal::{confirm::confirmed, interruption::Interruption},
+    terminal::{advice::path_arg, confirm::confirmed, interruption::Interruption},
 };
 use client::{
     Exit, Failure,
     publish::{self, Destination, PublishOptions, PublishPlan},
     text,
+    verify::Verdict,
 };
 use serde_json::json;
 use std::path::PathBuf;
@@ -153,5 +154,22 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     out.print_message(format!(
         "Wrote and verified {output}. Its README.md has a paragraph for your methods."
     ));
+    if plan.steps.iter().any(|step| !step.unwitnessed.is_empty())
+        && overview.verdict < Verdict::Witnessed
+    {
+        out.print_advice(rerun_advice(&plan, &options, &destination));
+    }
     Ok(Exit::Success)
+}
+
+fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Destination) -> String {
+    let mut args = vec![path_arg(&destination.path), "--rerun".into()];
+    if plan.files.values().any(|file| file.withheld.is_some()) {
+        args.extend(["--inputs".into(), path_arg(&options.root)]);
+        args.extend(options.inputs.iter().map(|path| path_arg(path)));
+    }
+    format!(
+        "Without witnesses, reviewers have to repeat the tasks. Try that yourself:\n  polity verify{}",
+        text::shell_args(&args)
+    )
 }

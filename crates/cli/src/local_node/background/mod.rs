@@ -1,8 +1,7 @@
 //! Starts a node in the background when a command needs one and the user has configured none.
 //!
 //! The node founds a polity of one owner on this machine: one process is validator, home and
-//! several executors. Its receipts say that they show determinism, not honesty. The node stops
-//! after a while without work, and its data stays.
+//! several executors. The node stops after a while without work, and its data stays.
 
 mod child;
 mod log;

@@ -3,31 +3,24 @@
 use crate::terminal::{advice::command_line, out::Out};
 use api::{JobState, NodeApi};
 use client::{data::DataDir, failure::Failure, text};
-use protocol::{Distinct, JobId, Limits, TaskIndex};
+use protocol::{JobId, Limits, TaskIndex};
 use std::time::Duration;
 
 /// A job that ends sooner causes no request.
 const DELAY: Duration = Duration::from_secs(30);
 
-/// Prints its notes once. The code that follows the job reports a node that does not answer.
+/// Prints its note once. The code that follows the job reports a node that does not answer.
 pub(super) async fn report(node: &impl NodeApi, job: Option<JobId>, data: &DataDir, out: Out) {
     let Some(job) = job else { return };
     tokio::time::sleep(DELAY).await;
-    notes(node, job, data).await.iter().flatten().for_each(|note| out.interject(note));
+    note(node, job, data).await.iter().flatten().for_each(|note| out.interject(note));
 }
 
-async fn notes(node: &impl NodeApi, job: JobId, data: &DataDir) -> Result<Vec<String>, Failure> {
+async fn note(node: &impl NodeApi, job: JobId, data: &DataDir) -> Result<Option<String>, Failure> {
     let detail = node.job(job, TaskIndex(u32::MAX)).await?;
     let order = detail.order.payload;
-    let mut notes = Vec::new();
     if order.limits.wall_ms != Limits::UNLIMITED.wall_ms || detail.summary.agreed > 0 {
-        return Ok(notes);
-    }
-    let replicas = order.verification.k;
-    if replicas > 1 && node.status().await?.distinct == Distinct::Nodes {
-        notes.push(format!(
-            "Your machine runs each task {replicas} times; --verify single runs it once."
-        ));
+        return Ok(None);
     }
     // Ctrl-C leaves a job running, and no limit ends an endless loop.
     let mut earlier = node.jobs().await?;
@@ -36,11 +29,7 @@ async fn notes(node: &impl NodeApi, job: JobId, data: &DataDir) -> Result<Vec<St
             && other.issued < order.issued
             && other.agreed + other.unsettled < other.tasks
     });
-    if let Some(other) = earlier.first() {
-        let cancel = command_line(data, &format!("job cancel {}", text::short_id(other.job)), &[]);
-        notes.push(format!(
-            "An earlier job is still running. If you no longer need it:\n  {cancel}"
-        ));
-    }
-    Ok(notes)
+    let Some(other) = earlier.first() else { return Ok(None) };
+    let cancel = command_line(data, &format!("job cancel {}", text::short_id(other.job)), &[]);
+    Ok(Some(format!("An earlier job is still running. If you no longer need it:\n  {cancel}")))
 }

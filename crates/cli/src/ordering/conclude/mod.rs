@@ -17,7 +17,7 @@ use super::job::{cost, live_output::LiveTask, progress_display::ProgressDisplay}
 use crate::{
     membership::guest_usage,
     terminal::{
-        advice::{ON_ANOTHER_MACHINE, command_line, path_arg},
+        advice::{command_line, path_arg},
         out::{self, Out, Tone},
     },
     verifying::{rerun_files, witnesses},
@@ -141,9 +141,9 @@ pub(crate) async fn conclude<N: NodeApi>(
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
         }
     }
-    let names_owners = !conclusion.refuted.is_empty()
-        || !conclusion.contests.is_empty()
-        || !conclusion.usage.is_empty();
+    let has_other_owners = conclusion.usage.iter().any(|owner| !owner.is_submitter);
+    let names_owners =
+        !conclusion.refuted.is_empty() || !conclusion.contests.is_empty() || has_other_owners;
     if names_owners && conclusion.followed_result.names.is_empty() {
         conclusion.followed_result.names = OwnerNames::fetch(node).await?;
     }
@@ -166,17 +166,21 @@ pub(crate) async fn conclude<N: NodeApi>(
         advice.retain(|line| Some(line) != printed.as_ref());
     }
     advice.iter().for_each(|line| out.print_message(line));
-    if !conclusion.usage.is_empty() {
+    if has_other_owners {
         out.print_message(cost::usage_line(&conclusion.usage, &conclusion.followed_result.names));
     }
-    print_ending(&conclusion, &run, out);
-    if let Some(shows) = &conclusion.shows {
+    // The first line has said that each task runs once.
+    if let Some(shows) = &conclusion.shows
+        && shows != single_owner::UNCOMPARED
+    {
         out.print_message(shows);
     }
     if run.data.guest_grant()?.is_some() {
         guest_usage::print_usage(node, out).await;
     }
-    let (collected, all_there) = joined_outputs::join(&conclusion.followed_result, &run, out)?;
+    let joined = joined_outputs::join(&conclusion.followed_result, &run, out);
+    print_ending(&conclusion, &run, out);
+    let (collected, all_there) = joined?;
     if !all_there && conclusion.exit == Exit::Success {
         conclusion.exit = Exit::Unverified;
     }
@@ -386,38 +390,15 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
         0 => String::new(),
         failed => format!(", {} failed", text::format_number(failed as u64)),
     };
-    match (&conclusion.receipt, known, job) {
-        (Some(receipt), 0, _) => {
-            let verify = with_path("verify", receipt);
-            let (what, them) = match settled {
-                0 => ("no task has a result; the receipt is".into(), "it"),
-                _ => (format!("{of} final{failed}; results and receipt are"), "them"),
-            };
-            out.print_message(format!(
-                "{what} in {dir}\nCheck {them} {ON_ANOTHER_MACHINE}:\n  {verify}"
-            ));
-        }
-        (Some(_), ..) | (None, _, None) => {
-            let before = match known == all {
-                true => "known from earlier runs".into(),
-                false => {
-                    format!("{} of them known from earlier runs", text::format_number(known as u64))
-                }
-            };
-            let has_one_job =
-                run.known.windows(2).all(|pair| pair[0].outcome.job == pair[1].outcome.job);
-            let receipts =
-                if run.receipt.is_some() && has_one_job { "receipt" } else { "receipts" };
-            out.print_message(format!(
-                "{of} final, {before}{failed}; results and {receipts} are in {dir}\n\
-                 Check them {ON_ANOTHER_MACHINE}:\n  {}",
-                with_path("verify", run.results.dir())
-            ));
-        }
-        (None, _, Some(_)) => {
-            out.print_message(format!("Not final yet. Fetch the receipt with:\n  {back}"))
-        }
+    if conclusion.receipt.is_none() && job.is_some() {
+        return out.print_message(format!("Not final yet. Fetch the receipt with:\n  {back}"));
     }
+    let what = match settled {
+        0 => "no task has a result; the receipt is".into(),
+        _ => format!("{of} final{failed}; results and receipt are"),
+    };
+    let verify = with_path("verify", run.results.dir());
+    out.print_message(format!("{what} in {dir}\nCheck with:\n  {verify}"));
 }
 
 /// A task in the summary.

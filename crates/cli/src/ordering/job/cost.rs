@@ -24,7 +24,7 @@ pub(crate) struct OwnerUsage {
     fuel: u64,
     cost: Sum,
     #[serde(skip)]
-    is_submitter: bool,
+    pub(crate) is_submitter: bool,
 }
 
 /// The owner with the most fuel comes first.

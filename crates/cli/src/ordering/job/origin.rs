@@ -1,4 +1,4 @@
-//! What a command line says about a job beyond its order, for the advice when tasks fail.
+//! What a command line says about a job beyond its order, for messages and advice.
 
 use super::{missing_input, missing_module};
 use client::job::{argument::Argument, grid::EACH};
@@ -7,6 +7,8 @@ use std::path::PathBuf;
 /// How the user started a job. A command that only fetches or repeats a job has the default.
 #[derive(Debug, Default)]
 pub(crate) struct RunOrigin {
+    /// The script or program as the user named it, and then the inputs.
+    pub(crate) files: Vec<PathBuf>,
     /// The directory of the program. Empty for the working directory.
     pub(crate) script_dir: PathBuf,
     pub(crate) has_requirements: bool,

@@ -16,7 +16,11 @@ use client::{
 use identity::PublicKey;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol::{JobEvent, NotAgreed, TaskIndex, TaskTable, draw::SkipReason};
-use std::{borrow::Cow, collections::BTreeSet, time::Duration};
+use std::{
+    borrow::Cow,
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 /// The maximum number of lines about single tasks.
 const REMARKS: usize = 20;
@@ -24,6 +28,9 @@ const REMARKS: usize = 20;
 /// The maximum number of lines about disputes, and about verdicts. The final message names all
 /// refuted nodes.
 const DISPUTES: usize = 5;
+
+/// The minimum time between two lines with counts, without a bar.
+const COUNTS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct ProgressDisplay<'a> {
     out: Out,
@@ -38,6 +45,7 @@ pub(crate) struct ProgressDisplay<'a> {
     runs: Option<String>,
     /// How many tenths of the tasks have been reported, without a bar.
     tenths: usize,
+    last_counts: Instant,
     /// The segments of the only task that were reported.
     segments: u32,
     remarks: usize,
@@ -76,6 +84,7 @@ impl<'a> ProgressDisplay<'a> {
             downloads: Vec::new(),
             runs: None,
             tenths: 0,
+            last_counts: Instant::now(),
             segments: 0,
             remarks: 0,
             sealed,
@@ -181,7 +190,7 @@ impl Observer for ProgressDisplay<'_> {
             {
                 let task = name(task);
                 let node = node.short();
-                self.remark(format!("{task}: no result from node …{node}, so others may try it"));
+                self.remark(format!("{task}: no result from node …{node}"));
             }
             JobEvent::Skipped { task, node, reason: SkipReason::Lost }
                 if self.lost.insert(*node) =>
@@ -239,7 +248,10 @@ impl Observer for ProgressDisplay<'_> {
             }
             None => {
                 let tenths = (counts.settled + counts.unsettled) * 10 / counts.tasks.max(1);
-                if tenths > self.tenths {
+                // The summary prints the final counts.
+                let is_news = tenths > self.tenths && tenths < 10;
+                if is_news && self.last_counts.elapsed() >= COUNTS_INTERVAL {
+                    self.last_counts = Instant::now();
                     self.tenths = tenths;
                     self.out.print_message(counts_text(&counts));
                 }

@@ -480,13 +480,11 @@ mod tests {
     }
 
     #[test]
-    fn with_one_owner_three_replicas_run_and_the_label_says_so() {
-        let usual = |parties| verification(None, parties, Distinct::Nodes).unwrap();
-        assert_eq!(
-            [1, 2, 3, 5].map(|n| usual(n).0.to_string()),
-            ["single", "2of2", "3of3", "3of3"]
-        );
-        assert!(usual(3).1.contains("determinism, not honesty"), "{}", usual(3).1);
+    fn one_process_runs_each_task_once_unless_more_is_asked() {
+        let usual = |parties| verification(None, parties, Distinct::Nodes).unwrap().0;
+        assert_eq!([1, 2, 3, 5].map(usual), [Verification::SINGLE; 4]);
+        let three = Verification { k: 3, n: 3 };
+        assert_eq!(verification(Some(three), 3, Distinct::Nodes).unwrap().0, three);
         let asked = verification(Some("4of4".parse().unwrap()), 3, Distinct::Nodes).unwrap_err();
         assert!(asked.message.contains("4 different nodes, but 3 nodes are connected"), "{asked}");
     }

@@ -216,7 +216,8 @@ impl ApiService {
         nonce: Digest,
     ) -> Result<(Job, String), ApiError> {
         let status = self.current_status(Totals::default());
-        let (verification, verify_reason) = if order.kind.is_private() {
+        let runs_once = order.verify.is_none() && status.distinct == protocol::Distinct::Nodes;
+        let (verification, verify_reason) = if order.kind.is_private() && !runs_once {
             self.private_verification(order, &status.owner)?
         } else {
             defaults::verification(order.verify, status.parties_for_jobs(), status.distinct)

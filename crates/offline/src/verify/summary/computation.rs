@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
 /// The programs of all releases. A test asks for a new row when a pin changes.
-const PROGRAMS: [(&str, Runtime, &str); 8] = [
+const PROGRAMS: [(&str, Runtime, &str); 9] = [
     (
         "bafybeigcowdzdws6ft5kh64ngkyixmaygafg2v5u5eun5l27k2bfih4wny",
         Runtime::Python,
@@ -45,6 +45,11 @@ const PROGRAMS: [(&str, Runtime, &str); 8] = [
         "bafybeicbzuhgequyeu226xnw3hre7zt2pfpdqvwdtn5ucspse6jvlrhvx4",
         Runtime::Model,
         "onnx, which runs ONNX models in Polity 0.3.0",
+    ),
+    (
+        "bafkreiasvsxjzpdunm4ccmptqis6ptrffzpos2qo33qwglukm36b35w6ha",
+        Runtime::Example,
+        "cycles, Polity's example that finds the daily cycle in weather data",
     ),
 ];
 /// The command and the files with which the Python package runs functions (`_program.py`).
@@ -94,6 +99,8 @@ pub(super) enum Runtime {
     Python,
     JavaScript,
     Model,
+    /// The program of the demo, which runs no other code.
+    Example,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -363,7 +370,7 @@ fn is_runner(name: &str, cid: Cid) -> bool {
 fn script_position(table: &TaskTable, runtime: Option<Runtime>) -> Option<usize> {
     let at = usize::from(runtime != Some(Runtime::Python) && table.args.first()? == "--std");
     let (name, is_literal) = table.args_with_kind().nth(at)?;
-    let is_script = runtime != Some(Runtime::Model)
+    let is_script = !matches!(runtime, Some(Runtime::Model | Runtime::Example))
         && !name.starts_with('-')
         && (is_literal || !name.contains('{'))
         && SCRIPT_SUFFIXES.iter().any(|end| name.ends_with(end))
@@ -445,6 +452,17 @@ mod tests {
         ] {
             assert!(known_program(pin.trim()).is_some(), "add to PROGRAMS: {pin}");
         }
+    }
+
+    #[test]
+    fn the_program_of_the_demo_is_known_and_runs_no_script() {
+        let program = include_bytes!("../../../../cli/src/commands/demo/cycles.wasm");
+        let cid = Cid::of(Codec::Raw, program);
+        let (runtime, _) = known_program(&cid.to_string()).expect("add it to PROGRAMS");
+        let inputs = vec![Input { name: "fit.py".into(), cid, size_bytes: 1 }];
+        let task = TaskSpec { name: "task".into(), inputs, stdin: None, params: Vec::new() };
+        let table = TaskTable::of(vec!["fit.py".into()], vec![task]);
+        assert_eq!(script_position(&table, Some(runtime)), None);
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl LocalInputs {
             results,
             visited: BTreeSet::new(),
             entries: 0,
-            local: Self { has_given_paths: !others.is_empty(), ..Self::default() },
+            local: Self::default(),
         };
         if let Some(dir) = dir {
             search.check_place(&dir.join(OWN_DIR).join("inputs"), by_name.keys().copied());

@@ -49,10 +49,19 @@ pub enum Verdict {
 pub struct Review {
     /// More files and directories to compare with the signed inputs.
     pub inputs: Vec<PathBuf>,
+    /// Files to compare that the reviewer did not name: their own run has read them.
+    pub sources: Vec<PathBuf>,
     /// Keys of owners or nodes that the reviewer trusts.
     pub owners: BTreeSet<PublicKey>,
     /// Whether a genesis file names the network. It may have come from the author.
     pub has_genesis_file: bool,
+}
+
+impl Review {
+    /// Everything to compare with the signed inputs.
+    pub fn paths(&self) -> Vec<PathBuf> {
+        [self.inputs.as_slice(), &self.sources].concat()
+    }
 }
 
 /// The facts about one run. [`Self::overview`] puts them into words.
@@ -145,7 +154,8 @@ impl Summary {
 
         let parts = parts_of(checked);
         let computation = Computation::of(&parts);
-        let inputs = LocalInputs::compare(&computation, dir, &results, &review.inputs);
+        let mut inputs = LocalInputs::compare(&computation, dir, &results, &review.paths());
+        inputs.has_given_paths = !review.inputs.is_empty();
         for (path, fault) in &inputs.changed {
             failures.push(format!("{} {fault}", quoted(&name(path))));
         }

@@ -22,7 +22,9 @@ impl Step {
     ) -> BTreeMap<String, FileKind> {
         let computation = Computation::of(&parts_of(checked));
         self.program = computation.program;
-        self.program_name = computation.known.map(|(_, name)| name);
+        // A reviewer cannot install the example, so it travels with a study as the author's own.
+        let installable = computation.known.filter(|(runtime, _)| *runtime != Runtime::Example);
+        self.program_name = installable.map(|(_, name)| name);
         if let Some(script) = computation.with_role(Role::Script).next() {
             self.title.clone_from(&script.name);
         } else if matches!(computation.known, Some((Runtime::Model, _))) {

@@ -50,6 +50,7 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         .map(|key| key.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string())));
     let review = Review {
         inputs: vec![PathBuf::new()],
+        sources: Vec::new(),
         owners: owners.collect::<Result<_, _>>()?,
         has_genesis_file: !network.is_empty() && network.parse::<NetworkId>().is_err(),
     };

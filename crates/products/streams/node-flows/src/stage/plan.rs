@@ -68,7 +68,9 @@ pub(super) fn next(flow: &Flow, name: &str, needs_agreement: bool) -> Option<Nex
         None => is_last || !has_read_all,
     };
     let number = output.batches;
+    // With one replica, the first result is the agreed one.
     let is_early = spec.early
+        && spec.verify.is_some_and(|verify| verify.k > 1)
         && !(needs_agreement
             || is_last
             || first_unread_step.is_some()
