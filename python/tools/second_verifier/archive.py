@@ -1,0 +1,181 @@
+"""Sections "The zip file" and "The index": reads a publication into memory."""
+
+import posixpath
+import re
+import stat
+import struct
+import zlib
+from pathlib import Path
+from unicodedata import normalize
+from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile, ZipInfo
+
+from .encoding import cid_text, decode_json, file_cid
+from .paths import directories_above, is_within
+from .shapes import INDEX, WITHHELD, check_json_shape
+from .verdict import RefusalError, UnknownKindError, UnreadableError, require, unknown_if
+
+MAX_UNPACKED_BYTES = 2**31
+UTF8_FLAG = 0x800
+UNICODE_PATH_FIELD = 0x7075
+STEP_FILES = ("receipt.polity", "witnesses.polity", ".polity/run")
+INVISIBLE_NAMES = (
+    "venv",
+    "lib64",
+    "site-packages",
+    "node_modules",
+    "__pycache__",
+    "Thumbs.db",
+    "desktop.ini",
+    "Icon\r",
+)
+
+
+class Archive:
+    """A publication's files and its index. Paths start at the top, and CIDs are text."""
+
+    def __init__(self, zip_path: Path) -> None:
+        try:
+            self.files = _below_top(_unzip(zip_path))
+            self._read_index()
+            self._find_steps()
+        except UnknownKindError:
+            raise
+        except RefusalError as refusal:
+            raise UnreadableError(str(refusal)) from None
+        self.cids = {path: cid_text(file_cid(content)) for path, content in self.files.items()}
+
+    def has_directory(self, directory: str) -> bool:
+        """Whether any file is below this path."""
+        return any(path.startswith(directory + "/") for path in self.files)
+
+    def differs(self, path: str, cid: str) -> bool:
+        """Whether a file with other content is at this path."""
+        return path in self.cids and self.cids[path] != cid
+
+    def is_visible(self, path: str) -> bool:
+        """Whether a file or directory counts as part of the study."""
+        for prefix in [path, *directories_above(path)]:
+            parent, name = posixpath.split(prefix)
+            if name.startswith("."):
+                return False
+            if name in INVISIBLE_NAMES:
+                in_step = any(is_within(parent, step) for step in self.steps)
+                if prefix in self.files or not in_step:
+                    return False
+        return True
+
+    def _read_index(self) -> None:
+        indexes = []
+        for path in self.files:
+            directory, name = posixpath.split(path)
+            study = posixpath.join(directory, "study")
+            if name == "publication.json" and self.has_directory(study):
+                indexes.append(path)
+        unknown_if(indexes != ["publication.json"], "folders that `polity publish` did not write")
+        index = decode_json(self.files["publication.json"])
+        check_json_shape(index, INDEX, "publication.json")
+        self.results = [_from_study(path) for path in index["results"]]
+        self.steps = {_from_study(path) for path in index["steps"]}
+        self.attached = [_from_study(path) for path in index["attached"]]
+        # The paths of each withheld CID.
+        self.withheld: dict[str, list[str]] = {}
+        for file in index["withheld"]:
+            check_json_shape(file, WITHHELD, "a withheld file")
+            self.withheld.setdefault(file["cid"], []).append(_from_study(file["path"]))
+
+    def _find_steps(self) -> None:
+        directories = set()
+        for path in self.files:
+            directories.update(directories_above(path))
+        # Outer directories come first, because a step makes more directories visible.
+        for directory in sorted(directories):
+            marked = any(posixpath.join(directory, name) in self.files for name in STEP_FILES)
+            if marked and self.is_visible(directory):
+                self.steps.add(directory)
+        require(self.steps, "the publication has no step")
+
+
+def _from_study(path: str) -> str:
+    leaves = path.startswith("/") or ".." in path.split("/")
+    require(not leaves, f"{path!r} in the index is outside the study")
+    return posixpath.normpath("study/" + path)
+
+
+def _unzip(zip_path: Path) -> dict[str, bytes]:
+    files = []
+    try:
+        with ZipFile(zip_path) as archive:
+            entries = archive.infolist()
+            require(any(entry.header_offset == 0 for entry in entries), "no entry starts at byte 0")
+            compressed_bytes = sum(entry.compress_size for entry in entries)
+            require(compressed_bytes <= zip_path.stat().st_size, "entries of the zip file overlap")
+            unpacked_bytes = sum(entry.file_size for entry in entries)
+            unknown_if(unpacked_bytes > MAX_UNPACKED_BYTES, "publications of more than 2 GiB")
+            for entry in entries:
+                path = _entry_path(entry)
+                content = _entry_content(archive, entry)
+                if not path.endswith("/"):
+                    files.append((path, content))
+    except (BadZipFile, EOFError, OSError, RuntimeError, ValueError, zlib.error) as error:
+        raise RefusalError(f"the zip file cannot be read: {error}") from None
+    _check_collisions([path for path, _ in files])
+    return dict(files)
+
+
+def _entry_path(entry: ZipInfo) -> str:
+    name = entry.orig_filename.encode("utf-8" if entry.flag_bits & UTF8_FLAG else "cp437")
+    path = name.decode().replace("\\", "/").removeprefix("./")
+    extra = entry.extra
+    while len(extra) >= 4:
+        field, length = struct.unpack_from("<HH", extra)
+        if field == UNICODE_PATH_FIELD:
+            # The name follows a version and a CRC-32.
+            require(extra[9 : 4 + length] == name, f"{path!r} has a second name")
+        extra = extra[4 + length :]
+    plain = {"", ".", ".."}.isdisjoint(path.removesuffix("/").split("/"))
+    has_drive = re.match("[A-Za-z]:/", path)
+    require(plain and not has_drive and "\0" not in path, f"{path!r} is an unsafe path")
+    return path
+
+
+def _entry_content(archive: ZipFile, entry: ZipInfo) -> bytes:
+    name = entry.filename
+    require(not stat.S_ISLNK(entry.external_attr >> 16), f"{name!r} is a symbolic link")
+    require(entry.compress_type in (ZIP_STORED, ZIP_DEFLATED), f"{name!r} has another compression")
+    # The library stops at the declared size. One more byte reveals an entry that is longer.
+    declared_bytes = entry.file_size
+    entry.file_size += 1
+    # It checks the local header's name and the CRC-32, and refuses encryption.
+    with archive.open(entry) as file:
+        content = file.read(entry.file_size)
+    require(len(content) == declared_bytes, f"{name!r} does not have its declared size")
+    return content
+
+
+def _check_collisions(paths: list[str]) -> None:
+    folded_paths = set()
+    for path in paths:
+        trimmed = "/".join(name.rstrip(". ") for name in path.split("/"))
+        folded = normalize("NFC", trimmed).lower()
+        require(folded not in folded_paths, f"{path!r} could overwrite another file")
+        folded_paths.add(folded)
+    for path in folded_paths:
+        require(folded_paths.isdisjoint(directories_above(path)), f"{path!r} is below a file")
+
+
+def _below_top(entries: dict[str, bytes]) -> dict[str, bytes]:
+    files = {}
+    for path, content in entries.items():
+        name = posixpath.basename(path)
+        is_resource_fork = path.startswith("__MACOSX/") and name.startswith("._")
+        if name != ".DS_Store" and not is_resource_fork:
+            files[path] = content
+    if len(files) < len(entries):
+        files = {normalize("NFC", path): content for path, content in files.items()}
+    require(files, "the zip file has no files")
+    top = ""
+    for name in posixpath.commonpath([posixpath.dirname(path) for path in files]).split("/"):
+        if name == "" or name.startswith("."):
+            break
+        top += name + "/"
+    return {path.removeprefix(top): content for path, content in files.items()}

@@ -1,0 +1,194 @@
+"""Section "Links": finds each input's origin, and refuses files that only look like it."""
+
+import posixpath
+from dataclasses import dataclass, field
+
+from .archive import Archive
+from .encoding import Map, cid_text
+from .paths import directories_above, is_within
+from .step import EMPTY_CID, File, Step
+from .verdict import checking, require, unknown_if
+
+CHECKPOINT_MODULE = (
+    "polity_checkpoint.py",
+    "bafkreigvhcyft4yvwbu3eobtwyl73gx2djzl4wdrmyx455q6b5wjkczwym",
+)
+TOP_FILES = (
+    "publication.json",
+    "README.md",
+    "verify.html",
+    "genesis.polity",
+    "ro-crate-metadata.json",
+    "tro.jsonld",
+)
+# No input can have these names, because they are not plain paths.
+STDIN = "/stdin"
+PROGRAM = "/program"
+
+
+@dataclass
+class Need:
+    """Content that some tasks of a step read."""
+
+    step: Step
+    name: str
+    cid: str
+    is_script: bool
+    tasks: set[str] = field(default_factory=set)
+    candidates: list[File] = field(default_factory=list)
+    placed: bool = False
+    origin: File | None = None
+
+
+class Links:
+    """The inputs of all steps, which the constructor resolves and checks."""
+
+    def __init__(self, archive: Archive, steps: list[Step]) -> None:
+        self._archive = archive
+        self.made: list[File] = []
+        self.needs: list[Need] = []
+        for step in sorted(steps, key=lambda step: step.receipt.time, reverse=True):
+            self.made += step.made
+            self.needs += _list_needs(step)
+        made_paths = {file.path for file in self.made}
+        unmade = [File(path, cid) for path, cid in archive.cids.items() if path not in made_paths]
+        self.raw = [file for file in unmade if archive.is_visible(file.path)]
+        self.read: set[File] = set()
+        self._all_files = self.made + unmade
+        self._needed = {(need.step, need.cid) for need in self.needs}
+        # Each step, with all steps that link to it directly or not.
+        self._downstream = {step: {step} for step in steps}
+
+        for need in self.needs:
+            if need.name not in (STDIN, PROGRAM):
+                self._find_candidates(need)
+        for need in sorted(self.needs, key=lambda need: bool(_raw_matches(need))):
+            self._resolve(need)
+        for need in self.needs:
+            with checking(need.step.directory):
+                self._check_origin(need)
+                self._check_candidates(need)
+                self._check_copies(need)
+        for file in self.made:
+            self._check_not_shadowed(file)
+
+    def _find_candidates(self, need: Need) -> None:
+        path = need.step.receipt.tasks[0].input_path(need.name)
+        if "/" in path:
+            directories = [need.step.directory, *directories_above(need.step.directory)]
+            places = {posixpath.join(directory, path) for directory in directories}
+            for file in self._all_files:
+                if file.path in places and file.step is not need.step:
+                    need.candidates.append(file)
+                    need.placed = True
+        if not need.placed:
+            name = need.name.removeprefix("packages/") if need.name.endswith(".whl") else need.name
+            need.candidates = self._ending_with(path) or self._ending_with(name)
+
+    def _ending_with(self, ending: str) -> list[File]:
+        files = []
+        for file in self.made + self.raw:
+            tail = file.path[-len(ending) :]
+            whole_components = f"/{file.path}".endswith(f"/{tail}")
+            if whole_components and tail.replace("_", "/") == ending.replace("_", "/"):
+                files.append(file)
+        return files
+
+    def _resolve(self, need: Need) -> None:
+        disregarded = self._downstream[need.step]
+        need.candidates = [file for file in need.candidates if file.step not in disregarded]
+        made_candidates = [file for file in need.candidates if file.step and file.cid == need.cid]
+        raw_candidates = _raw_matches(need)
+        other_made = []
+        other_raw = []
+        if need.cid != EMPTY_CID:
+            for file in self.made:
+                passed_through = (file.step, file.cid) in self._needed
+                if file.cid == need.cid and file.step not in disregarded and not passed_through:
+                    other_made.append(file)
+            other_raw = [file for file in self.raw if file.cid == need.cid]
+
+        origins = made_candidates or other_made or raw_candidates or other_raw
+        if not origins:
+            return
+        need.origin = origins[0]
+        if raw_candidates and not made_candidates:
+            self.read.add(raw_candidates[0])
+        if need.origin.step is None:
+            self.read.add(need.origin)
+        else:
+            for downstream in self._downstream.values():
+                if need.origin.step in downstream:
+                    downstream.update(disregarded)
+
+    def _check_origin(self, need: Need) -> None:
+        if need.is_script:
+            present = need.origin and need.origin.path in self._archive.files
+            require(present, f"the script {need.name!r} is missing or changed")
+        if need.origin:
+            self._check_not_shadowed(need.origin)
+            return
+        withheld_paths = self._archive.withheld.get(need.cid, [])
+        unknown_if(need.name == PROGRAM and not withheld_paths, "programs outside the publication")
+        require(withheld_paths, f"the input {need.name!r} is missing or changed")
+        for path in withheld_paths:
+            require(not self._archive.differs(path, need.cid), f"{path!r} is not the withheld file")
+
+    def _check_candidates(self, need: Need) -> None:
+        matched = any(file.cid == need.cid for file in need.candidates)
+        excused = need.cid in self._archive.withheld and not need.placed
+        for file in need.candidates:
+            if file.cid != need.cid and file.path not in TOP_FILES:
+                used = file.step is not None or file in self.read
+                require(used, f"{file.path!r} looks like the input {need.name!r}, but differs")
+                require(matched or excused, f"the step read another version of {file.path!r}")
+
+    def _check_copies(self, need: Need) -> None:
+        step = need.step
+        paths = [step.path(f".polity/inputs/{need.name}")]
+        beside_results = step.path(posixpath.basename(need.name))
+        if need.is_script and all(file.path != beside_results for file in step.made):
+            paths.append(beside_results)
+        for path in paths:
+            if self._archive.differs(path, need.cid):
+                copy = (step, need.name, self._archive.cids[path])
+                signed = any((other.step, other.name, other.cid) == copy for other in self.needs)
+                require(signed, f"{path!r} is not a copy of the input")
+
+    def _check_not_shadowed(self, file: File) -> None:
+        if not is_within(file.path, "study"):
+            shadowed = self._archive.differs(f"study/{file.path}", file.cid)
+            require(not shadowed, f"the study has another version of {file.path!r}")
+
+
+def _raw_matches(need: Need) -> list[File]:
+    return [file for file in need.candidates if file.step is None and file.cid == need.cid]
+
+
+def _list_needs(step: Step) -> list[Need]:
+    job = step.receipt.job
+    needs: dict[tuple[str, str], Need] = {}
+    for task in step.receipt.tasks[: job["tasks"]]:
+        script = _script_name(task.table)
+        cids = {file["name"]: cid_text(file["cid"]) for file in task.inputs}
+        if script not in cids:
+            cids[PROGRAM] = cid_text(job["program"])
+        if task.row["stdin"] is not None and cid_text(task.row["stdin"]) != EMPTY_CID:
+            cids[STDIN] = cid_text(task.row["stdin"])
+        for name, cid in cids.items():
+            if (name, cid) != CHECKPOINT_MODULE:
+                need = needs.setdefault((name, cid), Need(step, name, cid, name == script))
+                need.tasks.add(task.row["name"])
+    return list(needs.values())
+
+
+def _script_name(table: Map) -> str | None:
+    position = 1 if table["args"][:1] == ["--std"] else 0
+    if position >= len(table["args"]):
+        return None
+    name: str = table["args"][position]
+    literal = position in table.get("common", {}).get("literal_args", [])
+    if name.startswith("-") or ("{" in name and not literal):
+        return None
+    unknown_if(name.endswith(".ipynb"), "notebooks")
+    return name if name.endswith((".py", ".js")) else None

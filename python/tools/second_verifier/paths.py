@@ -1,0 +1,29 @@
+"""Relative paths with `/` between their components. The empty path is the top."""
+
+import unicodedata
+
+
+def is_plain_name(name: str) -> bool:
+    """Whether a name is safe as one component of a path."""
+    if any(unicodedata.category(character) == "Cc" for character in name):
+        return False
+    return 1 <= len(name.encode()) <= 255 and "/" not in name and name not in (".", "..")
+
+
+def is_plain_path(path: str) -> bool:
+    """Whether all components are plain names."""
+    return all(is_plain_name(name) for name in path.split("/"))
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Whether a path is at or below a directory."""
+    return directory in ("", path) or path.startswith(directory + "/")
+
+
+def directories_above(path: str) -> list[str]:
+    """The directories that hold a path, from the nearest to the top."""
+    directories = []
+    while path:
+        path = path.rpartition("/")[0]
+        directories.append(path)
+    return directories

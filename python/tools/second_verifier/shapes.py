@@ -1,0 +1,256 @@
+"""The specification's CDDL as Python values. Everything outside these shapes is refused.
+
+A dict is a map, with `?` before an optional field. A tuple is an array of fixed length, and `[x]`
+is any number of `x`. A function tests a value. Types, ranges and constants stand for themselves.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from .encoding import is_cid
+from .verdict import RefusalError, require, unknown_if
+
+
+def check_shape(value: Any, shape: Any, where: str) -> None:
+    """Refuses a value that does not have the shape."""
+    if isinstance(shape, dict):
+        _check_map(value, shape, where)
+    elif isinstance(shape, list | tuple):
+        require(type(value) is list, f"{where} is not a list")
+        shapes = shape * len(value) if isinstance(shape, list) else shape
+        unknown_if(len(value) != len(shapes), f"{where} with {len(value)} items")
+        for index, item in enumerate(value):
+            check_shape(item, shapes[index], f"{where}[{index}]")
+    else:
+        unknown_if(not _fits(value, shape), f"the value of {where}")
+
+
+def _check_map(value: Any, shape: dict[str, Any], where: str) -> None:
+    require(type(value) is dict, f"{where} is not a map")
+    for name, item in value.items():
+        field = name if name in shape else f"?{name}"
+        unknown_if(field not in shape or name.startswith("?"), f"the field {name!r} of {where}")
+        if field != name:
+            empty = item is None or item is False or item in ([], {})
+            allowed = name == "kept_invitations"
+            require(allowed or not empty, f"{where}.{name} is empty and must be left out")
+        check_shape(item, shape[field], f"{where}.{name}")
+    for field in shape:
+        require(field.startswith("?") or field in value, f"{where}.{field} is missing")
+
+
+def _fits(value: Any, shape: Any) -> bool:
+    if isinstance(shape, type):
+        return shape is object or type(value) is shape
+    if isinstance(shape, range):
+        return type(value) is int and value in shape
+    if callable(shape):
+        return bool(shape(value))
+    return type(value) is type(shape) and value == shape
+
+
+def _matches(value: Any, shape: Any) -> bool:
+    try:
+        check_shape(value, shape, "")
+    except RefusalError:
+        return False
+    return True
+
+
+def _one_of(*shapes: Any) -> Callable[[Any], bool]:
+    return lambda value: any(_matches(value, shape) for shape in shapes)
+
+
+def _at_least_one(shape: Any) -> Callable[[Any], bool]:
+    return lambda value: value != [] and _matches(value, [shape])
+
+
+def _bytes(size: int) -> Callable[[Any], bool]:
+    return lambda value: type(value) is bytes and len(value) == size
+
+
+def _text(pattern: str) -> Callable[[Any], bool]:
+    return lambda value: type(value) is str and re.fullmatch(pattern, value) is not None
+
+
+def _signed(payload: Any) -> dict[str, Any]:
+    return {"payload": payload, "by": KEY, "signature": SIGNATURE}
+
+
+UINT = range(2**64)
+TASK = EXIT_CODE = range(2**32)
+ATTEMPT = range(2**16)
+DIGEST = KEY = _bytes(32)
+SIGNATURE = _bytes(64)
+CID = is_cid
+PAIR = (str, str)
+EMPTY_LIST = ()
+INCLUSION = {"index": UINT, "size": UINT, "path": [DIGEST]}
+
+RULES = range(1, 10)
+GENESIS = {
+    "version": 1,
+    "name": str,
+    "founded": UINT,
+    "founders": _at_least_one(_signed({"node": KEY, "name": str, "addresses": [str]})),
+    "validators": _at_least_one(KEY),
+    "params": dict,
+}
+HEADER = {
+    "network": DIGEST,
+    "height": UINT,
+    "parent": DIGEST,
+    "time": UINT,
+    "proposer": _one_of(KEY, None),
+    "beacon": DIGEST,
+    "beacon_proof": bytes,
+    "tx_root": DIGEST,
+    "state_root": DIGEST,
+    "validators": DIGEST,
+    "?next_validators": DIGEST,
+    "?rules": UINT,
+    "?members_root": DIGEST,
+}
+CERTIFICATE = {
+    "epoch": UINT,
+    "view": UINT,
+    "parent_view": UINT,
+    "payload": DIGEST,
+    "signatures": [(UINT, SIGNATURE)],
+}
+HAND_OVER = {"header": HEADER, "certificate": CERTIFICATE, "validators": _at_least_one(KEY)}
+MEMBER = {"node": KEY, "owner": KEY, "name": str, "?temporary": True}
+MEMBERSHIP = {"?block": (HEADER, CERTIFICATE), "nodes": [(MEMBER, INCLUSION)]}
+PURPOSE = _one_of("rotation", "revocation", "recovery")
+NEW_KEY = {"owner": KEY, "purpose": PURPOSE, "authorizer": KEY}
+KEY_CHANGE = {"new": _signed(NEW_KEY), "?kept_invitations": [DIGEST]}
+
+JOB = {
+    "network": DIGEST,
+    "home": KEY,
+    "program": CID,
+    "table": CID,
+    "tasks": range(1_000_001),
+    "engine": DIGEST,
+    "seed": DIGEST,
+    "limits": {"fuel": UINT, "memory_bytes": UINT, "output_bytes": UINT, "wall_ms": UINT},
+    "placement": _one_of("fast", "sealed"),
+    "verification": {"k": UINT, "n": UINT},
+    "issued": UINT,
+    "expires": UINT,
+    "nonce": DIGEST,
+    "?owner": KEY,
+    "?terms": {
+        "?checkpoints": {"segments": UINT, "state_bytes": UINT},
+        "?priority": object,
+        "?deadline": object,
+        "?needs": object,
+        "?price": object,
+        "?budget": object,
+    },
+}
+INPUT = {"name": str, "cid": CID, "size_bytes": UINT}
+ROW = {"name": str, "inputs": [INPUT], "stdin": _one_of(CID, None), "?params": [PAIR]}
+PLACE = {"name": str, "path": _one_of(str, None)}
+COMMON = {"?inputs": [INPUT], "?env": [PAIR], "?literal_args": [UINT], "?places": [PLACE]}
+ADDED_TABLE = {"args": [str], "tasks": (ROW,), "?common": COMMON}
+
+REASON = _one_of(
+    "expired",
+    "no_candidates",
+    "cancelled",
+    "refused_by_ledger",
+    "poison",
+    "over_budget",
+    "unfinished",
+    {"after": CID},
+)
+SHARED = {
+    "genesis": GENESIS,
+    "order": _signed(JOB),
+    "unsettled": [(TASK, REASON)],
+    "vouchers": EMPTY_LIST,
+    "dissent": EMPTY_LIST,
+    "ruled": EMPTY_LIST,
+    "verdicts": EMPTY_LIST,
+    "?added": [ADDED_TABLE],
+    "?membership": MEMBERSHIP,
+    "?hand_overs": [HAND_OVER],
+    "?key_changes": [_signed(KEY_CHANGE)],
+    "?colocated": [(KEY, KEY)],
+}
+TRAP = _one_of(
+    "unreachable",
+    "memory_out_of_bounds",
+    "table_out_of_bounds",
+    "indirect_call_to_null",
+    "bad_signature",
+    "integer_overflow",
+    "integer_division_by_zero",
+    "bad_conversion_to_integer",
+    "null_reference",
+    "misaligned",
+    "other",
+)
+SKIP_REASON = _one_of(
+    "offline", "busy", "refused", "lost", "no_result", "refuted", "sanctioned", "unfit"
+)
+SKIP = {"node": KEY, "reason": SKIP_REASON}
+END = _one_of({"exit": EXIT_CODE}, {"trap": TRAP}, "out_of_fuel", "out_of_memory", "output_limit")
+HOME = {"by": KEY, "signature": SIGNATURE}
+FILE = (_one_of(str, None), UINT, UINT)
+COMMIT = (TASK, ATTEMPT, _one_of(DIGEST, None))
+REVEAL = (TASK, ATTEMPT, _bytes(16), _one_of(DIGEST, None), _one_of(DIGEST, None))
+PART = {
+    "?additions": [{"first": TASK, "table": CID, "?home": HOME}],
+    "drawn": UINT,
+    "commits": [UINT],
+    "reveals": [UINT],
+    "tasks": _at_least_one((TASK, None, [[ATTEMPT]], [SKIP], False)),
+    "?firsts": [(KEY, _at_least_one(UINT))],
+    "?home": HOME,
+    "header": HEADER,
+    "inclusion": INCLUSION,
+    "finality": {"above": [HEADER], "certificate": CERTIFICATE},
+}
+PACKED = {
+    "cids": [CID],
+    "args": [str],
+    "tasks": _at_least_one((str, [FILE], _one_of(UINT, None), [PAIR])),
+    "?common": COMMON,
+    "outcomes": [{"o": (TASK, END, UINT, [FILE], UINT, UINT)}],
+    "commits": [(None, None, None, KEY, SIGNATURE, _at_least_one(COMMIT))],
+    "reveals": [(None, None, None, KEY, SIGNATURE, _at_least_one(REVEAL))],
+    "parts": [PART],
+    "seal": _signed({"digest": DIGEST}),
+    **SHARED,
+}
+MEMBERS = {"genesis": GENESIS, "hand_overs": [HAND_OVER], "membership": _one_of(MEMBERSHIP, None)}
+WITNESSES = (MEMBERS, [PACKED])
+
+DIGEST_TEXT = _text("(?ai)[a-z2-7]{51}[aq]")
+CID_TEXT = _text("baf(kr|yb|yr)ei[a-h][a-z2-7]{50}[aeimquy4]")
+RUN = {"run": DIGEST_TEXT, "tasks": UINT}
+INDEX = {
+    "format": 1,
+    "title": str,
+    "results": [str],
+    "steps": [str],
+    "attached": [str],
+    "withheld": list,
+}
+WITHHELD = {
+    "path": str,
+    "cid": CID_TEXT,
+    "size_bytes": _one_of(UINT, None),
+    "sha256": _one_of(str, None),
+    "reason": _one_of("private", "too_large", "by_author"),
+}
+
+
+def check_json_shape(value: Any, shape: dict[str, Any], where: str) -> None:
+    """Checks a JSON object, in which an absent field is null and other fields are ignored."""
+    require(type(value) is dict, f"{where} is not an object")
+    for name, field in shape.items():
+        require(_matches(value.get(name), field), f"{where} has no valid field {name!r}")

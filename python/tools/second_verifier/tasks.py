@@ -1,0 +1,129 @@
+"""Section "Orders and tasks": valid tables, the paths of inputs, segments and task keys."""
+
+import re
+from dataclasses import dataclass
+
+from .encoding import Cid, Map, ascending, cbor, cid_of, distinct, tagged_hash
+from .paths import directories_above, is_plain_name, is_plain_path, is_within
+from .verdict import require
+
+SUCCESS = {"exit": 0}
+CHECKPOINT = {"exit": 85}
+STATE = "_polity_state/"
+
+
+@dataclass
+class Task:
+    """One index of a job: a signed task, or a later segment of one."""
+
+    statement_id: Cid
+    table: Map
+    row: Map
+
+    @property
+    def common(self) -> Map:
+        """The fields that all tasks of the table share."""
+        return dict(self.table.get("common", {}))
+
+    @property
+    def inputs(self) -> list[Map]:
+        """The task's own inputs, followed by the common ones."""
+        return [*self.row["inputs"], *self.common.get("inputs", [])]
+
+    @property
+    def variables(self) -> list[list[str]]:
+        """`env` followed by `params`."""
+        return [*self.common.get("env", []), *self.row.get("params", [])]
+
+    def input_path(self, name: str) -> str:
+        """Where the author had the input with this name."""
+        # Places ascend, so the last one that fits is the longest.
+        for place in reversed(self.common.get("places", [])):
+            if is_within(name, place["name"]):
+                return name.replace(place["name"], place["path"] or place["name"], 1)
+        return name
+
+    def key(self, job: Map) -> bytes:
+        """Identifies the computation across jobs."""
+        inputs = [[file["name"], file["cid"]] for file in self.inputs]
+        given = [self._arguments(), self.variables, inputs, self.row["stdin"]]
+        seed = tagged_hash("polity task seed", job["seed"], cbor(given))
+        limits = [job["limits"][name] for name in ("fuel", "memory_bytes", "output_bytes")]
+        computation = [job["program"], seed, job["engine"], *limits]
+        if "places" in self.common:
+            computation = [computation, self.common["places"]]
+        return tagged_hash("polity task key", cbor(computation))
+
+    def _arguments(self) -> list[str]:
+        values: dict[str, str] = {"": self.row["name"], **dict(self.row.get("params", []))}
+
+        def substitute(braces: re.Match[str]) -> str:
+            return values.get(braces[1], braces[0])
+
+        arguments = []
+        for index, argument in enumerate(self.table["args"]):
+            if index not in self.common.get("literal_args", []):
+                argument = re.sub(r"{(\w*)}", substitute, argument)
+            arguments.append(argument)
+        return arguments
+
+
+def list_tasks(job: Map, table: Map, added: list[Map]) -> list[Task]:
+    """All indexes of a job, in order."""
+    job_id = cid_of(job)
+    tasks = [Task(job_id, table, row) for row in table["tasks"]]
+    for segment in added:
+        statement_id = cid_of([job_id, len(tasks), cid_of(segment)])
+        tasks.append(Task(statement_id, segment, segment["tasks"][0]))
+    return tasks
+
+
+def check_tables(job: Map, table: Map, tasks: list[Task]) -> None:
+    """Checks the signed table and all rows. `check_segments` covers the rest of added tables."""
+    require(job["table"] == cid_of(table), "the table is not the one in the order")
+    require(job["tasks"] == len(table["tasks"]), "the order has another number of tasks")
+    require(distinct(row["name"] for row in table["tasks"]), "two tasks share a name")
+    common = table.get("common", {})
+    literal_args = common.get("literal_args", [])
+    require(ascending([*literal_args, len(table["args"])]), "the literal arguments are invalid")
+    places = common.get("places", [])
+    require(ascending(place["name"] for place in places), "the places do not ascend")
+    for place in places:
+        for path in place.values():
+            require(path is None or is_plain_path(path), f"the place {path!r} is not a plain path")
+    for task in tasks:
+        _check_row(task)
+
+
+def _check_row(task: Task) -> None:
+    require(is_plain_name(task.row["name"]), f"{task.row['name']!r} is not a plain name")
+    names = {file["name"] for file in task.inputs}
+    require(len(names) == len(task.inputs), "two inputs share a name")
+    for name in names:
+        require(is_plain_path(name), f"the input {name!r} is not a plain path")
+        require(names.isdisjoint(directories_above(name)), f"{name!r} is below another input")
+    require(distinct(name for name, _ in task.variables), "two variables share a name")
+    for name, _ in task.row.get("params", []):
+        require(name.isascii() and name.isidentifier(), f"{name!r} cannot name a parameter")
+
+
+def check_segments(job: Map, tasks: list[Task], outcomes: dict[int, Map]) -> dict[str, list[int]]:
+    """Returns the indexes of each signed task's segments, by the task's name."""
+    segments = {tasks[index].row["name"]: [index] for index in range(job["tasks"])}
+    max_segments = job.get("terms", {}).get("checkpoints", {}).get("segments", 1)
+    for index in range(job["tasks"], len(tasks)):
+        name = tasks[index].row["name"]
+        require(name in segments, "a segment continues no signed task")
+        previous = outcomes.get(segments[name][-1], {})
+        require(previous.get("end") == CHECKPOINT, "a segment follows no checkpoint")
+        segments[name].append(index)
+        require(len(segments[name]) <= max_segments, "a task has too many segments")
+
+        signed = tasks[segments[name][0]]
+        inputs = [file for file in signed.row["inputs"] if not file["name"].startswith(STATE)]
+        for state in previous["outputs"]:
+            path = STATE + state["path"]
+            inputs.append({"name": path, "cid": state["cid"], "size_bytes": state["size_bytes"]})
+        expected = {**signed.table, "tasks": [{**signed.row, "inputs": inputs}]}
+        require(tasks[index].table == expected, "a segment does not start from its checkpoint")
+    return segments

@@ -1,0 +1,105 @@
+"""Section "Witnesses": a task's verdict, from the owners that confirm it or dissent."""
+
+from collections import Counter, defaultdict
+
+from .encoding import Map, cbor, decode_file
+from .ledger import Ledger, max_liars
+from .receipt import Receipt
+from .shapes import WITNESSES, check_shape
+from .verdict import Verdict, require
+
+
+class Witnesses:
+    """Judges the tasks of one receipt, with the content of `witnesses.polity` if there is any."""
+
+    def __init__(self, judged: Receipt, data: bytes | None, trusted_hash: str) -> None:
+        self._judged = judged
+        # The outcome of each node, by task key.
+        self._outcomes: dict[bytes, dict[bytes, bytes]] = defaultdict(dict)
+        ledgers = [judged.ledger]
+        if data is not None:
+            ledgers += self._read(data, trusted_hash)
+        epochs = _combine_epochs(ledgers)
+        self._owners = _combine_owners(ledgers)
+        self._validators = epochs[-1]
+        self._doubtful = any(self._is_doubtful(validators) for validators in epochs)
+
+    def verdict(self, index: int) -> Verdict:
+        """Judges one index that has an outcome."""
+        judged = self._judged
+        task = judged.tasks[index]
+        executors = judged.executors[index]
+        claimed = _comparable(judged.outcomes[index])
+        outcomes = [(node, claimed) for node in executors]
+        outcomes += self._outcomes[task.key(judged.job)].items()
+        owners_by_outcome = defaultdict(set)
+        for node, outcome in outcomes:
+            if node in self._owners:
+                owners_by_outcome[outcome].add(self._owners[node])
+        confirming = owners_by_outcome.pop(claimed, set())
+
+        if not self._doubtful and not self._have_majority(confirming):
+            name = task.row["name"]
+            remaining = set(self._owners.values())
+            for dissenting in owners_by_outcome.values():
+                may_all_lie = self._seats(dissenting) <= max_liars(len(self._validators))
+                require(may_all_lie, f"witnesses agree on another outcome of {name!r}")
+                remaining -= dissenting - confirming
+            require(self._have_majority(remaining), f"too many witnesses contradict {name!r}")
+
+        by_author = all(judged.ledger.owners[node] == judged.author for node in executors)
+        if by_author and self._seats(confirming - {judged.author}) == 0:
+            return Verdict.AUTHOR_ONLY
+        if not self._doubtful and self._have_majority(confirming):
+            return Verdict.WITNESSED
+        return Verdict.AGREED
+
+    def _read(self, data: bytes, trusted_hash: str) -> list[Ledger]:
+        """Checks the file, keeps its outcomes, and returns its proofs of validators and owners."""
+        content = decode_file(data, b"POLITYW1")
+        check_shape(content, WITNESSES, "witnesses")
+        members, receipts = content
+        ledger = Ledger(members["genesis"], members["hand_overs"], trusted_hash)
+        if members["membership"] is not None:
+            ledger.add_members(members["membership"], parts=[])
+        ledgers = [ledger]
+        for packed in receipts:
+            receipt = Receipt(packed, trusted_hash)
+            ledgers.append(receipt.ledger)
+            for index, outcome in receipt.outcomes.items():
+                key = receipt.tasks[index].key(receipt.job)
+                for node in receipt.executors[index]:
+                    self._outcomes[key].setdefault(node, _comparable(outcome))
+        return ledgers
+
+    def _is_doubtful(self, validators: list[bytes]) -> bool:
+        seats = Counter(self._owners.get(node) for node in validators)
+        return None in seats or 2 * max(seats.values()) > len(validators)
+
+    def _seats(self, owners: set[bytes]) -> int:
+        return sum(self._owners.get(node) in owners for node in self._validators)
+
+    def _have_majority(self, owners: set[bytes]) -> bool:
+        return 2 * self._seats(owners) > len(self._validators)
+
+
+def _combine_epochs(ledgers: list[Ledger]) -> list[list[bytes]]:
+    longest = max(ledgers, key=lambda ledger: len(ledger.epochs))
+    for ledger in ledgers:
+        headers = ledger.hand_over_headers
+        require(headers == longest.hand_over_headers[: len(headers)], "the hand-overs conflict")
+    return longest.epochs
+
+
+def _combine_owners(ledgers: list[Ledger]) -> dict[bytes, bytes]:
+    owners: dict[bytes, bytes] = {}
+    for ledger in ledgers:
+        for node, owner in ledger.owners.items():
+            if node not in ledger.temporary_nodes:
+                require(owners.get(node, owner) == owner, "a node has two owners")
+                owners[node] = owner
+    return owners
+
+
+def _comparable(outcome: Map) -> bytes:
+    return cbor([outcome[field] for field in ("end", "fuel", "outputs", "stdout", "stderr")])
