@@ -1,66 +1,45 @@
 """Tests that Polity and the verifier written from its specification give the same answers."""
 
-import io
-import json
-import os
 import random
 import stat
 import subprocess
 import sys
-import tarfile
 import zipfile
-from fnmatch import fnmatch
-from functools import cache
-from pathlib import Path
 
 import cbor2
 import pytest
+from both_verifiers import (
+    DELETE,
+    NETWORK,
+    ROOT,
+    compare,
+    compare_zip,
+    edit,
+    edit_index,
+    edit_item,
+    flip,
+    pick,
+    released,
+    released_study,
+    second_answer,
+    withheld,
+    write_zip,
+)
 from forged_study import MEMBERS, NODES, OWNERS, STRANGER, ForgedStudy, replace
 
 from tools.second_verifier.encoding import base32, cbor, cid_text, file_cid, sha256, tagged_hash
-from tools.second_verifier.publication import verify
-from tools.second_verifier.verdict import RefusalError
 
-ROOT = Path(__file__).parents[2]
-NETWORK = "lpvgabmrop6jeuwng2hxgbzxtcafwjieoseqrxdwmc4du5r5hk3a"
-VERDICTS = ("witnessed", "agreed", "author_only")
 STEPS = ("cleaned", "fits", "figure", "segments")
-DELETE = object()
-
-
-@cache
-def released(name):
-    files = {}
-    with tarfile.open(ROOT / f"crates/node/tests/released/{name}.tar.xz") as archive:
-        for member in archive:
-            if member.isfile():
-                files[member.name.removeprefix("./")] = archive.extractfile(member).read()
-    return files
 
 
 @pytest.fixture(scope="module")
-def intact_study():
-    """The files of the released study, with one more step that has segments."""
-    files = {}
-    with zipfile.ZipFile(io.BytesIO(released("v7dd813f/study")["paper.zip"])) as paper:
-        for name in paper.namelist():
-            if name.startswith(("paper/study/", "paper/publication.json")):
-                files[name.removeprefix("paper/")] = paper.read(name)
-    for name, content in released("v7dd813f/study").items():
-        if name.startswith(("segments/", "sum.py")):
-            files[f"study/{name}"] = content
-    edit_index(files, results=["figure", "segments"])
-    return files
-
-
-@pytest.fixture(scope="module")
-def intact_forged(intact_study):
-    return ForgedStudy(intact_study)
+def intact_forged():
+    return ForgedStudy(released_study())
 
 
 @pytest.fixture
-def study(intact_study):
-    return dict(intact_study)
+def study():
+    return dict(released_study())
 
 
 @pytest.fixture
@@ -76,76 +55,6 @@ def rng(request):
 @pytest.fixture
 def paper(tmp_path):
     return tmp_path / "paper.zip"
-
-
-def write_zip(paper, files):
-    with zipfile.ZipFile(paper, "w") as archive:
-        for path, content in files.items():
-            archive.writestr(f"paper/{path}", content)
-
-
-def second_answer(paper, network):
-    try:
-        return verify(paper, network).name.lower()
-    except RefusalError as refusal:
-        return f"{refusal.answer}: {refusal}"
-
-
-def compare_zip(paper, network, expected):
-    """`expected` is a verdict, or part of a refusal, which shows how deep the damage has gone."""
-    answer = second_answer(paper, network)
-    assert answer == expected if expected in VERDICTS else expected in answer, answer
-    command = [os.environ["POLITY"], "verify", paper, "--genesis", network, "--json"]
-    environment = {"HOME": paper.parent, "TMPDIR": paper.parent}
-    polity = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=300)
-    report = f"{answer}\n{polity.stdout}{polity.stderr}"
-    if answer in VERDICTS:
-        assert polity.returncode == 0, report
-        assert json.loads(polity.stdout)["verdict"] == answer, report
-    else:
-        assert polity.returncode in (123, 125), report
-
-
-def compare(paper, files, network, expected):
-    write_zip(paper, files)
-    compare_zip(paper, network, expected)
-
-
-def edit_index(files, **fields):
-    index = json.loads(files["publication.json"])
-    files["publication.json"] = json.dumps(index | fields).encode()
-
-
-def withheld(path, cid):
-    return {"path": path, "cid": cid_text(cid), "reason": "by_author"}
-
-
-def pick(files, pattern, rng):
-    return rng.choice([path for path in files if fnmatch(path, f"study/{pattern}")])
-
-
-def edit(value, path, change, rng):
-    """Sets or deletes the item at a path, or applies a function to it. `*` is a random index."""
-    key, _, rest = path.partition(".")
-    if isinstance(value, list):
-        key = rng.randrange(len(value)) if key == "*" else int(key)
-    if rest:
-        edit(value[key], rest, change, rng)
-    else:
-        edit_item(value, key, change, rng)
-
-
-def edit_item(container, key, change, rng):
-    if change is DELETE:
-        del container[key]
-    else:
-        container[key] = change(container[key], rng) if callable(change) else change
-
-
-def flip(data, rng):
-    changed = bytearray(data)
-    changed[rng.randrange(len(data))] ^= 1 << rng.randrange(8)
-    return bytes(changed)
 
 
 def increase(number, _):
@@ -260,7 +169,7 @@ RECEIPT_DAMAGE = [
     ("", "order.payload.verification.k", 0, "order", "out of range"),
     ("", "order.payload.placement", "sealed", "order", "sealed job has a first"),
     ("fits/receipt", "order.payload.verification.k", 3, "order", "too few attempts"),
-    ("fits/receipt", "order.payload.tasks", increase, "order", "number of tasks"),
+    ("fits/receipt", "order.payload.tasks", increase, "checksum", "number of tasks"),
     ("", "args", repeat_last, "seal", "not the one in the order"),
     ("fits", "common.inputs.*.cid", OTHER_CID, "seal", "not the one in the order"),
     ("fits/receipt", "tasks.1.0", "degree=1", "table", "tasks share a name"),
@@ -331,6 +240,31 @@ def test_damage_below_valid_signatures(paper, forged, rng, prefix, path, change,
     forged.keep_only(prefix.partition("/")[0] or rng.choice(STEPS))
     receipt = rng.choice(forged.receipts(prefix))
     edit(receipt, path, change, rng)
+    forged.sign_from(layer, receipt)
+    compare(paper, *forged.publish(), expected)
+
+
+def degrees(**changes):
+    return {"range": {"first": 1, "step": 1, "count": 4, "scale": 0, "width": 0} | changes}
+
+
+@pytest.mark.parametrize(
+    ("steps", "layer", "expected"),
+    [
+        ([degrees(count=3), {"row": ["4"]}], "table", "witnessed"),
+        ([degrees(first=10, step=10, scale=1)], "table", "witnessed"),
+        ([degrees()], "seal", "not the one in the order"),
+        ([degrees(first=4, step=-1)], "table", "differs from the signed result"),
+        ([degrees(width=2)], "table", "'degree=01/fit.csv' is missing"),
+        ([degrees(count=3), {"row": ["3"]}], "table", "tasks share a name"),
+        ([degrees(count=3), {"row": []}], "checksum", "one value for each name"),
+        ([degrees(count=2**31)], "checksum", "number of tasks"),
+    ],
+)
+def test_a_grid_in_place_of_rows(paper, forged, steps, layer, expected):
+    forged.keep_only("fits")
+    receipt = forged.decoded["study/fits/receipt.polity"]
+    receipt.update(tasks=[["", [], None, []]], axes=[{"names": ["degree"], "steps": steps}])
     forged.sign_from(layer, receipt)
     compare(paper, *forged.publish(), expected)
 
@@ -420,6 +354,7 @@ FILE_DAMAGE = [
     ("segments/witnesses.polity", DELETE, "agreed"),
     ("*/.polity/run", b"{}", "no valid field"),
     ("*/.polity/run", lambda data, _: data.replace(b"{", b'{"x":1,'), "other fields"),
+    ("*/.polity/run", b'{"tasks": NaN}', "not a JSON value"),
     ("README.md", flip, "witnessed"),
 ]
 
@@ -559,22 +494,21 @@ def test_other_kinds_of_receipts_are_unknown(paper, study, archive, directory, k
 @pytest.mark.parametrize(
     ("path", "value", "kind"),
     [
-        ("axes", [{"names": ["x"], "steps": [{"row": ["1"]}]}], "'axes'"),
         ("outcomes.-1.o.1", {"exit": 85}, "checkpoints that did not succeed"),
         ("hand_overs.0.header.proposer", None, "recovered"),
     ],
 )
-def test_grids_unfinished_tasks_and_recoveries_are_unknown(paper, forged, rng, path, value, kind):
+def test_unfinished_tasks_and_recoveries_are_unknown(paper, forged, rng, path, value, kind):
     receipt = forged.decoded["study/segments/receipt.polity"]
     edit(receipt, path, value, rng)
     forged.sign_from("table", receipt)
     check_unknown(paper, *forged.publish(), kind)
 
 
-def test_joined_tables_and_reused_results_are_unknown(paper, study):
-    check_unknown(paper, study | {"study/fits/.polity/collected": b"[]"}, NETWORK, "joined tables")
-    run = released("d399c3e/results")["out3/.polity/run"]
-    check_unknown(paper, study | {"study/fits/.polity/run": run}, NETWORK, "reused results")
+def test_a_name_that_is_not_utf8_is_unknown(paper, study):
+    write_zip(paper, study | {"study/caf?.txt": b""})
+    paper.write_bytes(paper.read_bytes().replace(b"caf?.txt", b"caf\xe9.txt"))
+    assert second_answer(paper, NETWORK).startswith("unknown")
 
 
 def check_unknown(paper, files, network, kind):

@@ -3,6 +3,6 @@
 It shares no code with Polity, and needs only `cbor2` and `cryptography`. Start reading at
 `publication.verify`. Each module names its sections of the specification.
 
-Besides the unknown kinds of that page, it refuses tables with `axes`, reused results, joined
-tables, tasks that have checkpoints but did not succeed, and more than 2 GiB of files.
+Besides the unknown kinds of that page, it refuses tasks that have checkpoints but did not succeed,
+and more than 2 GiB of files.
 """

@@ -52,6 +52,11 @@ class Archive:
         """Whether a file with other content is at this path."""
         return path in self.cids and self.cids[path] != cid
 
+    def check_withheld(self, cid: str) -> None:
+        """Refuses other content at the paths of a withheld file."""
+        for path in self.withheld[cid]:
+            require(not self.differs(path, cid), f"{path!r} is not the withheld file")
+
     def is_visible(self, path: str) -> bool:
         """Whether a file or directory counts as part of the study."""
         for prefix in [path, *directories_above(path)]:
@@ -74,14 +79,15 @@ class Archive:
         unknown_if(indexes != ["publication.json"], "folders that `polity publish` did not write")
         index = decode_json(self.files["publication.json"])
         check_json_shape(index, INDEX, "publication.json")
-        self.results = [_from_study(path) for path in index["results"]]
-        self.steps = {_from_study(path) for path in index["steps"]}
-        self.attached = [_from_study(path) for path in index["attached"]]
+        self.results = [_study_path(path) for path in index["results"]]
+        self.steps = {_study_path(path) for path in index["steps"]}
+        for path in index["attached"]:
+            _study_path(path)
         # The paths of each withheld CID.
         self.withheld: dict[str, list[str]] = {}
         for file in index["withheld"]:
             check_json_shape(file, WITHHELD, "a withheld file")
-            self.withheld.setdefault(file["cid"], []).append(_from_study(file["path"]))
+            self.withheld.setdefault(file["cid"], []).append(_study_path(file["path"]))
 
     def _find_steps(self) -> None:
         directories = set()
@@ -95,9 +101,10 @@ class Archive:
         require(self.steps, "the publication has no step")
 
 
-def _from_study(path: str) -> str:
-    leaves = path.startswith("/") or ".." in path.split("/")
-    require(not leaves, f"{path!r} in the index is outside the study")
+def _study_path(path: str) -> str:
+    """Checks a path of the index, and returns it as a path from the top."""
+    escapes = path.startswith("/") or ".." in path.split("/")
+    require(not escapes, f"{path!r} in the index is outside the study")
     return posixpath.normpath("study/" + path)
 
 
@@ -116,6 +123,8 @@ def _unzip(zip_path: Path) -> dict[str, bytes]:
                 content = _entry_content(archive, entry)
                 if not path.endswith("/"):
                     files.append((path, content))
+    except UnicodeDecodeError:
+        raise UnknownKindError("a name in the zip file is not UTF-8") from None
     except (BadZipFile, EOFError, OSError, RuntimeError, ValueError, zlib.error) as error:
         raise RefusalError(f"the zip file cannot be read: {error}") from None
     _check_collisions([path for path, _ in files])
@@ -141,7 +150,9 @@ def _entry_path(entry: ZipInfo) -> str:
 def _entry_content(archive: ZipFile, entry: ZipInfo) -> bytes:
     name = entry.filename
     require(not stat.S_ISLNK(entry.external_attr >> 16), f"{name!r} is a symbolic link")
-    require(entry.compress_type in (ZIP_STORED, ZIP_DEFLATED), f"{name!r} has another compression")
+    require(
+        entry.compress_type in (ZIP_STORED, ZIP_DEFLATED), f"{name!r} is not stored or deflated"
+    )
     # The library stops at the declared size. One more byte reveals an entry that is longer.
     declared_bytes = entry.file_size
     entry.file_size += 1

@@ -96,8 +96,9 @@ class Unpacker:
 
     def _table(self) -> Map:
         table = {"args": self._packed["args"], "tasks": []}
-        if "common" in self._packed:
-            table["common"] = self._packed["common"]
+        for field in ("axes", "common"):
+            if field in self._packed:
+                table[field] = self._packed[field]
         for name, inputs, stdin, params in self._packed["tasks"]:
             row = {"name": name, "inputs": self._files(inputs, "name", name)}
             row["stdin"] = None if stdin is None else self._cids.take(stdin)
@@ -115,7 +116,7 @@ class Unpacker:
             "end": end,
             "fuel": fuel,
             "fingerprint": self._job["engine"],
-            "outputs": self._files(outputs, "path", task.row["name"]),
+            "outputs": self._files(outputs, "path", task.name),
             "stdout": self._cids.take(stdout),
             "stderr": self._cids.take(stderr),
         }

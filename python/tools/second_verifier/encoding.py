@@ -64,8 +64,11 @@ def decode_json(data: bytes) -> Any:
         require(distinct(name for name, _ in fields), "a JSON field is repeated")
         return dict(fields)
 
+    def refuse(constant: str) -> None:
+        raise ValueError(f"{constant} is not a JSON value")
+
     try:
-        return json.loads(data.decode(), object_pairs_hook=to_map)
+        return json.loads(data.decode(), object_pairs_hook=to_map, parse_constant=refuse)
     except (ValueError, RecursionError) as error:
         raise RefusalError(f"the JSON is invalid: {error}") from None
 

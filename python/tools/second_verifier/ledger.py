@@ -23,7 +23,7 @@ class Ledger:
 
     def __init__(self, genesis: Map, hand_overs: list[Map], trusted_hash: str) -> None:
         self.network = tagged_hash("polity genesis", cbor(genesis))
-        require(base32(self.network) == trusted_hash, "the genesis is that of another network")
+        require(base32(self.network) == trusted_hash, "the genesis is from another network")
         self.rules: int = genesis["params"].get("rules", 1)
         check_shape(self.rules, RULES, "params.rules")
         self.counts_nodes = "distinct" in genesis["params"]
@@ -72,7 +72,7 @@ class Ledger:
         require(certificate["parent_view"] < certificate["view"], "a certificate's view is too low")
         signers = [signer for signer, _ in certificate["signatures"]]
         require(ascending(signers), "a certificate's signers do not ascend")
-        quorum = len(validators) - max_liars(len(validators))
+        quorum = len(validators) - max_faulty(len(validators))
         require(len(signers) >= quorum, "a certificate has too few signatures")
         vote = vote_bytes(certificate, self.network)
         for signer, signature in certificate["signatures"]:
@@ -137,7 +137,7 @@ def check_key_changes(changes: list[Map], network: bytes) -> dict[bytes, list[by
     return keys_by_owner
 
 
-def max_liars(validators: int) -> int:
+def max_faulty(validators: int) -> int:
     """`f` in the specification."""
     return (validators - 1) // 3
 

@@ -32,6 +32,7 @@ class Need:
 
     step: Step
     name: str
+    path: str
     cid: str
     is_script: bool
     tasks: set[str] = field(default_factory=set)
@@ -43,18 +44,19 @@ class Need:
 class Links:
     """The inputs of all steps, which the constructor resolves and checks."""
 
-    def __init__(self, archive: Archive, steps: list[Step]) -> None:
+    def __init__(self, archive: Archive, steps: list[Step], tables: list[File]) -> None:
         self._archive = archive
         self.made: list[File] = []
         self.needs: list[Need] = []
-        for step in sorted(steps, key=lambda step: step.receipt.time, reverse=True):
+        for step in sorted(steps, key=lambda step: step.time, reverse=True):
             self.made += step.made
             self.needs += _list_needs(step)
+        self.made += tables
         made_paths = {file.path for file in self.made}
-        unmade = [File(path, cid) for path, cid in archive.cids.items() if path not in made_paths]
-        self.raw = [file for file in unmade if archive.is_visible(file.path)]
+        others = [File(path, cid) for path, cid in archive.cids.items() if path not in made_paths]
+        self.raw = [file for file in others if archive.is_visible(file.path)]
         self.read: set[File] = set()
-        self._all_files = self.made + unmade
+        self._all_files = self.made + others
         self._needed = {(need.step, need.cid) for need in self.needs}
         # Each step, with all steps that link to it directly or not.
         self._downstream = {step: {step} for step in steps}
@@ -73,17 +75,16 @@ class Links:
             self._check_not_shadowed(file)
 
     def _find_candidates(self, need: Need) -> None:
-        path = need.step.receipt.tasks[0].input_path(need.name)
-        if "/" in path:
+        if "/" in need.path:
             directories = [need.step.directory, *directories_above(need.step.directory)]
-            places = {posixpath.join(directory, path) for directory in directories}
+            places = {posixpath.join(directory, need.path) for directory in directories}
             for file in self._all_files:
                 if file.path in places and file.step is not need.step:
                     need.candidates.append(file)
                     need.placed = True
         if not need.placed:
             name = need.name.removeprefix("packages/") if need.name.endswith(".whl") else need.name
-            need.candidates = self._ending_with(path) or self._ending_with(name)
+            need.candidates = self._ending_with(need.path) or self._ending_with(name)
 
     def _ending_with(self, ending: str) -> list[File]:
         files = []
@@ -128,11 +129,10 @@ class Links:
         if need.origin:
             self._check_not_shadowed(need.origin)
             return
-        withheld_paths = self._archive.withheld.get(need.cid, [])
-        unknown_if(need.name == PROGRAM and not withheld_paths, "programs outside the publication")
-        require(withheld_paths, f"the input {need.name!r} is missing or changed")
-        for path in withheld_paths:
-            require(not self._archive.differs(path, need.cid), f"{path!r} is not the withheld file")
+        withheld = need.cid in self._archive.withheld
+        unknown_if(need.name == PROGRAM and not withheld, "programs outside the publication")
+        require(withheld, f"the input {need.name!r} is missing or changed")
+        self._archive.check_withheld(need.cid)
 
     def _check_candidates(self, need: Need) -> None:
         matched = any(file.cid == need.cid for file in need.candidates)
@@ -166,19 +166,19 @@ def _raw_matches(need: Need) -> list[File]:
 
 
 def _list_needs(step: Step) -> list[Need]:
-    job = step.receipt.job
-    needs: dict[tuple[str, str], Need] = {}
-    for task in step.receipt.tasks[: job["tasks"]]:
+    needs: dict[tuple[str, str, str, bool], Need] = {}
+    for task_name, run_task in step.run.tasks.items():
+        task = run_task.signed
         script = _script_name(task.table)
         cids = {file["name"]: cid_text(file["cid"]) for file in task.inputs}
         if script not in cids:
-            cids[PROGRAM] = cid_text(job["program"])
+            cids[PROGRAM] = cid_text(run_task.receipt.job["program"])
         if task.row["stdin"] is not None and cid_text(task.row["stdin"]) != EMPTY_CID:
             cids[STDIN] = cid_text(task.row["stdin"])
         for name, cid in cids.items():
             if (name, cid) != CHECKPOINT_MODULE:
-                need = needs.setdefault((name, cid), Need(step, name, cid, name == script))
-                need.tasks.add(task.row["name"])
+                key = (name, task.input_path(name), cid, name == script)
+                needs.setdefault(key, Need(step, *key)).tasks.add(task_name)
     return list(needs.values())
 
 

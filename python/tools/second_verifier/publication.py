@@ -1,8 +1,10 @@
 """Section "Checks of a publication": from a zip file and a network's hash to the verdict."""
 
+from collections import defaultdict
 from pathlib import Path
 
 from .archive import Archive
+from .joins import Joins
 from .links import Links
 from .paths import is_within
 from .step import EMPTY_CID, File, Step
@@ -16,10 +18,17 @@ def verify(zip_path: Path, trusted_hash: str) -> Verdict:
     for directory in sorted(archive.steps):
         with checking(directory):
             steps.append(Step(archive, directory, trusted_hash))
-    links = Links(archive, steps)
+    joins = Joins(archive, steps)
+    links = Links(archive, steps, joins.made)
     tasks = _tasks_behind(_final_files(archive, links), links)
     if not tasks:
-        return min(min(step.verdicts.values()) for step in steps)
+        tasks = {(step, task) for step in steps for task in step.verdicts}
+    require(tasks, "no task has a result")
+    for need in links.needs:
+        linked = need.origin and need.origin.step
+        counts = any((need.step, task) in tasks for task in need.tasks)
+        if counts and need.cid in joins.unjoined and not linked:
+            return Verdict.AUTHOR_ONLY
     return min(step.verdicts[task] for step, task in tasks)
 
 
@@ -33,21 +42,28 @@ def _final_files(archive: Archive, links: Links) -> list[File]:
         for file in links.raw:
             if is_within(file.path, result) and file not in links.read and file.cid != EMPTY_CID:
                 copied.add(file.cid)
-        files = [file for file in links.made if is_within(file.path, result) or file.cid in copied]
+        files = []
+        for file in links.made:
+            step_is_within = file.step and is_within(file.step.directory, result)
+            if is_within(file.path, result) or step_is_within or file.cid in copied:
+                files.append(file)
         require(files, f"no step made the result {result!r}")
         final_files += files
     return final_files
 
 
 def _tasks_behind(files: list[File], links: Links) -> set[tuple[Step, str]]:
+    origins = defaultdict(list)
+    for need in links.needs:
+        if need.origin:
+            for task in need.tasks:
+                origins[need.step, task].append(need.origin)
     tasks: set[tuple[Step, str]] = set()
     pending = list(files)
     while pending:
         file = pending.pop()
-        if file.step is None or (file.step, file.task) in tasks:
-            continue
-        tasks.add((file.step, file.task))
-        for need in links.needs:
-            if need.step is file.step and file.task in need.tasks and need.origin:
-                pending.append(need.origin)
+        for task in file.tasks:
+            if file.step and (file.step, task) not in tasks:
+                tasks.add((file.step, task))
+                pending += origins[file.step, task]
     return tasks

@@ -7,13 +7,13 @@ from .body import Commits, Unpacker, commitment, set_digest
 from .encoding import Map, ascending, cbor, check_signed, cid_of, distinct, is_included, tagged_hash
 from .ledger import Ledger, check_key_changes
 from .paths import is_plain_path
-from .tasks import check_segments, check_tables
+from .tasks import CHECKPOINT, check_segments, check_tables
 from .verdict import require
 
 MAX_REPLICAS = 64
 MAX_COLOCATED = 64
 MAX_LEAVES = 1024
-SIGNED_AGREEMENTS_RULES = 8
+FIRST_RULES_WITH_HOME = 8
 
 
 class Receipt:
@@ -44,6 +44,10 @@ class Receipt:
         self._check_colocated(body.get("colocated", []))
         self.segments = check_segments(self.job, self.tasks, self.outcomes)
 
+    def is_checkpoint(self, outcome: Map) -> bool:
+        """Whether the task may continue in another segment."""
+        return "checkpoints" in self.job.get("terms", {}) and outcome["end"] == CHECKPOINT
+
     def _check_order(self, order: Map, key_changes: list[Map]) -> None:
         network = self.ledger.network
         check_signed(order, "job", network)
@@ -73,7 +77,7 @@ class Receipt:
             self._check_signed_by_home(signed, "agreements")
         else:
             rules = max(self.ledger.rules, header.get("rules", 1))
-            require(rules < SIGNED_AGREEMENTS_RULES, "the home has not signed the agreements")
+            require(rules < FIRST_RULES_WITH_HOME, "the home has not signed the agreements")
 
         indexes = [agreed["task"] for agreed in agreements["tasks"]]
         require(ascending(indexes), "the tasks of a part do not ascend")

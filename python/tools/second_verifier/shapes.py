@@ -26,6 +26,13 @@ def check_shape(value: Any, shape: Any, where: str) -> None:
         unknown_if(not _fits(value, shape), f"the value of {where}")
 
 
+def check_json_shape(value: Any, shape: dict[str, Any], where: str) -> None:
+    """Checks a JSON object, in which an absent field is null and other fields are ignored."""
+    require(type(value) is dict, f"{where} is not an object")
+    for name, field in shape.items():
+        require(_matches(value.get(name), field), f"{where} has no valid field {name!r}")
+
+
 def _check_map(value: Any, shape: dict[str, Any], where: str) -> None:
     require(type(value) is dict, f"{where} is not a map")
     for name, item in value.items():
@@ -131,7 +138,7 @@ JOB = {
     "home": KEY,
     "program": CID,
     "table": CID,
-    "tasks": range(1_000_001),
+    "tasks": range(1, 1_000_001),
     "engine": DIGEST,
     "seed": DIGEST,
     "limits": {"fuel": UINT, "memory_bytes": UINT, "output_bytes": UINT, "wall_ms": UINT},
@@ -154,6 +161,10 @@ INPUT = {"name": str, "cid": CID, "size_bytes": UINT}
 ROW = {"name": str, "inputs": [INPUT], "stdin": _one_of(CID, None), "?params": [PAIR]}
 PLACE = {"name": str, "path": _one_of(str, None)}
 COMMON = {"?inputs": [INPUT], "?env": [PAIR], "?literal_args": [UINT], "?places": [PLACE]}
+# The bounds of `scale` and `width` are this verifier's own.
+RANGE = {"first": int, "step": int, "count": UINT, "scale": range(256), "width": range(256)}
+AXIS_STEP = _one_of({"row": [str]}, {"range": RANGE})
+AXIS = {"names": _at_least_one(str), "steps": _at_least_one(AXIS_STEP)}
 ADDED_TABLE = {"args": [str], "tasks": (ROW,), "?common": COMMON}
 
 REASON = _one_of(
@@ -218,6 +229,7 @@ PACKED = {
     "cids": [CID],
     "args": [str],
     "tasks": _at_least_one((str, [FILE], _one_of(UINT, None), [PAIR])),
+    "?axes": [AXIS],
     "?common": COMMON,
     "outcomes": [{"o": (TASK, END, UINT, [FILE], UINT, UINT)}],
     "commits": [(None, None, None, KEY, SIGNATURE, _at_least_one(COMMIT))],
@@ -232,6 +244,14 @@ WITNESSES = (MEMBERS, [PACKED])
 DIGEST_TEXT = _text("(?ai)[a-z2-7]{51}[aq]")
 CID_TEXT = _text("baf(kr|yb|yr)ei[a-h][a-z2-7]{50}[aeimquy4]")
 RUN = {"run": DIGEST_TEXT, "tasks": UINT}
+KNOWN = {"job": CID_TEXT, "tasks": [(TASK, str)]}
+COLLECTED = {
+    "file": _one_of(str, None),
+    "output": _one_of(str, None),
+    "header": bool,
+    "tasks": [str],
+    "content": _one_of(CID_TEXT, None),
+}
 INDEX = {
     "format": 1,
     "title": str,
@@ -247,10 +267,3 @@ WITHHELD = {
     "sha256": _one_of(str, None),
     "reason": _one_of("private", "too_large", "by_author"),
 }
-
-
-def check_json_shape(value: Any, shape: dict[str, Any], where: str) -> None:
-    """Checks a JSON object, in which an absent field is null and other fields are ignored."""
-    require(type(value) is dict, f"{where} is not an object")
-    for name, field in shape.items():
-        require(_matches(value.get(name), field), f"{where} has no valid field {name!r}")

@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 
 from .encoding import Cid, Map, ascending, cbor, cid_of, distinct, tagged_hash
+from .grid import count_tasks, expand_rows
 from .paths import directories_above, is_plain_name, is_plain_path, is_within
 from .verdict import require
 
@@ -21,6 +22,11 @@ class Task:
     row: Map
 
     @property
+    def name(self) -> str:
+        """The signed name."""
+        return str(self.row["name"])
+
+    @property
     def common(self) -> Map:
         """The fields that all tasks of the table share."""
         return dict(self.table.get("common", {}))
@@ -35,6 +41,20 @@ class Task:
         """`env` followed by `params`."""
         return [*self.common.get("env", []), *self.row.get("params", [])]
 
+    @property
+    def arguments(self) -> list[str]:
+        """The arguments that the program receives."""
+        literal = self.common.get("literal_args", [])
+        return [
+            argument if index in literal else self.substitute(argument, self.name)
+            for index, argument in enumerate(self.table["args"])
+        ]
+
+    def substitute(self, template: str, name: str) -> str:
+        """Replaces `{}` by the name, and `{x}` by the task's parameter `x`."""
+        values: dict[str, str] = {"": name, **dict(self.row.get("params", []))}
+        return re.sub(r"{(\w*)}", lambda braces: values.get(braces[1], braces[0]), template)
+
     def input_path(self, name: str) -> str:
         """Where the author had the input with this name."""
         # Places ascend, so the last one that fits is the longest.
@@ -46,7 +66,7 @@ class Task:
     def key(self, job: Map) -> bytes:
         """Identifies the computation across jobs."""
         inputs = [[file["name"], file["cid"]] for file in self.inputs]
-        given = [self._arguments(), self.variables, inputs, self.row["stdin"]]
+        given = [self.arguments, self.variables, inputs, self.row["stdin"]]
         seed = tagged_hash("polity task seed", job["seed"], cbor(given))
         limits = [job["limits"][name] for name in ("fuel", "memory_bytes", "output_bytes")]
         computation = [job["program"], seed, job["engine"], *limits]
@@ -54,24 +74,12 @@ class Task:
             computation = [computation, self.common["places"]]
         return tagged_hash("polity task key", cbor(computation))
 
-    def _arguments(self) -> list[str]:
-        values: dict[str, str] = {"": self.row["name"], **dict(self.row.get("params", []))}
-
-        def substitute(braces: re.Match[str]) -> str:
-            return values.get(braces[1], braces[0])
-
-        arguments = []
-        for index, argument in enumerate(self.table["args"]):
-            if index not in self.common.get("literal_args", []):
-                argument = re.sub(r"{(\w*)}", substitute, argument)
-            arguments.append(argument)
-        return arguments
-
 
 def list_tasks(job: Map, table: Map, added: list[Map]) -> list[Task]:
     """All indexes of a job, in order."""
+    require(job["tasks"] == count_tasks(table), "the order has a different number of tasks")
     job_id = cid_of(job)
-    tasks = [Task(job_id, table, row) for row in table["tasks"]]
+    tasks = [Task(job_id, table, row) for row in expand_rows(table)]
     for segment in added:
         statement_id = cid_of([job_id, len(tasks), cid_of(segment)])
         tasks.append(Task(statement_id, segment, segment["tasks"][0]))
@@ -81,8 +89,7 @@ def list_tasks(job: Map, table: Map, added: list[Map]) -> list[Task]:
 def check_tables(job: Map, table: Map, tasks: list[Task]) -> None:
     """Checks the signed table and all rows. `check_segments` covers the rest of added tables."""
     require(job["table"] == cid_of(table), "the table is not the one in the order")
-    require(job["tasks"] == len(table["tasks"]), "the order has another number of tasks")
-    require(distinct(row["name"] for row in table["tasks"]), "two tasks share a name")
+    require(distinct(task.name for task in tasks[: job["tasks"]]), "two tasks share a name")
     common = table.get("common", {})
     literal_args = common.get("literal_args", [])
     require(ascending([*literal_args, len(table["args"])]), "the literal arguments are invalid")
@@ -96,7 +103,7 @@ def check_tables(job: Map, table: Map, tasks: list[Task]) -> None:
 
 
 def _check_row(task: Task) -> None:
-    require(is_plain_name(task.row["name"]), f"{task.row['name']!r} is not a plain name")
+    require(is_plain_name(task.name), f"{task.name!r} is not a plain name")
     names = {file["name"] for file in task.inputs}
     require(len(names) == len(task.inputs), "two inputs share a name")
     for name in names:
@@ -109,10 +116,10 @@ def _check_row(task: Task) -> None:
 
 def check_segments(job: Map, tasks: list[Task], outcomes: dict[int, Map]) -> dict[str, list[int]]:
     """Returns the indexes of each signed task's segments, by the task's name."""
-    segments = {tasks[index].row["name"]: [index] for index in range(job["tasks"])}
+    segments = {tasks[index].name: [index] for index in range(job["tasks"])}
     max_segments = job.get("terms", {}).get("checkpoints", {}).get("segments", 1)
     for index in range(job["tasks"], len(tasks)):
-        name = tasks[index].row["name"]
+        name = tasks[index].name
         require(name in segments, "a segment continues no signed task")
         previous = outcomes.get(segments[name][-1], {})
         require(previous.get("end") == CHECKPOINT, "a segment follows no checkpoint")
@@ -125,5 +132,6 @@ def check_segments(job: Map, tasks: list[Task], outcomes: dict[int, Map]) -> dic
             path = STATE + state["path"]
             inputs.append({"name": path, "cid": state["cid"], "size_bytes": state["size_bytes"]})
         expected = {**signed.table, "tasks": [{**signed.row, "inputs": inputs}]}
+        expected.pop("axes", None)
         require(tasks[index].table == expected, "a segment does not start from its checkpoint")
     return segments

@@ -3,22 +3,44 @@
 from collections import Counter, defaultdict
 
 from .encoding import Map, cbor, decode_file
-from .ledger import Ledger, max_liars
+from .ledger import Ledger, max_faulty
 from .receipt import Receipt
 from .shapes import WITNESSES, check_shape
 from .verdict import Verdict, require
 
 
 class Witnesses:
-    """Judges the tasks of one receipt, with the content of `witnesses.polity` if there is any."""
+    """The checked content of `witnesses.polity`, which is empty if the file is absent."""
 
-    def __init__(self, judged: Receipt, data: bytes | None, trusted_hash: str) -> None:
-        self._judged = judged
+    def __init__(self, data: bytes | None, trusted_hash: str) -> None:
+        self.ledgers: list[Ledger] = []
         # The outcome of each node, by task key.
-        self._outcomes: dict[bytes, dict[bytes, bytes]] = defaultdict(dict)
-        ledgers = [judged.ledger]
-        if data is not None:
-            ledgers += self._read(data, trusted_hash)
+        self.outcomes: dict[bytes, dict[bytes, bytes]] = defaultdict(dict)
+        if data is None:
+            return
+        content = decode_file(data, b"POLITYW1")
+        check_shape(content, WITNESSES, "witnesses")
+        members, receipts = content
+        ledger = Ledger(members["genesis"], members["hand_overs"], trusted_hash)
+        if members["membership"] is not None:
+            ledger.add_members(members["membership"], parts=[])
+        self.ledgers.append(ledger)
+        for packed in receipts:
+            receipt = Receipt(packed, trusted_hash)
+            self.ledgers.append(receipt.ledger)
+            for index, outcome in receipt.outcomes.items():
+                key = receipt.tasks[index].key(receipt.job)
+                for node in receipt.executors[index]:
+                    self.outcomes[key].setdefault(node, _comparable(outcome))
+
+
+class Judge:
+    """Gives the tasks of one receipt their verdicts."""
+
+    def __init__(self, judged: Receipt, witnesses: Witnesses) -> None:
+        self._judged = judged
+        self._outcomes = witnesses.outcomes
+        ledgers = [judged.ledger, *witnesses.ledgers]
         epochs = _combine_epochs(ledgers)
         self._owners = _combine_owners(ledgers)
         self._validators = epochs[-1]
@@ -39,13 +61,12 @@ class Witnesses:
         confirming = owners_by_outcome.pop(claimed, set())
 
         if not self._doubtful and not self._have_majority(confirming):
-            name = task.row["name"]
             remaining = set(self._owners.values())
             for dissenting in owners_by_outcome.values():
-                may_all_lie = self._seats(dissenting) <= max_liars(len(self._validators))
-                require(may_all_lie, f"witnesses agree on another outcome of {name!r}")
+                may_all_lie = self._seats(dissenting) <= max_faulty(len(self._validators))
+                require(may_all_lie, f"witnesses agree on another outcome of {task.name!r}")
                 remaining -= dissenting - confirming
-            require(self._have_majority(remaining), f"too many witnesses contradict {name!r}")
+            require(self._have_majority(remaining), f"too many witnesses contradict {task.name!r}")
 
         by_author = all(judged.ledger.owners[node] == judged.author for node in executors)
         if by_author and self._seats(confirming - {judged.author}) == 0:
@@ -53,24 +74,6 @@ class Witnesses:
         if not self._doubtful and self._have_majority(confirming):
             return Verdict.WITNESSED
         return Verdict.AGREED
-
-    def _read(self, data: bytes, trusted_hash: str) -> list[Ledger]:
-        """Checks the file, keeps its outcomes, and returns its proofs of validators and owners."""
-        content = decode_file(data, b"POLITYW1")
-        check_shape(content, WITNESSES, "witnesses")
-        members, receipts = content
-        ledger = Ledger(members["genesis"], members["hand_overs"], trusted_hash)
-        if members["membership"] is not None:
-            ledger.add_members(members["membership"], parts=[])
-        ledgers = [ledger]
-        for packed in receipts:
-            receipt = Receipt(packed, trusted_hash)
-            ledgers.append(receipt.ledger)
-            for index, outcome in receipt.outcomes.items():
-                key = receipt.tasks[index].key(receipt.job)
-                for node in receipt.executors[index]:
-                    self._outcomes[key].setdefault(node, _comparable(outcome))
-        return ledgers
 
     def _is_doubtful(self, validators: list[bytes]) -> bool:
         seats = Counter(self._owners.get(node) for node in validators)
