@@ -18,7 +18,7 @@ use test_network::{
     watch,
 };
 
-const LABEL: &str = "3 replicas, 1 owner: shows determinism, not honesty";
+pub(crate) const LABEL: &str = "3 replicas, 1 owner: shows determinism, not honesty";
 
 /// The home directory of a user on a machine where Polity was never used. The node in the
 /// background ends with this value.
@@ -39,7 +39,7 @@ impl Machine {
         self.dir.path().join(name)
     }
 
-    fn command(&self, args: &[&str]) -> Command {
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
         self.command_of(POLITY, args)
     }
 
@@ -61,7 +61,7 @@ impl Machine {
     }
 
     /// A command that runs three tasks and writes their results to `out`.
-    fn sweep(&self, out: &str) -> Command {
+    pub(crate) fn sweep(&self, out: &str) -> Command {
         self.command(&["run", "copy.wasm", "--each", "in/*.txt", "--arg", "{}", "-o", out])
     }
 
@@ -216,62 +216,6 @@ fn a_command_without_a_node_starts_one_and_its_result_verifies() {
     assert_eq!(machine.polity(&["down"]).code, Some(122));
     // Verifying needs no node.
     machine.polity(&["verify", "out"]).ok();
-}
-
-#[test]
-fn one_machine_runs_each_task_once_unless_more_replicas_are_asked_for() {
-    let machine = Machine::new();
-    let run = |out: &str, args: &[&str], replicas: usize| {
-        let ran = machine.sweep(out).arg("--json").args(args).output().unwrap();
-        let ran = CommandOutput::from(ran).ok();
-        let report = machine.polity(&["verify", out, "--json"]).ok().json();
-        assert!(ran.json()["shows"].is_string() && report["shows"].is_string(), "{report}");
-        assert_eq!(report["tasks"][0]["executors"].as_array().unwrap().len(), replicas, "{report}");
-        ran
-    };
-    run("once", &["--seed", "1"], 1);
-    run("private", &["--private"], 1);
-    assert_eq!(run("thrice", &["--verify", "3of3"], 3).err.matches(LABEL).count(), 1);
-    assert!(machine.polity(&["job", "describe"]).ok().out.contains(LABEL));
-    assert!(machine.polity(&["verify", "thrice", "--details"]).ok().out.contains(LABEL));
-    let known = CommandOutput::from(machine.sweep("known").arg("--json").output().unwrap()).ok();
-    assert_eq!(known.json()["known"], 3);
-}
-
-#[test]
-fn verify_finds_the_inputs_of_the_users_own_run() {
-    let machine = Machine::new();
-    CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
-    let report = machine.polity(&["verify", "out", "--rerun"]).ok().out;
-    assert!(report.starts_with("REPEATED") && !report.contains("not compared"), "{report}");
-
-    let mut from_inside = machine.command(&["verify", "."]);
-    let report = from_inside.current_dir(machine.path("project/out")).output().unwrap();
-    assert!(CommandOutput::from(report).ok().out.contains("add --inputs PATH"));
-
-    fs::write(machine.path("project/in/1.txt"), "edited").unwrap();
-    let report = machine.polity(&["verify", "out"]).ok().out;
-    assert!(report.contains("1.txt: changed"), "{report}");
-}
-
-#[test]
-fn publish_without_witnesses_offers_a_rerun_that_works() {
-    let machine = Machine::new();
-    CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
-    for line in ["-o all.zip", "-o some.zip --withhold in out"] {
-        let mut args = vec!["publish", "out", "--yes"];
-        args.extend(line.split(' '));
-        let printed = machine.polity(&args).ok().err;
-        let advice: Vec<_> = printed.lines().last().unwrap().split_whitespace().skip(1).collect();
-        assert!(machine.polity(&advice).ok().out.starts_with("REPEATED"), "{printed}");
-    }
-}
-
-#[test]
-fn the_demo_fits_on_one_screen_and_ends_without_a_doubt() {
-    let story = Machine::new().polity(&["demo"]).ok().err;
-    assert!(story.lines().count() <= 24, "{story}");
-    assert!(story.contains("WITNESSED by") && !story.contains("BUT"), "{story}");
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod daily_work;
 mod edge;
 mod explain;
 mod faults;
+mod first_results;
 mod fleet;
 mod garbage_collection;
 mod helia;

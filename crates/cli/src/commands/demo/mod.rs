@@ -311,7 +311,7 @@ impl Demo<'_> {
         let summary = Summary::of(&checked, &review);
         let summary = summary.ok_or_else(|| Failure::internal("the demo's job has no receipt"))?;
         let mut overview = summary.overview(true);
-        overview.facts.retain(|(label, _)| ["You trust", "Program"].contains(label));
+        overview.facts.retain(|(label, _)| ["You trust", "Program", "Checks"].contains(label));
         self.out.print_lines(overview.text().trim_end());
         Ok(summary.exit)
     }
