@@ -163,13 +163,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 }
 
 fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Destination) -> String {
-    let mut args = vec![path_arg(&destination.path), "--rerun".into()];
+    let quoted = |path: &PathBuf| text::shell_args(&[path_arg(path)]);
+    let mut command = format!("polity verify{} --rerun", quoted(&destination.path));
     if plan.files.values().any(|file| file.withheld.is_some()) {
-        args.extend(["--inputs".into(), path_arg(&options.root)]);
-        args.extend(options.inputs.iter().map(|path| path_arg(path)));
+        command += " --inputs";
+        command.extend([&options.root].into_iter().chain(&options.inputs).map(quoted));
     }
     format!(
-        "Without witnesses, reviewers have to repeat the tasks. Try that yourself:\n  polity verify{}",
-        text::shell_args(&args)
+        "Without witnesses, reviewers have to repeat the tasks. Try that yourself:\n  {command}"
     )
 }

@@ -169,9 +169,10 @@ pub(crate) async fn conclude<N: NodeApi>(
     if has_other_owners {
         out.print_message(cost::usage_line(&conclusion.usage, &conclusion.followed_result.names));
     }
-    // The first line has said that each task runs once.
+    // Earlier lines have said that each task runs once, or that all results are known.
     if let Some(shows) = &conclusion.shows
         && shows != single_owner::UNCOMPARED
+        && conclusion.followed_result.job.is_some()
     {
         out.print_message(shows);
     }
@@ -179,6 +180,9 @@ pub(crate) async fn conclude<N: NodeApi>(
         guest_usage::print_usage(node, out).await;
     }
     let joined = joined_outputs::join(&conclusion.followed_result, &run, out);
+    if conclusion.is_complete() && !prints_output && run.collect.is_empty() {
+        notes::locate_printed_results(&conclusion.followed_result, &run, out);
+    }
     print_ending(&conclusion, &run, out);
     let (collected, all_there) = joined?;
     if !all_there && conclusion.exit == Exit::Success {

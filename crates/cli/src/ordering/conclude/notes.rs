@@ -72,3 +72,17 @@ pub(super) fn print(
     notes.lines(&dir).iter().for_each(|line| out.print_message(line));
     reports.lines(run.table, &run.origin.script_dir, run.results.dir())
 }
+
+/// If the tasks have only printed their results, the directory looks empty.
+pub(super) fn locate_printed_results(followed: &FollowResult, run: &RunContext<'_>, out: Out) {
+    let progress = &followed.job_progress;
+    let has_files = run.known.iter().any(|done| !done.outcome.outputs.is_empty())
+        || progress
+            .stages()
+            .filter_map(|(task, _)| progress.outcome(task))
+            .any(|outcome| !outcome.outputs.is_empty());
+    let dir = run.results.dir().join(layout::OWN_DIR).join("stdout");
+    if !has_files && dir.is_dir() {
+        out.print_message(format!("What the tasks printed is in {}", text::path(&dir)));
+    }
+}
