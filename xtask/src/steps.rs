@@ -8,7 +8,6 @@ use anyhow::{Context as _, bail, ensure};
 use std::{
     collections::BTreeSet,
     ffi::OsStr,
-    fmt,
     path::{Path, PathBuf},
     process::{Command, ExitCode, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
@@ -29,16 +28,6 @@ pub struct Steps {
     pub(crate) deadline: Deadline,
     /// The steps that the deadline has cut off, or kept from starting.
     pub(crate) unfinished: BTreeSet<String>,
-}
-
-/// The error of a step that neither passed nor failed before the deadline, with its title.
-#[derive(Debug)]
-struct Unfinished(String);
-
-impl fmt::Display for Unfinished {
-    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        formatter.write_str(&self.0)
-    }
 }
 
 impl Steps {
@@ -77,7 +66,10 @@ impl Steps {
     pub(crate) fn attempt(&mut self, steps: impl FnOnce(&mut Self) -> anyhow::Result<()>) {
         match steps(self) {
             Ok(()) => {}
-            Err(error) if error.is::<Unfinished>() => self.unfinished.extend([error.to_string()]),
+            // The deadline also kills probes, whose callers then report some other cause.
+            Err(error) if self.deadline.has_expired() => {
+                self.unfinished.extend([error.to_string()])
+            }
             Err(error) => self.failures.push(format!("{error:#}")),
         }
     }
@@ -151,11 +143,11 @@ impl Steps {
     }
 
     fn execute(&mut self, title: &str, command: &mut Command) -> anyhow::Result<Output> {
-        ensure!(!self.deadline.has_expired(), Unfinished(title.into()));
+        ensure!(!self.deadline.has_expired(), "{title}");
         let output = self.timed(title, || command.spawn()?.wait_with_output());
         let output =
             output.with_context(|| format!("{title}: cannot run {}", command_line(command)))?;
-        ensure!(!self.deadline.has_killed(output.status), Unfinished(title.into()));
+        ensure!(!self.deadline.has_killed(output.status), "{title}");
         Ok(output)
     }
 
