@@ -45,8 +45,12 @@ fn verify_finds_the_inputs_of_the_users_own_run() {
 #[test]
 fn publish_without_witnesses_offers_a_rerun_that_works() {
     let machine = Machine::new();
-    CommandOutput::from(machine.sweep("out").output().unwrap()).ok();
-    for line in ["-o all.zip", "-o some.zip --withhold in out"] {
+    let program = include_bytes!("../../cli/src/commands/demo/cycles.wasm");
+    fs::write(machine.path("project/cycles.wasm"), program).unwrap();
+    let week = include_bytes!("../../../examples/data/JFK-2013-W01.csv");
+    fs::write(machine.path("project/week.csv"), week).unwrap();
+    machine.polity(&["run", "cycles.wasm", "--input", "week.csv", "-o", "out"]).ok();
+    for line in ["-o all.zip", "-o some.zip --withhold week.csv"] {
         let mut args = vec!["publish", "out", "--yes"];
         args.extend(line.split(' '));
         let printed = machine.polity(&args).ok().err;
