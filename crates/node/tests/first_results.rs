@@ -66,3 +66,11 @@ fn the_demo_fits_on_one_screen_and_ends_without_a_doubt() {
     assert!(story.contains("Caught lying, and overruled: Fir"), "{story}");
     assert!(story.contains("WITNESSED by") && !story.contains("BUT"), "{story}");
 }
+
+#[test]
+fn a_run_without_result_files_says_where_the_printed_output_is() {
+    let machine = Machine::new();
+    fs::write(machine.path("project/one.py"), "print(1)").unwrap();
+    let printed = machine.polity(&["run", "one.py", "--array", "2", "-o", "out"]).ok().err;
+    assert!(printed.contains("printed is in out/.polity/stdout\n"), "{printed}");
+}

@@ -33,8 +33,6 @@ fn a_notebook_runs_for_each_file_and_its_failures_get_advice() {
     let rerun = machine.polity(&["verify", "out", "--rerun", "--inputs", "."]).ok();
     assert!(rerun.out.contains("3 of 3 tasks gave the same result"), "{rerun:?}");
     assert!(rerun.out.contains("a.ipynb): unchanged"), "{rerun:?}");
-    let known = machine.polity(&[&run[..], &["-o", "printed"]].concat()).ok();
-    assert!(known.err.contains("printed is in printed/.polity/stdout\n"), "{known:?}");
 
     write("open(sys.argv[2])", "");
     let failed = machine.polity(&[&run[..], &["--arg=--n=3"]].concat());
