@@ -38,7 +38,7 @@ def start(tmp_path, requirements, **variables):
     """Starts the tool with the packages in `index` alone."""
     program = tmp_path / "python.wasm"
     if not program.exists():
-        interpreter(program, [("numpy", "2.5"), ("six", "1.17")])
+        interpreter(program, [("numpy", "2.5"), ("six", "1.17"), ("toolz", "1.2")])
     (tmp_path / "requirements.txt").write_text(requirements)
     environment = os.environ | wheels.environment(tmp_path / "index") | variables
     command = [sys.executable, TOOL, program, tmp_path / "requirements.txt", tmp_path / "cache"]
@@ -61,10 +61,46 @@ def test_packages_of_the_interpreter_do_not_travel(tmp_path):
     assert fetched(start(tmp_path, "fit\nsix\n"))[1] == ["fit-1.0-py3-none-any.whl"]
 
 
-def test_another_version_replaces_that_of_the_interpreter_if_it_is_required(tmp_path):
+def versions_and_notes(tmp_path, requirements):
+    printed, notes = start(tmp_path, requirements).communicate()
+    assert printed, notes
+    names = sorted(wheel.name.partition("-py3")[0] for wheel in Path(printed).iterdir())
+    return names, [line.rpartition(": ")[2] for line in notes.splitlines()]
+
+
+def test_another_version_travels_unless_the_interpreter_has_imported_its_own(tmp_path):
+    wheels.write(tmp_path / "index", "six", "1.18")
+    wheels.write(tmp_path / "index", "toolz", "1.3")
+    found = versions_and_notes(tmp_path, "six>=1.18\ntoolz>=1.3\n")
+    assert found == (["toolz-1.3"], ["six 1.17 (not 1.18)"])
+
+
+def test_markers_are_evaluated_for_the_interpreter(tmp_path):
     index = tmp_path / "index"
-    wheels.write(index, "six", "1.18")
-    assert fetched(start(tmp_path, "six>=1.18\n"))[1] == ["six-1.18-py3-none-any.whl"]
+    wheels.write(index, "web", "1.0")
+    wheels.write(index, "web", "2.0", needs='legacy; python_version == "3.15"')
+    wheels.write(index, "legacy", "1.0", needs='backport; python_full_version < "3.15.0"')
+    wheels.write(index, "locked", "1.0")
+    lines = f"""
+        web==1.0; python_version < "3.15"
+        web==2.0; python_version >= "3.15"
+        locked==1.0 ; python_version == "3.{sys.version_info.minor}"
+    """
+    assert versions_and_notes(tmp_path, lines) == (["legacy-1.0", "locked-1.0", "web-2.0"], [])
+
+
+@pytest.mark.parametrize(
+    ("line", "python", "expected"),
+    [
+        ("fit", "<3.14", (["fit-2.0"], ["fit 2.0 (Python <3.14)"])),
+        ("fit==2.0", "<3.14", (["fit-2.0"], ["fit 2.0 (Python <3.14)"])),
+        ("fit", ">=3.16", (["fit-1.0"], [])),
+    ],
+)
+def test_only_the_need_for_a_later_python_gives_an_older_release(tmp_path, line, python, expected):
+    wheels.write(tmp_path / "index", "fit", "1.0", python=">=3.8")
+    wheels.write(tmp_path / "index", "fit", "2.0", python=python)
+    assert versions_and_notes(tmp_path, line) == expected
 
 
 def test_commands_at_the_same_time_get_the_same_directory(tmp_path):

@@ -3,7 +3,7 @@
 import zipfile
 
 
-def write(directory, name, version, needs="", source=None, tag="py3-none-any"):
+def write(directory, name, version, needs="", source=None, tag="py3-none-any", python=""):
     """Writes a wheel with one module."""
     directory.mkdir(exist_ok=True)
     with zipfile.ZipFile(directory / f"{name}-{version}-{tag}.whl", "w") as archive:
@@ -11,6 +11,7 @@ def write(directory, name, version, needs="", source=None, tag="py3-none-any"):
         info = f"{name}-{version}.dist-info"
         metadata = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n"
         metadata += f"Requires-Dist: {needs}\n" if needs else ""
+        metadata += f"Requires-Python: {python}\n" if python else ""
         archive.writestr(f"{info}/METADATA", metadata)
         archive.writestr(f"{info}/WHEEL", f"Wheel-Version: 1.0\nTag: {tag}\n")
         archive.writestr(f"{info}/RECORD", "")

@@ -36,13 +36,33 @@ if importlib.util.find_spec("pip") is None:
     PYTHON = f"{sys.base_exec_prefix}/bin/python3.{sys.version_info.minor}"
 # That one would refuse otherwise, if the user wants a virtual environment.
 ENVIRONMENT = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PYTHONSAFEPATH": "1"}
+LIBRARY = "file:/usr/local/lib/python"
+MINOR = 15
+VERSION = f"3.{MINOR}"
 # `-m pip` would import modules of the working directory, which `-c` lists as an empty path.
+SAFE_PATH = "import sys; sys.path[:] = filter(None, sys.path); "
+# `--python-version` only selects wheels. For markers, pip asks `platform` (pip's issue 11664).
+AS_INTERPRETER = (
+    f"import platform; platform.python_version = lambda: '{VERSION}.0'; "
+    "platform.python_version_tuple = lambda: tuple(platform.python_version().split('.')); "
+)
 RUN_PIP = (
-    "import sys; sys.path[:] = filter(None, sys.path); import runpy; "
+    f"{SAFE_PATH}{AS_INTERPRETER}import runpy; "
     "runpy.run_module('pip', run_name='__main__', alter_sys=True)"
 )
-LIBRARY = "file:/usr/local/lib/python"
-VERSION = "3.15"
+# Like pip, this ignores an invalid `Requires-Python`. pip itself reports an invalid marker.
+EVALUATE = """
+from pip._vendor.packaging.markers import Marker
+from pip._vendor.packaging.specifiers import SpecifierSet
+for line in sys.stdin.read().splitlines():
+    try:
+        print(bool({}))
+    except ValueError:
+        print(True)
+"""
+# The interpreter imports these with pandas before a script starts, so no wheel can replace them.
+PRELOADED = ("numpy", "pandas", "python_dateutil", "six")
+OWN_VERSIONS = "The job uses the interpreter's versions of these packages"
 # The maximum size of a requirements file, and the maximum depth of includes.
 FILE_BYTES, INCLUDE_DEPTH = 1 << 20, 8
 # The maximum number of concurrent pip processes, and the maximum depth of dependencies.
@@ -112,6 +132,22 @@ class Requirements:
         self.original: Path | None = path if path.is_file() else None
         self._read(path, INCLUDE_DEPTH)
 
+    def keep_lines_for_this_python(self) -> None:
+        """Drops a marker that holds here, if no line of its package holds for the interpreter.
+
+        Poetry limits every line to the project's versions of Python.
+        """
+        marked = [package for package in self.packages if "python_" in package.marker]
+        markers = {package.marker for package in marked}
+        here = select(markers, "Marker(line).evaluate()")
+        there = select(markers, "Marker(line).evaluate()", AS_INTERPRETER)
+        covered = {it.key for it in self.packages if not it.marker or it.marker in there}
+        for at, package in enumerate(self.packages):
+            if package.marker in here and package.key not in covered:
+                line = re.sub(rf";\s*{re.escape(package.marker)}", "", package.line)
+                self.packages[at] = package._replace(line=line, marker="")
+                self.original = None
+
     def _read(self, path: Path, depth: int) -> None:
         with path.open("rb") as file:
             content = file.read(FILE_BYTES + 1)
@@ -163,6 +199,19 @@ class Requirements:
         # The rest of a URL can have a password.
         egg = re.search(rf"egg=({NAME})", place)
         self.unbuilt.append(egg[1] if egg else place.rstrip("/").rpartition("/")[2])
+
+
+def select(lines: set[str], condition: str, setup: str = "") -> set[str]:
+    """The lines that meet a condition. It runs in the Python that has pip, with pip's parsers."""
+    if not lines:
+        return set()
+    command = [PYTHON, "-c", SAFE_PATH + setup + EVALUATE.format(condition)]
+    text = "\n".join(lines)
+    ran = subprocess.run(command, input=text, env=ENVIRONMENT, capture_output=True, text=True)
+    if ran.returncode:
+        raise FetchError(ran.stderr.strip())
+    answers = ran.stdout.split()
+    return {line for at, line in enumerate(lines) if answers[at] == "True"}
 
 
 def logical_lines(path: Path, content: bytes) -> list[str]:
@@ -251,6 +300,9 @@ class Pip:
     def __init__(self, program: Path, options: list[str], directory: Path) -> None:
         self._options = options
         self._directory = directory
+        # A release may exclude a Python that its authors could not know. pip would then silently
+        # take an older release, which knew even less.
+        self.ignores_python = True
         self._stand_ins = directory / "packages"
         self._stand_ins.mkdir()
         with program.open("rb") as opened:
@@ -277,6 +329,8 @@ class Pip:
         command += ["--only-binary=:all:", f"--python-version={VERSION}", "--implementation=py"]
         command += ["--abi=none", "--platform=any", f"--find-links={self._stand_ins}"]
         command += [f"--dest={own}", f"--log={own / 'log'}", f"--requirement={file}", *options]
+        if self.ignores_python:
+            command.append("--ignore-requires-python")
         ran = subprocess.run(command, env=ENVIRONMENT, capture_output=True, check=False)
         if not ran.returncode:
             return Download([wheel for wheel in own.glob("*.whl") if not self._is_carried(wheel)])
@@ -305,17 +359,35 @@ class Pip:
         return found.has_no_wheel
 
 
-def needs(wheel: Path, parent: Requirement) -> Iterator[Requirement]:
-    """What a wheel needs, with the extras that were asked for. pip evaluates the other markers."""
+def fields(wheel: Path, name: str) -> list[str]:
+    """The values of a field in a wheel's metadata, each on one line."""
     with zipfile.ZipFile(wheel) as opened:
         _, metadata = next(carried(opened))
+    values = BytesHeaderParser().parsebytes(metadata).get_all(name, [])
+    return [" ".join(str(value).split()) for value in values]
+
+
+def excluding(wheels: list[Path], minors: range) -> list[str]:
+    """Describes the wheels that support none of these versions of Python 3."""
+    limits = {wheel: it for wheel in wheels for it in fields(wheel, "Requires-Python") if it}
+    versions = [f"3.{minor}.0" for minor in minors]
+    met = select({*limits.values()}, f"any(SpecifierSet(line).filter({versions}))")
+    return sorted(
+        f"{' '.join(wheel.name.split('-')[:2])} (Python {limit})"
+        for wheel, limit in limits.items()
+        if limit not in met
+    )
+
+
+def needs(wheel: Path, parent: Requirement) -> Iterator[Requirement]:
+    """What a wheel needs, with the extras that were asked for. pip evaluates the other markers."""
     extras = {normal(extra.strip()) for extra in parent.extras.split(",")}
 
     def evaluated(extra: re.Match[str]) -> str:
         return f'python_version {">" if normal(extra[1]) in extras else "<"} "0"'
 
-    for line in BytesHeaderParser().parsebytes(metadata).get_all("Requires-Dist", []):
-        line, count = re.subn(r"""extra\s*==\s*["'](.*?)["']""", evaluated, str(line))
+    for line in fields(wheel, "Requires-Dist"):
+        line, count = re.subn(r"""extra\s*==\s*["'](.*?)["']""", evaluated, line)
         if not count or 'python_version > "0"' in line:
             yield Requirement.parse(line)._replace(optional=parent.optional)
 
@@ -332,7 +404,6 @@ def fetch_one_by_one(pip: Pip, packages: list[Requirement]) -> tuple[list[Path],
     """
 
     def download(package: Requirement) -> Download:
-        # An old version may exclude a Python that its authors could not know.
         pinned = ["--ignore-requires-python"] if package.versions.startswith("==") else []
         return pip.download([package], "--no-deps", *pinned)
 
@@ -380,7 +451,7 @@ def choose(pip: Pip, wanted: Requirements) -> tuple[list[Path], list[str]]:
         for package in own
         if pip.differs(package)
     ]
-    notes = note("The job uses the interpreter's versions of these packages", differences)
+    notes = note(OWN_VERSIONS, differences)
     rest = pip.download(others, pip.only_carried) if others else Download([])
     if not rest.error:
         return rest.wheels, notes
@@ -397,6 +468,25 @@ def choose(pip: Pip, wanted: Requirements) -> tuple[list[Path], list[str]]:
     return wheels, notes + note(text, left_out)
 
 
+def choose_runnable(pip: Pip, wanted: Requirements) -> tuple[list[Path], list[str]]:
+    """Like `choose`, without the wheels that the interpreter cannot import."""
+    wheels, notes = choose(pip, wanted)
+    if excluding(wheels, range(MINOR + 1)):
+        # These are for Python 2, or need a later Python.
+        pip.ignores_python = False
+        wheels, notes = choose(pip, wanted)
+    runnable, differences = [], []
+    for wheel in sorted(wheels):
+        name, version = wheel.name.split("-")[:2]
+        if normal(name) in PRELOADED and normal(name) in pip.carried:
+            differences.append(f"{name} {pip.carried[normal(name)]} (not {version})")
+        else:
+            runnable.append(wheel)
+    text = f"These packages run on Python {VERSION}, which they do not claim to support"
+    unsupported = note(text, excluding(runnable, range(MINOR, MINOR + 1)))
+    return runnable, notes + note(OWN_VERSIONS, differences) + unsupported
+
+
 def note(text: str, items: list[str]) -> list[str]:
     """One line that names the items, or none."""
     return [f"{text}: {', '.join(dict.fromkeys(items))}"] if items else []
@@ -407,7 +497,8 @@ def fetch(program: Path, wanted: Requirements, target: Path) -> list[str]:
     notes: list[str] = []
     if wanted.packages or wanted.names_files:
         with tempfile.TemporaryDirectory(dir=target.parent) as temporary:
-            wheels, notes = choose(Pip(program, wanted.options, Path(temporary)), wanted)
+            wanted.keep_lines_for_this_python()
+            wheels, notes = choose_runnable(Pip(program, wanted.options, Path(temporary)), wanted)
             for wheel in wheels:
                 wheel.rename(target / wheel.name)
     text = "These packages are left out, because they are not wheels; give the job their directory"
