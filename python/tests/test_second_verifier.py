@@ -1,10 +1,12 @@
 """Tests that Polity and the verifier written from its specification give the same answers."""
 
+import json
 import random
 import stat
 import subprocess
 import sys
 import zipfile
+from pathlib import Path
 
 import cbor2
 import pytest
@@ -27,7 +29,9 @@ from both_verifiers import (
 )
 from forged_study import MEMBERS, NODES, OWNERS, STRANGER, ForgedStudy, replace
 
+from tools.second_verifier.archive import read_files
 from tools.second_verifier.encoding import base32, cbor, cid_text, file_cid, sha256, tagged_hash
+from tools.second_verifier.verdict import RefusalError
 
 STEPS = ("cleaned", "fits", "figure", "segments")
 
@@ -450,6 +454,17 @@ def test_a_misleading_central_directory(paper, study, field, value, expected):
         archive.writestr("paper/notes.txt", b"notes", zipfile.ZIP_DEFLATED)
         setattr(archive.getinfo("paper/notes.txt"), field, value)
     compare_zip(paper, NETWORK, expected)
+
+
+def test_the_zip_files_of_command_and_page_get_the_same_answers(tmp_path):
+    script = [sys.executable, ROOT / "web/tests/zip_files.py", tmp_path]
+    for path, is_valid, expected in json.loads(subprocess.check_output(script)):
+        # The specification knows no code pages.
+        if is_valid and "ß" not in expected:
+            assert read_files(Path(path))[expected.removeprefix("a/").removeprefix("b/")] == b"text"
+        else:
+            with pytest.raises(RefusalError):
+                read_files(Path(path))
 
 
 def released_step(archive, directory):

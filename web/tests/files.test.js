@@ -1,32 +1,12 @@
 // How verify.html reads zip files and folders. These tests need no browser.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { hasDecoys } from "../verify/chosen.js";
 import { directoryOf, systemCalls } from "../verify/wasi.js";
 import { unzipped } from "../verify/zip.js";
 
-test("it reads or refuses the same zip files as the command", async (context) => {
-  const dir = mkdtempSync(join(tmpdir(), "polity-"));
-  context.after(() => rmSync(dir, { recursive: true }));
-  const cases = JSON.parse(
-    execFileSync("python3", [join(import.meta.dirname, "zip_files.py"), dir]),
-  );
-  assert.ok(cases.length > 0);
-  for (const [zip, isValid, expected] of cases) {
-    const reading = unzipped(new Map([["a.zip", new Blob([readFileSync(zip)])]]));
-    if (isValid) {
-      const files = await reading;
-      assert.deepEqual([...files.keys()], [expected]);
-      assert.equal(await files.get(expected).text(), "text");
-    } else {
-      await assert.rejects(reading, ({ message }) => message.includes(expected), expected);
-    }
-  }
+test("it refuses a large zip file before it reads it", async () => {
   await assert.rejects(unzipped(new Map([["a.zip", { size: 2 ** 31 }]])), /larger than 1 GiB/);
 });
 

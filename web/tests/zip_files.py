@@ -9,6 +9,7 @@ import struct
 import sys
 import warnings
 import zipfile
+import zlib
 from pathlib import Path
 from unittest.mock import patch
 
@@ -34,11 +35,57 @@ def with_field(offset: int, value: int) -> bytes:
     return bytes(content)
 
 
+def declared(path: str, *names: str) -> bytes:
+    """Return a publication whose TRACE declaration has this path."""
+    output = io.BytesIO(packed(*names))
+    with zipfile.ZipFile(output, "a") as archive:
+        archive.writestr("a/tro.jsonld", f'{{"trov:path": "{path}"}}')
+    return output.getvalue()
+
+
+def unlisted(position: int) -> bytes:
+    """Return a zip file whose central directory lacks one of three entries."""
+    output = io.BytesIO()
+    with zipfile.ZipFile(output, "w") as archive:
+        for name in "abc":
+            archive.writestr(name, "text")
+        archive.filelist.pop(position)
+    return output.getvalue()
+
+
+def streamed(
+    data: bytes, content: bytes = b"text", name: str = "a", form: str = "<4sIII", gap: bytes = b""
+) -> bytes:
+    """Return a zip file with this data, and a data descriptor in this form after it."""
+    entry = zipfile.ZipInfo(name)
+    entry.flag_bits = 8
+    entry.header_offset = 0
+    entry.compress_type = zipfile.ZIP_STORED if data == content else zipfile.ZIP_DEFLATED
+    entry.CRC, entry.compress_size, entry.file_size = zlib.crc32(content), len(data), len(content)
+    descriptor = struct.pack(form, b"PK\7\10", entry.CRC, len(data), len(content))
+    output = io.BytesIO()
+    output.write(entry.FileHeader() + data + descriptor + gap)
+    with zipfile.ZipFile(output, "w") as archive:
+        archive.filelist.append(entry)
+        if name != "a":
+            archive.writestr("a", "text")
+    return output.getvalue()
+
+
 warnings.filterwarnings("ignore", "Duplicate name")
 plain = packed("fit.py")
 with patch("zipfile.ZIP64_LIMIT", 1):
     zip64 = packed("fit.py")
+deflated = zlib.compress(b"text")[2:-4]
+hidden = plain[: plain.index(b"PK\1\2")]
+ends_early = b"PK\7\10" + bytes(12) + hidden
+polish = declared("Wrocław", "a/study/Wroc_aw").replace(b"c_a", "cła".encode("cp852"))
 valid = [
+    *((streamed(deflated, form=form), "a") for form in ("<4sIII", "<0sIII", "<4sIQQ", "<0sIQQ")),
+    (streamed(b"text"), "a"),
+    (streamed(streamed(deflated), streamed(deflated), ".DS_Store"), "a"),
+    (declared("u\u0308-ö", "a/study/u\u0308-o\u0308", ".DS_Store"), "a/study/u\u0308-ö"),
+    (declared("Maß", "a/study/Ma_").replace(b"Ma_", "Maß".encode("cp850")), "a/study/Maß"),
     (packed("fit.py", method=zipfile.ZIP_STORED), "fit.py"),
     (zip64, "fit.py"),
     (packed("/", "./", "./a/", "./a/b/fit.py"), "a/b/fit.py"),
@@ -47,6 +94,22 @@ valid = [
     (packed("a\\Gr___e").replace(b"___", "ößñ".encode("cp850")), "a/Größñe"),
 ]
 refused = [
+    (unlisted(0), "other data precedes"),
+    (unlisted(1), "at a, or hides"),
+    (unlisted(2), "at b, or hides"),
+    (streamed(deflated, gap=hidden), "hides"),
+    (streamed(deflated, gap=hidden[:8]), "hides"),
+    (streamed(deflated + hidden), "hides"),
+    (streamed(deflated + hidden, name=".DS_Store"), "hides"),
+    (streamed(deflated + hidden, name="folder/"), "hides"),
+    (streamed(ends_early, ends_early), "hides"),
+    # A deflate stream without a last block.
+    (streamed(b"\0\4\0\xfb\xfftext"), "is damaged at a"),
+    # The method and the packed size in the local header, and the size of the directory.
+    (plain[:8] + b"\0" + plain[9:], "hides"),
+    (plain[:18] + b"\0" + plain[19:], "hides"),
+    (plain[:-10] + b"\1" + plain[-9:], "is damaged"),
+    (polish, "not in UTF-8: a/study/Wroc"),
     (packed(), "has no files"),
     (plain[:-10], "is damaged"),
     (plain + plain, "is damaged"),
@@ -63,7 +126,7 @@ refused = [
     (packed("a", "a/b"), "two files named a/b"),
     (packed("a/b", "a"), "two files named a"),
     (plain.replace(b"fit", b"fat", 1), "second name for fit.py"),
-    (packed("fit.py", extra=b"up\6\0\1crc.x"), "second name for fit.py"),
+    (packed("fit.py", extra=b"up\6\0\1crc.x"), "second name for fit.py, as some Windows"),
     (plain.replace(b"fit", b"f\x9bt"), "not in UTF-8"),
     (with_field(FLAGS, 1), "is encrypted"),
     (with_field(FLAGS, zipfile.ZIP_LZMA << 16), "unsupported compression"),

@@ -1,9 +1,27 @@
-// Reads a zip file, as PKWARE's APPNOTE describes it, with the rules of `client/src/unzip.rs`.
+// Reads a zip file, as PKWARE's APPNOTE describes it, with the rules of `client/src/unzip`.
 // Receipts check the content, so it skips CRCs.
 
-/** @typedef {{ path: string, method: number, sizeBytes: number, data: Uint8Array<ArrayBuffer> }} PackedFile */
+/**
+ * @typedef {object} PackedFile
+ * @property {string} path
+ * @property {boolean} isGuessed whether the name is in a code page
+ * @property {number} method
+ * @property {number} crc
+ * @property {number} sizeBytes
+ * @property {number} header the offset of the local header
+ * @property {number[]} localSizes the size and the packed size in that header
+ * @property {Uint8Array<ArrayBuffer>} data
+ */
 
-const SIGNATURE = { entry: 0x02014b50, end: 0x06054b50, locator64: 0x07064b50 };
+const SIGNATURE = {
+  header: 0x04034b50,
+  descriptor: 0x08074b50,
+  entry: 0x02014b50,
+  end: 0x06054b50,
+  locator64: 0x07064b50,
+};
+const DESCRIPTOR_FLAG = 8;
+const MAX_DECLARATION_BYTES = 2 ** 28;
 const METHOD = { stored: 0, deflate: 8 };
 const FIELD = { zip64: 1, unicodePath: 0x7075 };
 const UNIX_TYPE = { mask: 0o170000, link: 0o120000 };
@@ -22,6 +40,10 @@ const invalidZip = (/** @type {string} */ why) =>
   new Error(`${why}. Ask the sender for another copy.`);
 const unsupportedZip = (/** @type {string} */ why) =>
   new Error(`${why}. Unpack it yourself, and drop the folder.`);
+const damagedEntry = (/** @type {string} */ path) =>
+  invalidZip(`is damaged at ${path}, or hides other data there`);
+const isIgnoredEntry = (/** @type {PackedFile} */ { path }) =>
+  !path || path.endsWith("/") || MACOS_FILES.test(path);
 
 /**
  * The files in the zip file, if one was chosen by itself. Otherwise the chosen files.
@@ -44,17 +66,74 @@ export async function unzipped(files) {
 
 /** @param {DataView<ArrayBuffer>} zip */
 async function readZip(zip) {
-  const entries = [...zipEntries(zip)];
-  const packed = entries.filter(({ path }) => !MACOS_FILES.test(path));
-  if (packed.length === 0) throw invalidZip("has no files");
-  checkTree(packed, zip.byteLength);
-  // macOS separates accents from their letters.
-  const isFromMacos = packed.length < entries.length;
+  const { entries, directory } = zipEntries(zip);
+  if (entries.every(isIgnoredEntry)) throw invalidZip("has no files");
+  checkTree(entries, zip.byteLength);
+  // A program that unpacks from a pipe would find entries in a gap.
+  if (entries[0].header > 0) throw invalidZip("is damaged: other data precedes its files");
+  for (const [at, entry] of entries.entries())
+    if (!entryEndsAt(zip, entry, entries[at + 1]?.header ?? directory))
+      throw damagedEntry(entry.path);
+  await restoreNames(entries);
   /** @type {import("./chosen.js").Chosen} */
   const files = new Map();
-  for (const file of packed)
-    files.set(isFromMacos ? file.path.normalize() : file.path, await extract(file));
+  for (const entry of entries) {
+    const content = await extract(entry);
+    if (!isIgnoredEntry(entry)) files.set(entry.path, content);
+  }
   return files;
+}
+
+/**
+ * Whether the local header and the data descriptor agree with the directory, and lead to `end`.
+ * @param {DataView<ArrayBuffer>} zip
+ * @param {PackedFile} entry
+ * @param {number} end
+ */
+function entryEndsAt(zip, { header, method, crc, sizeBytes, localSizes, data }, end) {
+  const u32 = (/** @type {number} */ at) => zip.getUint32(at, true);
+  const hasDescriptor = zip.getUint8(header + 6) & DESCRIPTOR_FLAG;
+  const dataEnd = data.byteOffset + data.length;
+  if (u32(header) !== SIGNATURE.header || zip.getUint16(header + 8, true) !== method) return false;
+  for (const [at, size] of [sizeBytes, data.length].entries())
+    if (localSizes[at] !== size && !(hasDescriptor && localSizes[at] === 0)) return false;
+  if (!hasDescriptor) return dataEnd === end;
+  // Stored data has no end mark, so programs search it for a descriptor with the size so far.
+  for (let at = data.byteOffset; method === METHOD.stored && at + 12 <= dataEnd; at++)
+    if (u32(at) === SIGNATURE.descriptor && u32(at + 8) === at - data.byteOffset) return false;
+  const length = end - dataEnd;
+  const words = length > 16 ? [crc, data.length, 0, sizeBytes, 0] : [crc, data.length, sizeBytes];
+  if (length > 4 * words.length) words.unshift(SIGNATURE.descriptor);
+  return length === 4 * words.length && words.every((word, at) => u32(dataEnd + 4 * at) === word);
+}
+
+/**
+ * macOS separates accents from their letters, and a guessed code page may be the wrong one. The
+ * TRACE declaration of a publication has the paths as they were signed.
+ * @param {PackedFile[]} entries
+ */
+async function restoreNames(entries) {
+  const isFromMacos = entries.some(({ path }) => MACOS_FILES.test(path));
+  if (!isFromMacos && !entries.some(({ isGuessed }) => isGuessed)) return;
+  if (isFromMacos) for (const entry of entries) entry.path = entry.path.normalize();
+  const [declaration] = entries
+    .filter(({ path }) => /(^|\/)tro\.jsonld$/.test(path))
+    .sort((one, other) => one.path.split("/").length - other.path.split("/").length);
+  if (!declaration || declaration.sizeBytes > MAX_DECLARATION_BYTES) return;
+  const study = declaration.path.replace(/[^/]*$/, "study/");
+  /** @type {Map<string, PackedFile>} */
+  const doubtful = new Map();
+  for (const entry of entries.filter(({ path }) => path.startsWith(study))) {
+    const path = entry.path.slice(study.length);
+    if (!isIgnoredEntry(entry) && /\P{ASCII}/u.test(path)) doubtful.set(path, entry);
+  }
+  for (const [signed] of (await (await extract(declaration)).text()).matchAll(/[^"]+/g)) {
+    const entry = doubtful.get(signed.normalize());
+    if (entry) entry.path = study + signed;
+    doubtful.delete(signed.normalize());
+  }
+  for (const { path, isGuessed } of doubtful.values())
+    if (isGuessed) throw unsupportedZip(`has a name that is not in UTF-8: ${path}`);
 }
 
 /**
@@ -66,10 +145,11 @@ function checkTree(files, zipBytes) {
   /** @type {Map<string, { number: number, isFile: boolean }>} by the directory's number and the name */
   const tree = new Map();
   let contentBytes = 0;
-  for (const { path, sizeBytes } of files) {
+  for (const file of files) {
+    const { path, sizeBytes } = file;
     let parent = 0;
     // macOS and Windows unpack such names over each other.
-    const names = path.normalize().toLowerCase().split("/");
+    const names = isIgnoredEntry(file) ? [] : path.normalize().toLowerCase().split("/");
     for (const [depth, name] of names.entries()) {
       const key = `${parent}/${name.replace(/(?<![. ])[. ]+$/, "")}`;
       const isFile = depth === names.length - 1;
@@ -90,7 +170,7 @@ function checkTree(files, zipBytes) {
 /** @param {PackedFile} file */
 async function extract({ path, method, sizeBytes, data }) {
   const damaged = () => {
-    throw invalidZip(`is damaged at ${path}`);
+    throw damagedEntry(path);
   };
   let content = new Blob([data]);
   if (method === METHOD.deflate && data.length > 0) {
@@ -102,6 +182,7 @@ async function extract({ path, method, sizeBytes, data }) {
         stream.enqueue(chunk);
       },
     });
+    // The stream fails unless it ends with the last byte.
     const inflated = content.stream().pipeThrough(new DecompressionStream("deflate-raw"));
     content = await new Response(inflated.pipeThrough(bounded)).blob().catch(damaged);
   }
@@ -122,7 +203,7 @@ function decodeName(bytes) {
  * Reads the central directory, because macOS leaves the sizes out of the local headers.
  * @param {DataView<ArrayBuffer>} zip
  */
-function* zipEntries(zip) {
+function zipEntries(zip) {
   const u16 = (/** @type {number} */ at) => zip.getUint16(at, true);
   const u32 = (/** @type {number} */ at) => zip.getUint32(at, true);
   const u64 = (/** @type {number} */ at) => Number(zip.getBigUint64(at, true));
@@ -136,6 +217,11 @@ function* zipEntries(zip) {
     for (let at = first; at + 4 <= first + length; at += 4 + u16(at + 2)) fields.push(at);
     return fields;
   };
+  const widened = (/** @type {number[]} */ places, /** @type {number[]} */ fields) => {
+    const wide = fields.find((field) => u16(field) === FIELD.zip64) ?? zip.byteLength;
+    let wideValues = 0;
+    return places.map((at) => (u32(at) === IN_ZIP64 ? u64(wide + 4 + 8 * wideValues++) : u32(at)));
+  };
   // Programs find the directory by its offset or by its size, and both must lead to the same one.
   if (isZip64 && u64(end - 12) !== end - 76) throw invalidZip("is damaged");
   const directoryEnd = isZip64 ? end - 76 : end;
@@ -143,6 +229,8 @@ function* zipEntries(zip) {
   const size = isZip64 ? u64(directoryEnd + 40) : u32(end + 12);
   if (at + size !== directoryEnd || ![at, IN_ZIP64].includes(u32(end + 16)))
     throw invalidZip("is damaged");
+  /** @type {PackedFile[]} */
+  const entries = [];
   let unclaimedBytes = zip.byteLength;
   while (at !== directoryEnd) {
     if (u32(at) !== SIGNATURE.entry) throw invalidZip("is damaged");
@@ -152,17 +240,16 @@ function* zipEntries(zip) {
       throw unsupportedZip("uses an unsupported compression method");
     const name = nameAt(at + 46, u16(at + 28));
     const fields = fieldsAt(at + 46 + u16(at + 28), u16(at + 30));
-    const wide = fields.find((field) => u16(field) === FIELD.zip64) ?? zip.byteLength;
-    let wideValues = 0;
-    const [sizeBytes, packedBytes, header] = [u32(at + 24), u32(at + 20), u32(at + 42)].map(
-      (value) => (value === IN_ZIP64 ? u64(wide + 4 + 8 * wideValues++) : value),
-    );
+    const [sizeBytes, packedBytes, header] = widened([at + 24, at + 20, at + 42], fields);
+    const localFields = fieldsAt(header + 30 + u16(header + 26), u16(header + 28));
     // Some programs unpack a file under the name in its local header, or in an extra field.
-    const otherNames = [...fields, ...fieldsAt(header + 30 + u16(header + 26), u16(header + 28))]
+    const otherNames = [...fields, ...localFields]
       .filter((field) => u16(field) === FIELD.unicodePath)
       .map((field) => nameAt(field + 9, u16(field + 2) - 5));
-    if ([nameAt(header + 30, u16(header + 26)), ...otherNames].some((other) => other !== name))
+    if (nameAt(header + 30, u16(header + 26)) !== name)
       throw invalidZip(`has a second name for ${name}`);
+    if (otherNames.some((other) => other !== name))
+      throw unsupportedZip(`has a second name for ${name}, as some Windows programs write it`);
     const start = header + 30 + u16(header + 26) + u16(header + 28);
     const path = name.replaceAll("\\", "/").replace(/^\.\/|^\/$/, "");
     if (/^\/|\/\/|(^|\/)\.\.?(\/|$)|^.:\//.test(path) || path.length > MAX_PATH_LENGTH)
@@ -171,8 +258,21 @@ function* zipEntries(zip) {
       throw invalidZip(`has the symbolic link ${path}`);
     unclaimedBytes -= packedBytes;
     if (unclaimedBytes < 0) throw invalidZip(`has files that overlap, such as ${path}`);
-    if (path && !path.endsWith("/"))
-      yield { path, method, sizeBytes, data: new Uint8Array(zip.buffer, start, packedBytes) };
+    const isGuessed = new TextEncoder().encode(name).length !== u16(at + 28);
+    const localSizes = widened([header + 22, header + 18], localFields);
+    const data = new Uint8Array(zip.buffer, start, packedBytes);
+    entries.push({
+      path,
+      isGuessed,
+      method,
+      crc: u32(at + 16),
+      sizeBytes,
+      header,
+      localSizes,
+      data,
+    });
     at += 46 + u16(at + 28) + u16(at + 30) + u16(at + 32);
   }
+  entries.sort((one, other) => one.header - other.header);
+  return { entries, directory: directoryEnd - size };
 }

@@ -13,10 +13,12 @@ from .encoding import cid_text, decode_json, file_cid
 from .paths import directories_above, is_within
 from .shapes import INDEX, WITHHELD, check_json_shape
 from .verdict import RefusalError, UnknownKindError, UnreadableError, require, unknown_if
+from .zip_layout import check_layout
 
 MAX_UNPACKED_BYTES = 2**31
+MAX_DECLARATION_BYTES = 2**28
+MAX_PATH_BYTES = 4096
 UTF8_FLAG = 0x800
-UNICODE_PATH_FIELD = 0x7075
 STEP_FILES = ("receipt.polity", "witnesses.polity", ".polity/run")
 INVISIBLE_NAMES = (
     "venv",
@@ -35,7 +37,7 @@ class Archive:
 
     def __init__(self, zip_path: Path) -> None:
         try:
-            self.files = _below_top(_unzip(zip_path))
+            self.files = read_files(zip_path)
             self._read_index()
             self._find_steps()
         except UnknownKindError:
@@ -108,12 +110,12 @@ def _study_path(path: str) -> str:
     return posixpath.normpath("study/" + path)
 
 
-def _unzip(zip_path: Path) -> dict[str, bytes]:
+def read_files(zip_path: Path) -> dict[str, bytes]:
+    """The files of a zip file, by their paths from the top."""
     files = []
     try:
         with ZipFile(zip_path) as archive:
-            entries = archive.infolist()
-            require(any(entry.header_offset == 0 for entry in entries), "no entry starts at byte 0")
+            entries = sorted(archive.infolist(), key=lambda entry: entry.header_offset)
             compressed_bytes = sum(entry.compress_size for entry in entries)
             require(compressed_bytes <= zip_path.stat().st_size, "entries of the zip file overlap")
             unpacked_bytes = sum(entry.file_size for entry in entries)
@@ -123,24 +125,29 @@ def _unzip(zip_path: Path) -> dict[str, bytes]:
                 content = _entry_content(archive, entry)
                 if not path.endswith("/"):
                     files.append((path, content))
+        check_layout(zip_path.read_bytes(), entries)
     except UnicodeDecodeError:
         raise UnknownKindError("a name in the zip file is not UTF-8") from None
-    except (BadZipFile, EOFError, OSError, RuntimeError, ValueError, zlib.error) as error:
+    except (
+        BadZipFile,
+        EOFError,
+        OSError,
+        RuntimeError,
+        ValueError,
+        struct.error,
+        zlib.error,
+    ) as error:
         raise RefusalError(f"the zip file cannot be read: {error}") from None
     _check_collisions([path for path, _ in files])
-    return dict(files)
+    return _below_top(dict(files))
 
 
 def _entry_path(entry: ZipInfo) -> str:
     name = entry.orig_filename.encode("utf-8" if entry.flag_bits & UTF8_FLAG else "cp437")
     path = name.decode().replace("\\", "/").removeprefix("./")
-    extra = entry.extra
-    while len(extra) >= 4:
-        field, length = struct.unpack_from("<HH", extra)
-        if field == UNICODE_PATH_FIELD:
-            # The name follows a version and a CRC-32.
-            require(extra[9 : 4 + length] == name, f"{path!r} has a second name")
-        extra = extra[4 + length :]
+    if path in ("", "/"):
+        return "/"
+    require(len(path.encode()) <= MAX_PATH_BYTES, "a path is too long")
     plain = {"", ".", ".."}.isdisjoint(path.removesuffix("/").split("/"))
     has_drive = re.match("[A-Za-z]:/", path)
     require(plain and not has_drive and "\0" not in path, f"{path!r} is an unsafe path")
@@ -159,6 +166,7 @@ def _entry_content(archive: ZipFile, entry: ZipInfo) -> bytes:
     # It checks the local header's name and the CRC-32, and refuses encryption.
     with archive.open(entry) as file:
         content = file.read(entry.file_size)
+    entry.file_size = declared_bytes
     require(len(content) == declared_bytes, f"{name!r} does not have its declared size")
     return content
 
@@ -182,7 +190,7 @@ def _below_top(entries: dict[str, bytes]) -> dict[str, bytes]:
         if name != ".DS_Store" and not is_resource_fork:
             files[path] = content
     if len(files) < len(entries):
-        files = {normalize("NFC", path): content for path, content in files.items()}
+        files = _as_signed({normalize("NFC", path): content for path, content in files.items()})
     require(files, "the zip file has no files")
     top = ""
     for name in posixpath.commonpath([posixpath.dirname(path) for path in files]).split("/"):
@@ -190,3 +198,18 @@ def _below_top(entries: dict[str, bytes]) -> dict[str, bytes]:
             break
         top += name + "/"
     return {path.removeprefix(top): content for path, content in files.items()}
+
+
+def _as_signed(files: dict[str, bytes]) -> dict[str, bytes]:
+    """Gives paths in NFC the spelling that the TRACE declaration has."""
+    declarations = [path for path in files if posixpath.basename(path) == "tro.jsonld"]
+    declaration = min(declarations, key=lambda path: path.count("/"), default=None)
+    if declaration is None or len(files[declaration]) > MAX_DECLARATION_BYTES:
+        return files
+    study = declaration.removesuffix("tro.jsonld") + "study/"
+    spellings: dict[str, str] = {}
+    for piece in files[declaration].decode(errors="replace").split('"'):
+        composed = normalize("NFC", piece)
+        if not composed.isascii():
+            spellings.setdefault(study + composed, study + piece)
+    return {spellings.get(path, path): content for path, content in files.items()}

@@ -9,8 +9,9 @@ from .paths import directories_above, is_within
 from .step import EMPTY_CID, File, Step
 from .verdict import checking, require, unknown_if
 
-CHECKPOINT_MODULE = (
-    "polity_checkpoint.py",
+CHECKPOINT_MODULE = "polity_checkpoint.py"
+CHECKPOINT_CIDS = (
+    "bafkreifqdkfodsz7oajs7n2y5lrdblntshfwve676xi3ed5pa7aeo5n2oy",
     "bafkreigvhcyft4yvwbu3eobtwyl73gx2djzl4wdrmyx455q6b5wjkczwym",
 )
 TOP_FILES = (
@@ -176,7 +177,7 @@ def _list_needs(step: Step) -> list[Need]:
         if task.row["stdin"] is not None and cid_text(task.row["stdin"]) != EMPTY_CID:
             cids[STDIN] = cid_text(task.row["stdin"])
         for name, cid in cids.items():
-            if (name, cid) != CHECKPOINT_MODULE:
+            if name != CHECKPOINT_MODULE or cid not in CHECKPOINT_CIDS:
                 key = (name, task.input_path(name), cid, name == script)
                 needs.setdefault(key, Need(step, *key)).tasks.add(task_name)
     return list(needs.values())

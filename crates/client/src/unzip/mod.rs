@@ -2,8 +2,11 @@
 //! unpack differently, because the reviewer must read the files that were verified.
 //! `web/verify/zip.js` has the same rules.
 
+mod layout;
+
 use crate::{failure::Failure, machine, spelling, text};
 use flate2::read::DeflateDecoder;
+use offline::publication::{STUDY_DIR, TRACE};
 use rawzip::{
     CompressionMethod, FileReader, MAX_CENTRAL_DIRECTORY_RECORD_SIZE, ZipArchive,
     ZipArchiveEntryWayfinder, ZipFileHeaderRecord, ZipLocalFileHeader, extra_fields::ExtraFieldId,
@@ -22,6 +25,7 @@ const MAX_RATIO: u64 = 200;
 const BLOCK_BYTES: u64 = 4096;
 const MAX_PATHS: usize = 4_000_000;
 const MAX_PATH_BYTES: usize = 4096;
+const MAX_DECLARATION_BYTES: u64 = 256 << 20;
 /// Windows writes names in a code page. These are the letters from byte 0x80 on that its Western
 /// ones, 437 and 850, have in common.
 const WINDOWS_LETTERS: &str = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ\0£\0\0ƒáíóúñÑ";
@@ -32,8 +36,27 @@ const LINK_TYPE: u32 = 0o120_000;
 
 struct PackedFile {
     path: String,
-    is_deflated: bool,
+    /// Whether the name is in a code page, which the zip file does not identify.
+    is_guessed: bool,
+    method: CompressionMethod,
+    /// That of its local header.
+    offset: u64,
     place: ZipArchiveEntryWayfinder,
+}
+
+impl PackedFile {
+    fn is_deflated(&self) -> bool {
+        self.method == CompressionMethod::DEFLATE && self.place.compressed_size_hint() > 0
+    }
+
+    fn is_from_macos(&self) -> bool {
+        let name = self.path.rsplit('/').next().unwrap_or_default();
+        name == ".DS_Store" || (self.path.starts_with("__MACOSX/") && name.starts_with("._"))
+    }
+
+    fn is_ignored(&self) -> bool {
+        self.path.is_empty() || self.path.ends_with('/') || self.is_from_macos()
+    }
 }
 
 /// Each text continues a sentence that begins with the name of the zip file.
@@ -41,6 +64,16 @@ enum ZipError {
     Invalid(String),
     Unsupported(String),
     Local(Failure),
+}
+
+impl ZipError {
+    fn hidden_data(file: &PackedFile) -> Self {
+        Self::Invalid(format!("is damaged at {}, or hides other data there", file.path))
+    }
+
+    fn not_utf8(name: &str) -> Self {
+        Self::Unsupported(format!("has a name that is not in UTF-8: {name}"))
+    }
 }
 
 impl From<rawzip::Error> for ZipError {
@@ -72,15 +105,26 @@ fn unpack_files(zip: &Path, into: &Path) -> Result<PathBuf, ZipError> {
     let file = File::open(zip).map_err(unreadable)?;
     let mut buffer = vec![0; MAX_CENTRAL_DIRECTORY_RECORD_SIZE];
     let archive = ZipArchive::from_file(file, &mut buffer)?;
-    let files = list(&archive, &mut buffer)?;
+    let mut files = list(&archive, &mut buffer)?;
     let needed_bytes = check_tree(&files, archive.end_offset())?;
     if needed_bytes > machine::free_bytes(into).map_err(ZipError::Local)? {
         let size = text::format_size(needed_bytes);
         return Err(ZipError::Unsupported(format!("needs {size} free in {}", into.display())));
     }
+    layout::check(&archive, &files, &mut buffer)?;
+    restore_names(&archive, &mut files, &mut buffer)?;
     for file in &files {
-        extract(&archive, file, &into.join(&file.path), &mut buffer)?;
+        if file.is_ignored() {
+            extract(&archive, file, &mut buffer, |_| Ok(()))?;
+            continue;
+        }
+        let target = into.join(&file.path);
+        let unwritable = |error: io::Error| ZipError::Local(Failure::file(&target, &error));
+        target.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritable)?;
+        let mut output = File::create_new(&target).map_err(unwritable)?;
+        extract(&archive, file, &mut buffer, |chunk| output.write_all(chunk).map_err(unwritable))?;
     }
+    files.retain(|file| !file.is_ignored());
     let paths = || files.iter().map(|file| Path::new(&file.path));
     let is_top = |folder: &&Path| {
         !folder.iter().any(|name| name.as_encoded_bytes().starts_with(b"."))
@@ -94,13 +138,10 @@ fn list(archive: &ZipArchive<FileReader>, buffer: &mut [u8]) -> Result<Vec<Packe
     let mut header_buffer = vec![0; buffer.len()];
     let mut files = Vec::new();
     let mut packed_bytes = 0_u64;
-    let mut begins_with_entry = false;
-    let mut is_from_macos = false;
     let mut records = archive.entries(buffer);
     while let Some(record) = records.next_entry()? {
         let place = record.wayfinder();
         let path = path_of(&record, &archive.get_entry(place)?.local_header(&mut header_buffer)?)?;
-        begins_with_entry |= record.local_header_offset() == 0;
         packed_bytes = packed_bytes.saturating_add(record.compressed_size_hint());
         if packed_bytes > archive.end_offset() {
             return Err(ZipError::Invalid(format!("has files that overlap, such as {path}")));
@@ -108,29 +149,63 @@ fn list(archive: &ZipArchive<FileReader>, buffer: &mut [u8]) -> Result<Vec<Packe
         if files.len() == MAX_PATHS {
             return Err(too_many_files());
         }
-        let name = path.rsplit('/').next().unwrap_or_default();
-        if name == ".DS_Store" || (path.starts_with("__MACOSX/") && name.starts_with("._")) {
-            is_from_macos = true;
-        } else if !name.is_empty() {
-            files.push(PackedFile { path, is_deflated: is_deflated(&record)?, place });
-        }
+        files.push(PackedFile {
+            path,
+            is_guessed: str::from_utf8(record.file_path().as_bytes()).is_err(),
+            method: method_of(&record)?,
+            offset: record.local_header_offset(),
+            place,
+        });
     }
-    if files.is_empty() {
+    if files.iter().all(PackedFile::is_ignored) {
         return Err(ZipError::Invalid("has no files".into()));
     }
-    if !begins_with_entry {
-        return Err(ZipError::Invalid("is damaged: other data precedes its files".into()));
-    }
-    // macOS separates accents from their letters.
-    if is_from_macos {
-        for file in &mut files {
-            file.path = spelling::composed(&file.path).into_owned();
-        }
-    }
+    files.sort_by_key(|file| file.offset);
     Ok(files)
 }
 
-fn is_deflated(record: &ZipFileHeaderRecord<'_>) -> Result<bool, ZipError> {
+/// macOS separates accents from their letters, and a guessed code page may be the wrong one. The
+/// TRACE declaration of a publication has the paths as they were signed.
+fn restore_names(
+    archive: &ZipArchive<FileReader>,
+    files: &mut [PackedFile],
+    buffer: &mut [u8],
+) -> Result<(), ZipError> {
+    let is_from_macos = files.iter().any(PackedFile::is_from_macos);
+    if !is_from_macos && !files.iter().any(|file| file.is_guessed) {
+        return Ok(());
+    }
+    for file in files.iter_mut().filter(|_| is_from_macos) {
+        file.path = spelling::composed(&file.path).into_owned();
+    }
+    let declaration = files
+        .iter()
+        .filter(|file| file.path.rsplit('/').next() == Some(TRACE))
+        .min_by_key(|file| file.path.matches('/').count())
+        .filter(|file| file.place.uncompressed_size_hint() <= MAX_DECLARATION_BYTES);
+    let Some(declaration) = declaration else { return Ok(()) };
+    let study = format!("{}{STUDY_DIR}/", declaration.path.trim_end_matches(TRACE));
+    let mut bytes = Vec::new();
+    extract(archive, declaration, buffer, |chunk| {
+        bytes.extend_from_slice(chunk);
+        Ok(())
+    })?;
+    let mut doubtful = HashMap::<String, &mut PackedFile>::new();
+    for file in files.iter_mut().filter(|file| !file.is_ignored()) {
+        if let Some(path) = file.path.strip_prefix(&study).filter(|path| !path.is_ascii()) {
+            doubtful.insert(path.to_owned(), file);
+        }
+    }
+    for signed in String::from_utf8_lossy(&bytes).split('"') {
+        if let Some(file) = doubtful.remove(&*spelling::composed(signed)) {
+            file.path = format!("{study}{signed}");
+        }
+    }
+    let unknown = doubtful.values().filter(|file| file.is_guessed).map(|file| &file.path).min();
+    unknown.map_or(Ok(()), |path| Err(ZipError::not_utf8(path)))
+}
+
+fn method_of(record: &ZipFileHeaderRecord<'_>) -> Result<CompressionMethod, ZipError> {
     let method = record.compression_method();
     if record.flags().is_encrypted() {
         return Err(ZipError::Unsupported("is encrypted".into()));
@@ -138,7 +213,7 @@ fn is_deflated(record: &ZipFileHeaderRecord<'_>) -> Result<bool, ZipError> {
     if ![CompressionMethod::STORE, CompressionMethod::DEFLATE].contains(&method) {
         return Err(ZipError::Unsupported("uses an unsupported compression method".into()));
     }
-    Ok(method == CompressionMethod::DEFLATE)
+    Ok(method)
 }
 
 /// The path of a directory is empty, or ends with a slash.
@@ -147,19 +222,18 @@ fn path_of(
     header: &ZipLocalFileHeader<'_>,
 ) -> Result<String, ZipError> {
     let bytes = record.file_path().as_bytes();
-    let name = decode_name(bytes).ok_or_else(|| {
-        let name = String::from_utf8_lossy(bytes);
-        ZipError::Unsupported(format!("has a name that is not in UTF-8: {name}"))
-    })?;
+    let name =
+        decode_name(bytes).ok_or_else(|| ZipError::not_utf8(&String::from_utf8_lossy(bytes)))?;
     // This field has a version and a checksum before the name.
     let renames = |(id, field): (ExtraFieldId, &[u8])| {
         id == ExtraFieldId::INFO_ZIP_UNICODE_PATH && field.get(5..) != Some(name.as_bytes())
     };
-    if header.file_path().as_bytes() != bytes
-        || record.extra_fields().any(renames)
-        || header.extra_fields().any(renames)
-    {
+    if header.file_path().as_bytes() != bytes {
         return Err(ZipError::Invalid(format!("has a second name for {name}")));
+    }
+    if record.extra_fields().any(renames) || header.extra_fields().any(renames) {
+        let why = format!("has a second name for {name}, as some Windows programs write it");
+        return Err(ZipError::Unsupported(why));
     }
     let path = name.replace('\\', "/");
     let path = path.strip_prefix("./").unwrap_or(&path);
@@ -192,10 +266,12 @@ fn check_tree(files: &[PackedFile], zip_bytes: u64) -> Result<u64, ZipError> {
     let mut tree: HashMap<(usize, String), (usize, bool)> = HashMap::new();
     let mut needed_bytes = 0_u64;
     let allowed_bytes = zip_bytes.saturating_mul(MAX_RATIO).max(ALWAYS_ALLOWED_BYTES);
-    for PackedFile { path, place, .. } in files {
+    for file @ PackedFile { path, place, .. } in files {
         let mut parent = 0;
         let mut names = path.split('/').peekable();
-        while let Some(name) = names.next() {
+        while !file.is_ignored()
+            && let Some(name) = names.next()
+        {
             // macOS and Windows unpack such names over each other.
             let folded = spelling::composed(name.trim_end_matches(['.', ' '])).to_lowercase();
             let is_file = names.peek().is_none();
@@ -230,28 +306,30 @@ fn too_many_files() -> ZipError {
 fn extract(
     archive: &ZipArchive<FileReader>,
     file: &PackedFile,
-    target: &Path,
     buffer: &mut [u8],
+    mut consume: impl FnMut(&[u8]) -> Result<(), ZipError>,
 ) -> Result<(), ZipError> {
-    let unwritable = |error: io::Error| ZipError::Local(Failure::file(target, &error));
     let damaged =
         |error: io::Error| ZipError::Invalid(format!("is damaged at {} ({error})", file.path));
     let entry = archive.get_entry(file.place)?;
-    let content: Box<dyn Read + '_> = if file.is_deflated && file.place.compressed_size_hint() > 0 {
-        Box::new(DeflateDecoder::new(entry.reader()))
-    } else {
-        Box::new(entry.reader())
-    };
-    // This reader fails as soon as the content exceeds its declared size.
-    let mut content = entry.verifying_reader(content);
-    target.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritable)?;
-    let mut output = File::create_new(target).map_err(unwritable)?;
-    loop {
-        match content.read(buffer).map_err(damaged)? {
-            0 => return Ok(()),
-            length => output.write_all(&buffer[..length]).map_err(unwritable)?,
+    let mut copy = |content: &mut dyn Read| -> Result<(), ZipError> {
+        // This reader fails as soon as the content exceeds its declared size.
+        let mut content = entry.verifying_reader(content);
+        while let length @ 1.. = content.read(buffer).map_err(damaged)? {
+            consume(&buffer[..length])?;
         }
+        Ok(())
+    };
+    if !file.is_deflated() {
+        return copy(&mut entry.reader());
     }
+    // Only a stream that lacks its end takes the added byte.
+    let mut decoder = DeflateDecoder::new(entry.reader().chain(&b"\0"[..]));
+    copy(&mut decoder)?;
+    if decoder.total_in() != file.place.compressed_size_hint() {
+        return Err(ZipError::hidden_data(file));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -275,10 +353,11 @@ mod tests {
             let unpacked = unpack(&zip, &into);
             if is_valid {
                 let file = into.join(expected);
-                assert_eq!(unpacked.unwrap(), file.parent().unwrap());
+                let top = file.ancestors().skip(1).find(|dir| !dir.ends_with(STUDY_DIR));
+                assert_eq!(unpacked.unwrap(), top.unwrap());
                 assert_eq!(fs::read_to_string(file).unwrap(), "text");
             } else {
-                let message = unpacked.unwrap_err().message;
+                let message = unpacked.expect_err(&expected).message;
                 assert!(message.contains(&expected), "{message}, not {expected}");
             }
         }
