@@ -2,7 +2,9 @@
 
 use crate::{Failure, machine, text};
 use flate2::{Compression, write::DeflateEncoder};
-use rawzip::{CompressionMethod, ZipArchiveWriter, time::UtcDateTime};
+use rawzip::{
+    CompressionMethod, Header, ZipArchiveWriter, extra_fields::ExtraFieldId, time::UtcDateTime,
+};
 use rustix::{
     fs::{CWD, RenameFlags, renameat_with},
     io::Errno,
@@ -20,7 +22,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 #[derive(Debug)]
 pub struct Destination {
     pub path: PathBuf,
-    /// Without `.zip`. A zip file has one top folder of this name.
+    /// Without `.zip`. A zip file has one top folder of this name, unless it ends with `.crate`.
     pub name: String,
     pub(super) is_zip: bool,
 }
@@ -68,16 +70,24 @@ impl Destination {
     pub(super) async fn pack(&self, dir: &Path, paths: &[String], zip: &Path) -> io::Result<()> {
         let mut archive = ZipArchiveWriter::new(BufWriter::new(File::create_new(zip)?));
         let now = UtcDateTime::from_unix((machine::now().0 / 1_000) as i64);
+        // RO-Crate 1.1 wants its metadata at the root of a zip file.
+        let top =
+            if self.name.ends_with(".crate") { String::new() } else { format!("{}/", self.name) };
         for path in paths {
-            let (mut entry, config) = archive
-                .new_file(format!("{}/{path}", self.name))
+            let file = File::open(dir.join(path))?;
+            let mut builder = archive
+                .new_file(format!("{top}{path}"))
                 .compression_method(CompressionMethod::DEFLATE)
                 .last_modified(now)
-                .unix_permissions(0o100_644)
-                .start()
-                .map_err(io::Error::other)?;
+                .unix_permissions(0o100_644);
+            // Tells programs that read from a pipe that sizes of 64 bits follow the data.
+            if file.metadata()?.len() >= u64::from(u32::MAX) {
+                let wide = builder.extra_field(ExtraFieldId::ZIP64, &[0; 16], Header::LOCAL);
+                builder = wide.map_err(io::Error::other)?;
+            }
+            let (mut entry, config) = builder.start().map_err(io::Error::other)?;
             let mut writer = config.wrap(DeflateEncoder::new(&mut entry, Compression::fast()));
-            read_chunks(&File::open(dir.join(path))?, |chunk| writer.write_all(chunk)).await?;
+            read_chunks(&file, |chunk| writer.write_all(chunk)).await?;
             let (encoder, descriptor) = writer.finish().map_err(io::Error::other)?;
             encoder.finish()?;
             entry.finish(descriptor).map_err(io::Error::other)?;
@@ -118,4 +128,24 @@ pub(super) async fn read_chunks(
         tokio::task::yield_now().await;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[test]
+    fn the_local_header_has_the_top_folder_unless_in_a_crate_and_announces_large_sizes() {
+        let dir = tempfile::tempdir().unwrap();
+        File::create(dir.path().join("large")).unwrap().set_len(5 << 30).unwrap();
+        for (name, path) in [("a.zip", "a/large"), ("a.crate.zip", "large")] {
+            let zip = dir.path().join(name);
+            let destination = Destination::new(&zip).unwrap();
+            // One poll packs only the first chunk.
+            assert!(destination.pack(dir.path(), &["large".into()], &zip).now_or_never().is_none());
+            let name_and_field = [path.as_bytes(), &[1, 0, 16, 0]].concat();
+            assert!(fs::read(zip).unwrap()[30..].starts_with(&name_and_field), "{name}");
+        }
+    }
 }
