@@ -52,6 +52,9 @@ pub(super) struct Args {
     /// How long to wait: 90s, 10m, 2h. Default: 1d
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     timeout: Option<Duration>,
+    /// How long a task may run on a witness's node: 30m, 6h. Default: twice the job's limit
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    wall: Option<Duration>,
     /// What you pay other owners for a billion units of fuel. Nodes with a higher price decline
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
     price: Option<Amount>,
@@ -61,7 +64,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let Args { results, mut inputs, timeout, price, budget } = args;
+    let Args { results, mut inputs, timeout, wall, price, budget } = args;
     if results.is_dir() && Study::is_at(&results) {
         let message = format!("{} is a study, not the results of one step", text::path(&results));
         return Err(Failure::usage(message)
@@ -71,7 +74,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
     inputs.extend(Some(rerun_files::saved_in(&results)).filter(|dir| dir.is_dir()));
     let options = WitnessOptions { inputs, price, budget, timeout, tasks: None };
-    let summary = witnesses::ask(&results, options, &context.data()?, context.out).await?;
+    let summary =
+        witnesses::ask_with_wall(&results, options, wall, &context.data()?, context.out).await?;
     context.out.data(&summary, || table(&summary))?;
     Ok(summary.exit)
 }

@@ -10,7 +10,7 @@ use client::{
 use futures::FutureExt;
 use identity::PublicKey;
 use protocol::Doubt;
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 /// The maximum number of lines about dissent.
 const LISTED: usize = 10;
@@ -22,10 +22,29 @@ pub(crate) async fn ask(
     data: &DataDir,
     out: Out,
 ) -> Result<WitnessSummary, Failure> {
+    ask_with_wall(results, options, None, data, out).await
+}
+
+/// As [`ask`], with the time that a witness gets for one task.
+pub(crate) async fn ask_with_wall(
+    results: &Path,
+    options: WitnessOptions,
+    wall: Option<Duration>,
+    data: &DataDir,
+    out: Out,
+) -> Result<WitnessSummary, Failure> {
     let session = Session::open(connect::node(data)?, data).await?;
     let interrupted = tokio::signal::ctrl_c().map(drop);
     let mut display = WitnessDisplay { bar: Bar::of_tasks(out), out };
-    let asking = witness::witness(&session, data, results, options, interrupted, &mut display);
+    let asking = witness::witness_with_wall(
+        &session,
+        data,
+        results,
+        options,
+        wall,
+        interrupted,
+        &mut display,
+    );
     let summary = Box::pin(asking).await;
     display.bar.close();
     let summary = summary?;

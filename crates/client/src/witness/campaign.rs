@@ -8,6 +8,7 @@ use super::{
     files::TaskFiles,
     original::{OriginalJob, tables_for},
     preconditions,
+    wall_time::{FUEL_PER_MS, WallTime},
 };
 use crate::{
     DataDir, Exit, Failure, Session,
@@ -29,8 +30,8 @@ use api::{
 use futures::{StreamExt, future::select_all, stream::BoxStream};
 use identity::{Digest, PublicKey, canonical};
 use protocol::{
-    Job, JobEvent, JobId, Limits, Placement, PrivateTerms, Receipt, ReceiptError, Report,
-    Scheduling, TaskIndex, TaskTable, Time, Verification, Witnesses, Witnessing, accounts::Amount,
+    Job, JobEvent, JobId, Placement, PrivateTerms, Receipt, ReceiptError, Report, Scheduling,
+    TaskIndex, TaskTable, Time, Verification, Witnesses, Witnessing, accounts::Amount,
     draw::SkipReason, limits, proofs::ProvenMembers, temporary_until,
 };
 use std::{
@@ -43,9 +44,8 @@ use std::{
 
 /// The time that a witness gets at least.
 const PATIENCE_MS: u64 = 20_000;
-/// The speed of one slow core.
+/// The time that a slow core needs to start a task.
 const TASK_MS: u64 = 10;
-const FUEL_PER_MS: u64 = 1_000_000;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(86_400);
 
 struct Campaign<'a, N> {
@@ -53,6 +53,7 @@ struct Campaign<'a, N> {
     observer: &'a mut dyn WitnessObserver,
     data: &'a DataDir,
     options: WitnessOptions,
+    wall: Option<Duration>,
     /// A later deadline would leave substitutes too little time.
     last_due: Time,
     originals: Vec<OriginalJob>,
@@ -100,6 +101,19 @@ pub async fn witness<N: NodeApi>(
     interrupted: impl Future<Output = ()>,
     observer: &mut dyn WitnessObserver,
 ) -> Result<WitnessSummary, Failure> {
+    witness_with_wall(session, data, place, options, None, interrupted, observer).await
+}
+
+/// As [`witness`], with the time that a witness gets for one task.
+pub async fn witness_with_wall<N: NodeApi>(
+    session: &Session<N>,
+    data: &DataDir,
+    place: &Path,
+    options: WitnessOptions,
+    wall: Option<Duration>,
+    interrupted: impl Future<Output = ()>,
+    observer: &mut dyn WitnessObserver,
+) -> Result<WitnessSummary, Failure> {
     preconditions::refuse_guest(data)?;
     let main = if place.is_dir() { place.join(layout::RECEIPT) } else { place.to_path_buf() };
     let dir = disk::parent_dir(&main);
@@ -117,6 +131,7 @@ pub async fn witness<N: NodeApi>(
         data,
         files: TaskFiles::new(options.inputs.iter().cloned().chain(states).collect())?,
         options,
+        wall,
         last_due: machine::now().after_ms(available_ms / 4),
         originals,
         states: Vec::new(),
@@ -491,9 +506,18 @@ impl<N: NodeApi> Campaign<'_, N> {
         let mut plan = plan_of(original, table)?;
         let ceilings = owner.nodes.iter().filter_map(|node| node.profile.as_ref());
         let max_ms = ceilings.map(protocol::Profile::max_task_ms).max();
-        let max_ms = max_ms.unwrap_or(limits::TASK_WALL_MS).min(home.status.job_lifetime_ms);
-        let max_fuel = fuel.iter().copied().max().unwrap_or(0);
-        plan.limits.wall_ms = witness_wall_ms(&plan.limits, max_fuel).min(max_ms);
+        // The ceiling of a node does not bind its own owner.
+        let max_ms = if key == home.owner() { Some(home.status.job_lifetime_ms) } else { max_ms };
+        let wall = WallTime {
+            original: plan.limits,
+            max_fuel: fuel.iter().copied().max().unwrap_or(0),
+            chosen_ms: self.wall.map(text::as_ms),
+            ceiling_ms: max_ms.unwrap_or(limits::TASK_WALL_MS).min(home.status.job_lifetime_ms),
+        };
+        if let Some(warning) = wall.warning(&owner.name) {
+            self.observer.message(&warning);
+        }
+        plan.limits.wall_ms = wall.ms();
         self.files.supply(&mut plan, original, node).await?;
         let job = Job { engine: original.job().engine, ..plan.job(home, &options)? };
         let job = job.concealed_by(&plan.table).for_witness();
@@ -546,18 +570,6 @@ fn plan_of(original: &OriginalJob, table: TaskTable) -> Result<Plan, Failure> {
     )
 }
 
-/// Wall time is not part of a task's key, and a witness may have slower machines. Without a limit in
-/// the original, the fuel that its longest task used decides.
-fn witness_wall_ms(original: &Limits, max_fuel: u64) -> u64 {
-    let default_ms = Limits::default().wall_ms;
-    let wall_ms = match original.wall_ms == Limits::UNLIMITED.wall_ms {
-        true => default_ms + max_fuel / FUEL_PER_MS,
-        false => original.wall_ms,
-    };
-    // More than a day needs rules that only a longer original proves.
-    (2 * wall_ms).clamp(default_ms, original.wall_ms.max(limits::TASK_WALL_MS))
-}
-
 fn cost<'a>(price: Option<Amount>, fuel: impl Iterator<Item = &'a u64>) -> Amount {
     fuel.filter_map(|fuel| Some(price?.for_fuel(*fuel))).fold(Amount::ZERO, Amount::saturating_add)
 }
@@ -581,13 +593,5 @@ mod tests {
         assert_eq!(limit(50_000, 0), Time(50_000));
         assert_eq!(limit(u64::MAX, 0), Time(100_000));
         assert_eq!(limit(u64::MAX, 100_000), Time(100_000 + PATIENCE_MS));
-    }
-
-    #[test]
-    fn a_witness_of_an_unlimited_job_gets_time_for_the_fuel_that_was_used() {
-        let minutes = |limits, fuel| witness_wall_ms(&limits, fuel) / 60_000;
-        assert_eq!(minutes(Limits::UNLIMITED, 1), 20);
-        assert_eq!(minutes(Limits::UNLIMITED, 6_000_000_000_000), 220);
-        assert_eq!(minutes(Limits::default().with_time(limits::TASK_WALL_MS), 1), 24 * 60);
     }
 }

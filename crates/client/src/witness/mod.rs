@@ -6,8 +6,9 @@ mod files;
 mod original;
 mod preconditions;
 mod summary;
+mod wall_time;
 
-pub use campaign::witness;
+pub use campaign::{witness, witness_with_wall};
 pub use cost::WitnessCost;
 pub use preconditions::check_before_job;
 pub use summary::{Dissent, Trouble, WitnessOwner, WitnessSummary};

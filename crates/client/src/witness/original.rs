@@ -69,6 +69,16 @@ impl OriginalJob {
         let bytes = bytes.map_err(|error| Failure::file(path, &error))?;
         let pins = NetworkPins::one(network, "your node");
         let (receipt, report, _) = verify::verify_receipt(&bytes, &pins).map_err(|error| {
+            if let ReceiptError::OtherNetwork { pinned, found } = &error {
+                let [pinned, found] = [*pinned, *found].map(text::short_id);
+                let message = format!(
+                    "{} is from network …{found}, but your node is in network …{pinned}",
+                    text::path(path)
+                );
+                return Failure::new(Exit::Unverified, message).next(
+                    "run the steps again with this node, so that its network can witness them",
+                );
+            }
             Failure::new(Exit::Unverified, format!("{}: {error}", text::path(path)))
                 .next("name the results of a script, program or model that ran in your network")
         })?;

@@ -18,7 +18,7 @@ use std::{
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct WitnessArgs {
     /// Ask no witnesses, and publish the receipts as they are
-    #[arg(long, conflicts_with_all = ["price", "timeout"])]
+    #[arg(long, conflicts_with_all = ["price", "timeout", "wall"])]
     no_witness: bool,
     /// What you pay witnesses for a billion units of fuel
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
@@ -29,6 +29,9 @@ pub(super) struct WitnessArgs {
     /// How long to wait for witnesses: 90s, 10m, 2h. Default: 1d for each step
     #[arg(long, value_name = "T", value_parser = text::parse_duration)]
     timeout: Option<Duration>,
+    /// How long a task may run on a witness's node: 30m, 6h. Default: twice the job's limit
+    #[arg(long, value_name = "T", value_parser = text::parse_duration)]
+    wall: Option<Duration>,
 }
 
 #[derive(Default, Serialize)]
@@ -55,8 +58,10 @@ impl WitnessPlan {
         if !witnesses.args.no_witness && plan.steps.iter().any(|step| !step.unwitnessed.is_empty())
         {
             witnesses.estimate(plan, context).await.map_err(|failure| {
-                failure
-                    .next("witnesses need your node in this study's network; or add --no-witness")
+                let advice =
+                    failure.next.as_deref().unwrap_or("use a node in this study's network");
+                let advice = format!("add --no-witness, or {advice}");
+                failure.next(advice)
             })?;
         }
         Ok(witnesses)
@@ -147,7 +152,10 @@ impl WitnessPlan {
             let scripts = notebook::scripts_below(&options.inputs)?;
             options.inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
             let dir = step.dir.clone();
-            let exit = witnesses::ask(&dir, options, &context.data()?, context.out).await?.exit;
+            let data = context.data()?;
+            let asking =
+                witnesses::ask_with_wall(&dir, options, self.args.wall, &data, context.out);
+            let exit = asking.await?.exit;
             if exit != Exit::Success {
                 let failure = Failure::new(
                     exit,
