@@ -28,6 +28,8 @@ jobs:
           test "$GITHUB_REF_NAME" = "v${id##*[#@]}"
       - name: Check that the compiled interpreters will run on other processors
         run: grep -qw avx2 /proc/cpuinfo
+      - name: Check that the program in verify.html was built from these sources
+        run: cargo xtask verifier --check
       - name: Install the tools
         run: |
           apt-get update

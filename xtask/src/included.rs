@@ -23,7 +23,7 @@ pub(crate) struct Included {
     /// A name that ends with `.gz` gets the program compressed.
     committed: &'static str,
     /// Files and directories whose change makes the program out of date. The program carries their
-    /// digest, unless there are none.
+    /// digest.
     sources: &'static [&'static str],
 }
 
@@ -60,7 +60,8 @@ const EXTENSION: Included = Included {
     ..STAGES
 };
 
-/// The program inside `verify.html`. The test `verifier` of `execution` says when it is out of date.
+/// The program inside `verify.html`. Only a release checks its digest. Between releases, the test
+/// `verifier` of `execution` says when it is out of date.
 pub(crate) const VERIFIER: Included = Included {
     command: "verifier",
     directory: "crates",
@@ -68,7 +69,24 @@ pub(crate) const VERIFIER: Included = Included {
     rustc_flag: "-Ctarget-feature=+bulk-memory",
     built: "browser/examples/verifier.wasm",
     committed: "web/verify/verifier.wasm.gz",
-    sources: &[],
+    sources: &[
+        "api",
+        "base/possession",
+        "base/tables",
+        "identity",
+        "objects",
+        "offline",
+        "products/datasets/secure-sum",
+        "products/datasets/statistics",
+        "protocol",
+        "../Cargo.lock",
+        "../Cargo.toml",
+        "../python/interpreter/released",
+        "../python/polity/_names.py",
+        "../python/polity_checkpoint.py",
+        "../python/tools/notebook_parameters.py",
+        "../python/tools/run_notebook.py",
+    ],
 };
 
 impl Included {
@@ -96,15 +114,44 @@ impl Included {
                 "the program contains {shown}"
             );
         }
-        if !self.sources.is_empty() {
-            program.extend(self.digest_section(&project.root)?);
-        }
+        let dep_info = read(&target.join(TARGET).join(self.built).with_extension("d"))?;
+        self.check_sources_are_listed(&project.root, &String::from_utf8(dep_info)?)?;
+        program.extend(self.digest_section(&project.root)?);
         let plain = project.root.join(self.committed.trim_end_matches(".gz"));
         fs::write(&plain, program).context(self.committed)?;
         if self.committed.ends_with(".gz") {
             let mut compress = Command::new("gzip");
             steps
                 .run("compression", compress.args(["--best", "--no-name", "--force"]).arg(plain))?;
+        }
+        Ok(())
+    }
+
+    /// Fails unless the committed program was built from the present sources.
+    pub(crate) fn check(&self, root: &Path) -> anyhow::Result<()> {
+        // With `--force`, a file that is not compressed passes unchanged.
+        let mut gzip = Command::new("gzip");
+        gzip.args(["--decompress", "--force", "--stdout"]).arg(root.join(self.committed));
+        ensure!(
+            gzip.output().context("gzip")?.stdout.ends_with(&self.digest_section(root)?),
+            "{} is out of date; run: cargo xtask {}",
+            self.committed,
+            self.command
+        );
+        Ok(())
+    }
+
+    /// `dep_info` is cargo's list of the files that it compiled, as a rule for `make`.
+    fn check_sources_are_listed(&self, root: &Path, dep_info: &str) -> anyhow::Result<()> {
+        let listed = self.sources.iter().map(|name| root.join(self.directory).join(name));
+        let listed = listed.map(fs::canonicalize).collect::<Result<Vec<_>, _>>()?;
+        for name in dep_info.replace("\\ ", "\0").split_whitespace().skip(1) {
+            let path = fs::canonicalize(name.replace('\0', " ")).context(name.to_owned())?;
+            ensure!(
+                listed.iter().any(|source| path.starts_with(source)),
+                "add {} to the sources in xtask/src/included.rs",
+                path.display()
+            );
         }
         Ok(())
     }
@@ -120,7 +167,7 @@ impl Included {
             let ending = path.extension().and_then(|ending| ending.to_str());
             if path.is_dir() {
                 paths.extend(entries(&path)?);
-            } else if matches!(ending, Some("rs" | "toml" | "lock")) {
+            } else if matches!(ending, Some("rs" | "toml" | "lock" | "py" | "txt")) {
                 bytes.extend(below.as_os_str().as_encoded_bytes());
                 bytes.extend(read(&path)?);
             }
@@ -144,24 +191,31 @@ fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{EXTENSIONS, STAGES};
-    use std::{path::PathBuf, process::Command};
+    use super::{EXTENSIONS, Included, STAGES, VERIFIER};
+    use std::{fs, path::PathBuf};
 
     #[test]
     fn the_stages_and_extensions_are_built_from_the_present_sources() -> anyhow::Result<()> {
         let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
         let root = here.join("..");
-        for included in EXTENSIONS.iter().chain([&STAGES]) {
-            // With `--force`, a file that is not compressed passes unchanged.
-            let mut gzip = Command::new("gzip");
-            gzip.args(["--decompress", "--force", "--stdout"]).arg(root.join(included.committed));
-            assert!(
-                gzip.output()?.stdout.ends_with(&included.digest_section(&root)?),
-                "{} is out of date; run: cargo xtask {}",
-                included.committed,
-                included.command
-            );
-        }
+        EXTENSIONS.iter().chain([&STAGES]).try_for_each(|included| included.check(&root))
+    }
+
+    #[test]
+    fn a_changed_or_unlisted_source_of_the_verifier_is_noticed() -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let root = dir.path();
+        let verifier = Included { committed: "program", sources: &["../run.py"], ..VERIFIER };
+        fs::create_dir(root.join(verifier.directory))?;
+        fs::write(root.join("run.py"), "1")?;
+        fs::write(root.join("program"), verifier.digest_section(root)?)?;
+        verifier.check(root)?;
+        fs::write(root.join("run.py"), "2")?;
+        assert!(verifier.check(root).is_err());
+
+        let rule = |name: &str| format!("built: {}", root.join(name).display());
+        verifier.check_sources_are_listed(root, &rule("run.py"))?;
+        assert!(verifier.check_sources_are_listed(root, &rule("program")).is_err());
         Ok(())
     }
 }

@@ -59,6 +59,8 @@ Every project command.
     cargo xtask stages          builds the ready-made stages of flows, which polity includes
     cargo xtask extensions      builds the modules that are linked into the Python interpreter
     cargo xtask verifier        builds the program inside verify.html, which polity includes
+    cargo xtask verifier --check
+                                fails unless that program was built from the present sources
     cargo xtask web             checks the view and verify.html, and tests them in Chromium
     cargo xtask helia           installs the IPFS node that tests connect to
     cargo xtask python          builds the interpreters for scripts, and checks Python's CID
@@ -116,7 +118,15 @@ pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
     }
     let takes_arguments = matches!(
         command,
-        "test" | "demo" | "engines" | "example" | "models" | "fuzz" | "package" | "python"
+        "test"
+            | "demo"
+            | "engines"
+            | "example"
+            | "models"
+            | "fuzz"
+            | "package"
+            | "python"
+            | "verifier"
     );
     if !takes_arguments && !rest.is_empty() {
         bail!("{command} takes no arguments; for help, run: cargo xtask");
@@ -144,7 +154,11 @@ pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
                 extension.build(&project, &mut steps)?;
             }
         }
-        "verifier" => included::VERIFIER.build(&project, &mut steps)?,
+        "verifier" => match words[..] {
+            [] => included::VERIFIER.build(&project, &mut steps)?,
+            ["--check"] => included::VERIFIER.check(&project.root)?,
+            _ => bail!("usage: cargo xtask verifier [--check]"),
+        },
         "engines" => engines::run(&project, &mut steps, rest)?,
         "example" => example::run(&project, &mut steps, rest)?,
         "helia" => helia::run(&project, &mut steps)?,
