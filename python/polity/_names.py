@@ -1,7 +1,7 @@
 """Lists of names that decide which files travel.
 
 The program `polity` includes this file, and reads each list between its triple quotes:
-crates/client/src/job/script/names.rs.
+crates/offline/src/name_lists.rs.
 """
 
 # The modules of the interpreter. Tests compare both lists with it.

@@ -104,11 +104,19 @@ pub struct Joiner {
     first: Option<Vec<u8>>,
     /// Whether all outputs begin with the same header, which is written once.
     header: bool,
+    /// The number of outputs whose first line is not the header.
+    pub differing_headers: usize,
+    /// The number of outputs that have nothing but the header, which may really be a row.
+    pub bare_headers: usize,
 }
 
 impl Joiner {
     pub fn new(header: bool) -> Self {
-        Self { first: None, header }
+        Self { first: None, header, differing_headers: 0, bare_headers: 0 }
+    }
+
+    pub fn header(&self) -> Option<&[u8]> {
+        self.first.as_deref()
     }
 
     /// Appends an output. Text always ends with a line feed afterwards, so that rows stay separate.
@@ -150,6 +158,8 @@ impl Joiner {
         if (text || self.header) && last.is_some_and(|end| end != b'\n') {
             out.write_all(b"\n")?;
         }
+        self.differing_headers += usize::from(!same);
+        self.bare_headers += usize::from(self.header && same && last.is_none());
         Ok(same)
     }
 }

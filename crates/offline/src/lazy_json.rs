@@ -1,55 +1,64 @@
-//! JSON with one long list whose items are made while it is written. As a [`Value`], a list of
+//! JSON with long lists whose items are made while it is written. As a [`Value`], a list of
 //! tasks takes several kilobytes for each.
 
 use serde_json::Value;
-use std::io::{self, Write};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write},
+};
 
 type Items<'a> = Box<dyn Iterator<Item = LazyJson<'a>> + 'a>;
 
 pub struct LazyJson<'a> {
-    /// Everything but the items of the list.
+    /// Everything but the items of the lists.
     pub value: Value,
-    list: Option<(&'static str, Items<'a>)>,
+    lists: BTreeMap<&'static str, Items<'a>>,
 }
 
 impl From<Value> for LazyJson<'_> {
     fn from(value: Value) -> Self {
-        Self { value, list: None }
+        Self { value, lists: BTreeMap::new() }
     }
 }
 
 impl<'a> LazyJson<'a> {
     /// Adds a field with a list to an object.
     pub fn with_list(
-        mut value: Value,
+        value: Value,
         field: &'static str,
         items: impl Iterator<Item = Self> + 'a,
     ) -> Self {
-        value[field] = Value::Null;
-        Self { value, list: Some((field, Box::new(items))) }
+        Self::from(value).and_list(field, items)
+    }
+
+    #[must_use]
+    pub fn and_list(mut self, field: &'static str, items: impl Iterator<Item = Self> + 'a) -> Self {
+        self.value[field] = Value::Null;
+        self.lists.insert(field, Box::new(items));
+        self
     }
 
     pub fn into_value(mut self) -> Value {
-        if let Some((field, items)) = self.list {
+        for (field, items) in self.lists {
             self.value[field] = items.map(Self::into_value).collect();
         }
         self.value
     }
 
     /// Writes the text of [`Self::into_value`].
-    pub fn write(self, out: &mut impl Write) -> io::Result<()> {
-        let (Some(fields), Some((field, mut items))) = (self.value.as_object(), self.list) else {
+    pub fn write(mut self, out: &mut impl Write) -> io::Result<()> {
+        let Some(fields) = self.value.as_object().filter(|_| !self.lists.is_empty()) else {
             return Ok(serde_json::to_writer(out, &self.value)?);
         };
         for (position, (name, value)) in fields.iter().enumerate() {
             out.write_all(if position == 0 { b"{" } else { b"," })?;
             write!(out, "{}:", Value::from(name.as_str()))?;
-            if name != field {
+            let Some(items) = self.lists.remove(name.as_str()) else {
                 write!(out, "{value}")?;
                 continue;
-            }
+            };
             out.write_all(b"[")?;
-            for (position, item) in items.by_ref().enumerate() {
+            for (position, item) in items.enumerate() {
                 if position > 0 {
                     out.write_all(b",")?;
                 }

@@ -17,6 +17,7 @@ pub mod joined;
 pub mod layout;
 pub mod lazy_json;
 pub mod manifest;
+pub mod name_lists;
 pub mod notebook;
 pub mod publication;
 mod quantity;

@@ -1,8 +1,10 @@
 //! Turns a Jupyter notebook into a script: a runner in Python, followed by the code cells. Outputs,
 //! texts and metadata are not part of it, so they neither travel nor change the job.
 
-use crate::{failure::Failure, text};
-use serde::Deserialize;
+use crate::{content::Content, failure::Failure, read::read_bounded, text};
+use objects::Cid;
+use serde::{Deserialize, de::IgnoredAny};
+use std::{io, path::Path};
 
 /// The runner of new jobs, and after it those of earlier releases. `polity verify --rerun` must
 /// rebuild the script of an old job, byte for byte, so never edit a released runner: add one.
@@ -19,9 +21,10 @@ pub struct Notebook {
     cells: Vec<CodeCell>,
     /// The numbers of the code cells with the tag `skip-execution`.
     pub(crate) skipped: Vec<usize>,
+    pub(crate) has_stored_outputs: bool,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct CodeCell {
     /// The position among all cells, from 1, as editors show it.
     number: usize,
@@ -74,6 +77,7 @@ struct Cell {
     /// Version 3 has its code here.
     input: Option<Source>,
     metadata: Option<CellMetadata>,
+    outputs: Option<Vec<IgnoredAny>>,
 }
 
 #[derive(Deserialize)]
@@ -117,13 +121,25 @@ impl Notebook {
         // Viewers do not show the fields of the other version, so these must not run.
         let old = worksheets.into_iter().flat_map(|sheet| sheet.cells);
         let all: Vec<Cell> = if nbformat == 3 { old.collect() } else { cells };
+        let has_stored_outputs =
+            all.iter().flat_map(|cell| &cell.outputs).any(|all| !all.is_empty());
         let code = all.into_iter().zip(1..).filter_map(|(cell, at)| cell.into_code(at, nbformat));
         let (skipped, cells): (Vec<_>, Vec<_>) = code.partition(|cell| cell.is_skipped);
         if cells.is_empty() {
             return Err(Failure::usage("the notebook has no code to run")
                 .next("if it has some in your editor, save it first"));
         }
-        Ok(Self { cells, skipped: skipped.iter().map(|cell| cell.number).collect() })
+        let skipped = skipped.iter().map(|cell| cell.number).collect();
+        Ok(Self { cells, skipped, has_stored_outputs })
+    }
+
+    /// `None` if the file is not a notebook that can run.
+    pub(crate) fn in_file(path: &Path) -> io::Result<Option<Self>> {
+        if path.extension().is_none_or(|ending| ending != ENDING) {
+            return Ok(None);
+        }
+        let bytes = read_bounded(path, FILE_BYTES)?;
+        Ok(Self::parse(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}')).ok())
     }
 
     /// The script that runs the cells.
@@ -133,18 +149,43 @@ impl Notebook {
 
     /// The scripts that this release and earlier ones make of it.
     pub fn scripts(&self) -> Vec<String> {
-        let plain = RUNNERS.iter().map(|runner| self.script_with(runner));
-        let has_parameters = self.cells.iter().any(|cell| cell.has_parameters);
-        plain.chain(has_parameters.then(|| self.script_with_parameters())).collect()
+        self.variants()
+            .into_iter()
+            .map(|(runner, cells)| script_of(&runner, cells.iter()))
+            .collect()
+    }
+
+    /// The CID of each such script, with its cells as a reviewer reads them.
+    pub(crate) fn listings(&self) -> io::Result<Vec<(Cid, String)>> {
+        let mut listings = Vec::new();
+        for (runner, cells) in self.variants() {
+            let script = Content::Bytes(script_of(&runner, cells.iter()).into());
+            let cells: Vec<_> = cells.iter().map(CodeCell::listing).collect();
+            listings.push((script.compute_cids()?.root.cid, cells.join("\n\n")));
+        }
+        Ok(listings)
+    }
+
+    /// Each runner with the cells that it gets.
+    fn variants(&self) -> Vec<(String, Vec<CodeCell>)> {
+        let plain = RUNNERS.iter().map(|runner| (runner.to_string(), self.cells.clone()));
+        plain.chain(self.with_parameters()).collect()
     }
 
     /// The script for a job with parameters, which a cell 0 sets after each cell that declares
     /// some. Without such a cell it equals [`Self::script`], because seeds depend on its bytes.
     pub fn script_with_parameters(&self) -> String {
+        match self.with_parameters() {
+            Some((runner, cells)) => script_of(&runner, cells.iter()),
+            None => self.script(),
+        }
+    }
+
+    fn with_parameters(&self) -> Option<(String, Vec<CodeCell>)> {
         let declaring = self.cells.iter().filter(|cell| cell.has_parameters);
         let numbers: Vec<_> = declaring.map(|cell| cell.number).collect();
         if numbers.is_empty() {
-            return self.script();
+            return None;
         }
         let source = format!("__notebook__.set_parameters({numbers:?}, globals())");
         let setter = CodeCell { number: 0, source, ..CodeCell::default() };
@@ -153,7 +194,7 @@ impl Notebook {
             .iter()
             .flat_map(|cell| [Some(cell), cell.has_parameters.then_some(&setter)])
             .flatten();
-        script_of(&format!("{}\n\n{PARAMETERS}", RUNNERS[0]), cells)
+        Some((format!("{}\n\n{PARAMETERS}", RUNNERS[0]), cells.cloned().collect()))
     }
 
     fn script_with(&self, runner: &str) -> String {
@@ -166,6 +207,15 @@ impl Notebook {
     }
 }
 
+/// The CID of any file, and for a notebook also those of the scripts that travel in its place.
+pub(crate) fn cids_of(path: &Path) -> io::Result<Vec<Cid>> {
+    let mut cids = vec![Content::File(path.into()).compute_cids()?.root.cid];
+    if let Some(notebook) = Notebook::in_file(path)? {
+        cids.extend(notebook.listings()?.into_iter().map(|(cid, _)| cid));
+    }
+    Ok(cids)
+}
+
 fn script_of<'a>(runner: &str, cells: impl Iterator<Item = &'a CodeCell>) -> String {
     // A JSON string is also a valid Python string.
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
@@ -175,6 +225,17 @@ fn script_of<'a>(runner: &str, cells: impl Iterator<Item = &'a CodeCell>) -> Str
     };
     let cells: Vec<_> = cells.map(line).collect();
     format!("{runner}\n\nmain([\n{}])\n", cells.concat())
+}
+
+impl CodeCell {
+    fn listing(&self) -> String {
+        let Self { number, source, may_fail, is_skipped: _, has_parameters: _ } = self;
+        match (number, may_fail) {
+            (0, _) => "# The task's parameters replace the values above.".into(),
+            (_, true) => format!("# Cell {number}; after an error, the next cell runs\n{source}"),
+            (_, false) => format!("# Cell {number}\n{source}"),
+        }
+    }
 }
 
 impl Metadata {
@@ -241,7 +302,10 @@ mod tests {
             {"cell_type": "code", "input": lines, "language": "python", "outputs": []},
         ]}], "cells": [{"cell_type": "code", "input": "unseen"}]});
         assert_eq!(parse(&old).unwrap(), expected);
-        assert_eq!(parse(&executed).unwrap(), Notebook { skipped: vec![4], ..expected });
+        assert_eq!(
+            parse(&executed).unwrap(),
+            Notebook { skipped: vec![4], has_stored_outputs: true, ..expected }
+        );
     }
 
     #[test]

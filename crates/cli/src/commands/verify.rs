@@ -83,16 +83,17 @@ the command that installs that version. For the job of a model, it asks your
 node for the files that you do not name.
 
 Exit codes:
-  0    every check succeeded, however weak the verdict is
+  0    every check succeeded, however weak the verdict is; see --require
   1    the checks succeeded, but no network was named or known
   2    the checks succeeded, but --rerun could not compare the results, because
        this machine has a different version of Polity's engine
-  123  a check failed; the lines with FAIL say which
+  123  a check failed, as the lines with FAIL say, or --require is not met
   125  the file or the directory cannot be read, or --rerun needs more files
 
 Examples:
   polity verify out/receipt.polity
   polity verify paper.zip --genesis HASH
+  polity verify paper.zip --genesis HASH --require witnessed
   polity verify . --rerun --sample 20
   polity verify receipt.polity --outputs results/ --details
   polity verify out/ --genesis HASH --inputs .
@@ -119,7 +120,13 @@ pub(super) struct Args {
     /// The key of an owner or a node that you trust. Of several, most must have computed each task
     #[arg(long = "owner", value_name = "KEY")]
     owners: Vec<PublicKey>,
-    /// Print the whole report, with all names, keys and checks
+    /// Count only witnesses of this epoch or a later one, which 'polity validator list' shows
+    #[arg(long, value_name = "N")]
+    epoch: Option<u64>,
+    /// Fail if the verdict is weaker than this, or if any line is marked BUT
+    #[arg(long, value_name = "VERDICT", ignore_case = true)]
+    require: Option<RequiredVerdict>,
+    /// Print the whole report, with all tasks, names, keys and checks
     #[arg(long)]
     details: bool,
     /// Also run the tasks on this machine, and compare the results
@@ -149,9 +156,39 @@ pub(super) struct Args {
     /// For a commitment: the released file or directory, to compare with it
     #[arg(long, value_name = "DATA", conflicts_with_all = ["challenge", "commitment"])]
     released: Option<PathBuf>,
+    /// The temporary directory that has the content of a zip file.
+    #[arg(skip)]
+    unpacked_in: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum RequiredVerdict {
+    Agreed,
+    Witnessed,
+    Repeated,
 }
 
 impl Args {
+    /// Why a report is not good enough for `--require`.
+    fn shortfall(&self, overview: &Overview) -> Option<String> {
+        let required = match self.require? {
+            RequiredVerdict::Agreed => Verdict::Agreed,
+            RequiredVerdict::Witnessed => Verdict::Witnessed,
+            RequiredVerdict::Repeated => Verdict::Repeated,
+        };
+        if overview.verdict < required {
+            Some(format!(
+                "The verdict is {}, but you require {}.",
+                overview.verdict.label(),
+                required.label()
+            ))
+        } else if !overview.doubts.is_empty() {
+            Some("The report has lines marked BUT, and --require accepts none.".into())
+        } else {
+            None
+        }
+    }
+
     fn review(&self) -> Result<Review, Failure> {
         for path in &self.inputs {
             path.metadata().map_err(|error| Failure::file(path, &error))?;
@@ -162,6 +199,9 @@ impl Args {
             sources: Vec::new(),
             owners: self.owners.iter().copied().collect(),
             has_genesis_file: self.genesis.as_deref().is_some_and(is_file),
+            min_epoch: self.epoch.unwrap_or(0),
+            page: Some(client::page::html),
+            base: self.unpacked_in.clone(),
         })
     }
 
@@ -176,6 +216,12 @@ impl Args {
 
     /// Other files must not seem to pass the checks that only the results of jobs have.
     fn refuse_review(&self) -> Result<(), Failure> {
+        if self.require.is_some() || self.epoch.is_some() {
+            return Err(Failure::usage(
+                "--require and --epoch are for studies and the results of jobs",
+            )
+            .next("leave out the option"));
+        }
         if self.owners.is_empty() && (self.inputs.is_empty() || self.rerun) {
             return Ok(());
         }
@@ -191,6 +237,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
             .next("unpack it, and name the folder"));
     }
     let unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
+    args.unpacked_in = unpacked.first().map(|dir| dir.path().into()).unwrap_or_default();
     verify_place(&args, &pins, context).map_err(|failure| zip_files::hide_dirs(failure, &unpacked))
 }
 
@@ -244,19 +291,31 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     let summary = Summary::of(&checked, &review);
     let summary = if args.sample.is_some() { summary.map(Summary::of_sample) } else { summary };
     let mut report = if out.json { checked.lazy_json() } else { json!({}).into() };
-    let exit = summary.as_ref().map_or(checked.exit(), |summary| summary.exit);
+    let mut exit = summary.as_ref().map_or(checked.exit(), |summary| summary.exit);
     let mut caveats: Vec<_> =
         checked.unsuccessful_tasks().into_iter().chain(checked.caveats()).collect();
     if let Some(summary) = &summary {
         let overview = summary.overview(out.json || args.details);
+        let shortfall = args.shortfall(&overview);
+        if shortfall.is_some() {
+            exit = Exit::Unverified;
+        }
+        if out.json {
+            report = checked.description().add_to(report);
+        }
         report.value["exit"] = json!(exit.code());
         report.value["sample"] = json!(summary.sample);
         report.value["verdict"] = json!(summary.verdict);
         report.value["summary"] = json!(overview);
         out.lazy_data(report, || match args.details {
-            true => format!("{}\n{}", overview.text(), checked.text()),
+            true => {
+                format!("{}{}\n{}", overview.text(), checked.description().text(), checked.text())
+            }
             false => overview.text(),
         })?;
+        if let Some(shortfall) = shortfall {
+            out.print_message(shortfall);
+        }
         add_caveat(&overview, &mut caveats);
     } else {
         out.lazy_data(report, || checked.text())?;
@@ -304,14 +363,22 @@ fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
             study.rerun(&options, prepare, run_task, on_progress)
         })?;
     }
-    out.data(&out.json.then(|| study.json()), || study.text(args.details))?;
+    let overview = study.overview(false);
+    let shortfall = args.shortfall(&overview);
+    let exit = if shortfall.is_some() { Exit::Unverified } else { study.exit };
+    let mut report = if out.json { study.lazy_json() } else { json!({}).into() };
+    report.value["exit"] = json!(exit.code());
+    out.lazy_data(report, || study.text(args.details))?;
     if args.with_page {
-        add_page(&args.file, study.exit, out)?;
+        add_page(&args.file, exit, out)?;
+    }
+    if let Some(shortfall) = shortfall {
+        out.print_message(shortfall);
     }
     let mut caveats = Vec::new();
-    add_caveat(&study.overview(false), &mut caveats);
-    print_headline(study.exit, &caveats, out);
-    Ok(study.exit)
+    add_caveat(&overview, &mut caveats);
+    print_headline(exit, &caveats, out);
+    Ok(exit)
 }
 
 /// Lets `repeat` run tasks on this machine, with a progress bar.

@@ -1,6 +1,6 @@
 //! Joins signed outputs again, and compares them with the tables that `--collect` wrote.
 
-use super::{Checked, Difference, files, run_tasks::TaskOfRun};
+use super::{Checked, Difference, files, run_tasks::TaskOfRun, summary::quoted};
 use crate::{
     failure::Failure,
     joined::{CollectRecord, Joiner, expand_placeholders},
@@ -8,10 +8,14 @@ use crate::{
 };
 use objects::{Cid, Codec, FileBuilder};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
     io,
     path::{Component, Path, PathBuf},
 };
+
+/// Nobody takes a table for a join of these.
+const PICTURE_SUFFIXES: [&str; 5] = [".png", ".jpg", ".jpeg", ".svg", ".pdf"];
 
 /// A table as it follows from the signed outputs.
 #[derive(Clone, Debug)]
@@ -25,9 +29,14 @@ pub struct JoinedTable {
     pub(super) output: Option<String>,
     /// Positions among the tasks of the run.
     pub(super) tasks: Vec<usize>,
-    /// The number of other successful tasks that have this output.
-    omitted_tasks: usize,
-    is_reordered: bool,
+    /// The line that it has once, although every part began with it.
+    pub(super) header: Option<String>,
+    /// Whether several receipts have its tasks, so that nobody has signed their order.
+    pub(super) spans_jobs: bool,
+    /// The names of its tasks' other outputs, without their extensions.
+    other_outputs: BTreeSet<OsString>,
+    /// How it differs from a plain join of all results.
+    oddities: Vec<String>,
 }
 
 impl Checked {
@@ -55,6 +64,7 @@ impl JoinedTable {
         let mut tasks = Vec::new();
         let mut latest = BTreeMap::new();
         let mut is_reordered = false;
+        let mut other_outputs = BTreeSet::new();
         for at in record.tasks.iter().filter_map(|name| unused.remove(name.as_str())) {
             let task = &all[at];
             let Some(pieces) = task.pieces(output, dir) else { continue };
@@ -63,11 +73,33 @@ impl JoinedTable {
             if !pieces.iter().all(is_intact) {
                 return Ok(None);
             }
+            for file in task.outcome().into_iter().flat_map(|outcome| &outcome.outputs) {
+                if PICTURE_SUFFIXES.iter().any(|end| file.path.ends_with(end)) {
+                    continue;
+                }
+                let stem = Path::new(&file.path).file_stem();
+                if output.is_none() || pieces.iter().all(|piece| piece.file_stem() != stem) {
+                    other_outputs.extend(stem.map(OsString::from));
+                }
+            }
             joiner.add(pieces, &mut hasher).map_err(|error| Failure::file(dir, &error))?;
             is_reordered |= latest.insert(task.valid.report.job, task.index) > Some(task.index);
             tasks.push(at);
         }
         let omitted_tasks = unused.values().filter_map(|at| all[*at].pieces(output, dir)).count();
+        let header = joiner.header().map(|line| String::from_utf8_lossy(line).into_owned());
+        let mut oddities = Vec::new();
+        if omitted_tasks > 0 {
+            oddities.push(format!("leaves out {}", text::plural(omitted_tasks, "successful task")));
+        }
+        if is_reordered {
+            oddities.push("does not have its tasks in the signed order".into());
+        }
+        if let Some(sign) = header.as_ref().and_then(|header| sign_of_data(header, &joiner))
+            && tasks.len() > 1
+        {
+            oddities.push(format!("may have lost rows that were taken for headers ({sign})"));
+        }
         let root = hasher.0.finish(&mut Vec::new());
         let file = record.file.as_deref().map(Path::new).filter(|file| file.is_relative());
         let path = file.map(|file| dir.join(file));
@@ -84,8 +116,10 @@ impl JoinedTable {
                 .is_some_and(|file| file.components().all(|part| part != Component::ParentDir)),
             output: record.output,
             tasks,
-            omitted_tasks,
-            is_reordered,
+            header,
+            spans_jobs: latest.len() > 1,
+            other_outputs,
+            oddities,
         }))
     }
 
@@ -100,15 +134,31 @@ impl JoinedTable {
         }
     }
 
-    /// What the unsigned record has chosen.
-    pub(super) fn caveat(&self, name: &str) -> Option<String> {
-        let omitted = format!("leaves out {}", text::plural(self.omitted_tasks, "successful task"));
-        let clauses = [
-            (self.omitted_tasks > 0).then_some(omitted.as_str()),
-            self.is_reordered.then_some("does not have its tasks in the signed order"),
-        ];
-        let clauses: Vec<_> = clauses.into_iter().flatten().collect();
+    /// What the unsigned record has chosen. `name` stands for `path` in the report.
+    pub(super) fn caveat(&self, path: &Path, name: &str) -> Option<String> {
+        let mut clauses = self.oddities.clone();
+        if path.file_stem().is_some_and(|stem| self.other_outputs.contains(stem)) {
+            clauses.push(format!("has the name of another output, but joins {}", self.source()));
+        }
         (!clauses.is_empty()).then(|| format!("the table {name} {}", clauses.join(" and ")))
+    }
+
+    pub(super) fn source(&self) -> String {
+        self.output.as_deref().map_or("the printed output".into(), quoted)
+    }
+}
+
+/// Why the first lines of the parts may not be headers.
+fn sign_of_data(header: &str, joiner: &Joiner) -> Option<String> {
+    let tasks = |count| text::plural(count, "task");
+    if joiner.differing_headers > 0 {
+        Some(format!("the first line differs in {}", tasks(joiner.differing_headers)))
+    } else if joiner.bare_headers > 0 {
+        Some(format!("{} wrote no other line", tasks(joiner.bare_headers)))
+    } else if !header.contains(char::is_alphabetic) {
+        Some("the header has no letters".into())
+    } else {
+        None
     }
 }
 

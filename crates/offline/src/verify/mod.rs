@@ -4,6 +4,7 @@ mod agreed_steps;
 mod breaks;
 mod caveats;
 mod command;
+mod description;
 mod evidence;
 mod file_index;
 mod files;
@@ -29,6 +30,7 @@ mod summary;
 mod unsuccessful_tasks;
 
 pub use command::{CommandCheck, ValidCommand};
+pub use description::Description;
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use joined_tables::JoinedTable;

@@ -1,5 +1,6 @@
 //! Studies of honest authors, and of those who want to fool a reviewer.
 
+mod forms;
 mod project;
 
 use crate::fixture;
@@ -358,7 +359,10 @@ fn a_resumed_task_leads_back_to_its_checkpoint() {
     let first = fixture::segments::body(&[(0, 1, 2)]);
     project.save("first", first.clone());
     project.expect(123, &["no task has finished"]);
-    for (task, is_proven) in [(0, true), (1, false)] {
+    let same = first.order.payload.seed;
+    for (task, seed, is_proven) in [(0, same, true), (1, same, false), (0, Digest([77; 32]), false)]
+    {
+        project.order.seed = seed;
         let state = first.table.segment(TaskIndex(task), &first.outcomes[2].outputs);
         let table = TaskTable::of(first.table.args.clone(), state.rows().to_vec());
         project.save("rest", project.sign(table, &[["", "", "out", "done"]]));

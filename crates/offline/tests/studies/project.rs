@@ -27,6 +27,10 @@ pub(super) struct Project {
     /// The nodes that compute the next step, and its program.
     pub(super) nodes: &'static [u8],
     pub(super) program: Cid,
+    /// Its other terms, and what each of its tasks prints on stderr.
+    pub(super) order: Job,
+    pub(super) stderr: &'static str,
+    pub(super) review: Review,
     pub(super) outcomes: Vec<Outcome>,
 }
 
@@ -37,7 +41,15 @@ pub(super) fn cid(content: &str) -> Cid {
 impl Project {
     pub(super) fn new() -> Self {
         let program = PYTHON.trim().parse().unwrap();
-        Self { dir: tempfile::tempdir().unwrap(), nodes: WITNESSES, program, outcomes: Vec::new() }
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            nodes: WITNESSES,
+            program,
+            order: Job { seed: api::defaults::seed(None), ..fixture::order().payload },
+            stderr: "",
+            review: Review::default(),
+            outcomes: Vec::new(),
+        }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -64,16 +76,17 @@ impl Project {
         self.write(other, first);
     }
 
+    pub(super) fn input(&self, name: &str, path: &str) -> Input {
+        let content = self.read(path);
+        Input { name: name.into(), cid: cid(&content), size_bytes: content.len() as u64 }
+    }
+
     /// The first of the `common` files is the script, which this writes.
     pub(super) fn run(&mut self, dir: &str, common: &[&str], tasks: &[Task<'_>]) {
         self.write(common[0], format!("# {}\n", common[0]));
-        let input = |name: &str, path: &str| {
-            let content = self.read(path);
-            Input { name: name.into(), cid: cid(&content), size_bytes: content.len() as u64 }
-        };
         let rows = tasks.iter().map(|[name, file, ..]| TaskSpec {
             name: name.to_string(),
-            inputs: (!file.is_empty()).then(|| input(name, file)).into_iter().collect(),
+            inputs: (!file.is_empty()).then(|| self.input(name, file)).into_iter().collect(),
             stdin: None,
             params: name
                 .split_once('=')
@@ -81,13 +94,18 @@ impl Project {
                 .into_iter()
                 .collect(),
         });
-        let mut inputs: Vec<Input> = common.iter().map(|path| input(path, path)).collect();
+        let mut inputs: Vec<Input> = common.iter().map(|path| self.input(path, path)).collect();
         inputs.sort_by(|one, other| one.name.cmp(&other.name));
         let table = TaskTable::of(vec![common[0].into()], rows.collect())
             .with_common(Common { inputs, ..Common::default() });
+        self.run_table(dir, table, tasks);
+    }
+
+    pub(super) fn run_table(&mut self, dir: &str, table: TaskTable, tasks: &[Task<'_>]) {
         let body = self.sign(table, tasks);
-        for (file, task) in layout::files_in(&body).iter().zip(tasks) {
-            self.write(&format!("{dir}/{}", file.path.display()), task[3]);
+        for file in layout::files_in(&body) {
+            let output = tasks.iter().map(|task| task[3]).find(|content| cid(content) == file.cid);
+            self.write(&format!("{dir}/{}", file.path.display()), output.unwrap_or(self.stderr));
         }
         self.save(dir, body);
     }
@@ -110,9 +128,8 @@ impl Project {
             program: self.program,
             table: table.cid(),
             tasks: tasks.len() as u32,
-            seed: api::defaults::seed(None),
             verification: Verification { k: replicas, n: replicas },
-            ..fixture::order().payload
+            ..self.order.clone()
         };
         let id = job.id();
         let order = Signed::new(job, network(), &key(1));
@@ -135,6 +152,7 @@ impl Project {
                     size_bytes: content.len() as u64,
                 }],
                 stdout: cid(""),
+                stderr: cid(self.stderr),
                 ..fixture::outcome(index)
             };
             let claims: Vec<_> = self.nodes.iter().map(|node| (*node, outcome.clone())).collect();
@@ -191,7 +209,7 @@ impl Project {
                 caveats: Vec::new(),
             })
         };
-        Study::check(&[root], &pins, &Review::default(), skip_sum).unwrap()
+        Study::check(&[root], &pins, &self.review, skip_sum).unwrap()
     }
 
     #[track_caller]

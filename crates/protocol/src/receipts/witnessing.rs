@@ -16,6 +16,8 @@ pub struct Witnessing {
     /// The time of the latest block in the files. Validators may have changed since.
     pub as_of: Time,
     pub validators: ValidatorOwners,
+    /// The validators of the epochs before that, from the genesis on.
+    pub earlier_validators: Vec<ValidatorOwners>,
     /// The names of owners, unverified.
     pub names: BTreeMap<PublicKey, String>,
     /// The tasks that have a result.
@@ -62,7 +64,9 @@ impl Witnessing {
         let owner_of = |node: &PublicKey| history.owners.get(node).copied();
         let mut validators = ValidatorOwners::new(&body.genesis.validators, owner_of);
         let mut doubt = doubt_about(&validators);
+        let mut earlier_validators = Vec::new();
         for hand_over in &history.hand_overs {
+            earlier_validators.push(validators);
             validators = ValidatorOwners::new(&hand_over.validators, owner_of);
             let recovered = hand_over.header.recovery_id().map(|_| Doubt::Recovered);
             doubt = recovered.or(doubt).or(doubt_about(&validators));
@@ -92,7 +96,8 @@ impl Witnessing {
             tasks.insert(task, entry);
         }
         let epoch = history.hand_overs.len() as u64;
-        Ok(Self { epoch, as_of: history.time, validators, names: history.names, tasks, doubt })
+        let names = history.names;
+        Ok(Self { epoch, as_of: history.time, validators, earlier_validators, names, tasks, doubt })
     }
 
     /// Whether the results hold against their author, for a reader who trusts the genesis.

@@ -164,6 +164,12 @@ impl TaskTable {
         &self.common
     }
 
+    /// All that is signed. The verifier describes each part, so a new field belongs here too.
+    pub fn parts(&self) -> (&[String], &[TaskSpec], &[Axis], &Common) {
+        let Self { args, tasks, axes, common, encoded_inputs: _ } = self;
+        (args, tasks, axes, common)
+    }
+
     /// The files of all rows, and the common ones.
     pub fn inputs(&self) -> impl Iterator<Item = &Input> {
         self.common.inputs.iter().chain(self.tasks.iter().flat_map(|task| &task.inputs))

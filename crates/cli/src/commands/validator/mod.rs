@@ -218,8 +218,8 @@ pub(super) fn describe(info: &ValidatorsInfo) -> String {
     let validators = info.validators.len();
     let faults = Certificate::tolerated_faults(validators);
     shown.push_str(&format!(
-        "\n\n{} of {validators} make a block, so {faults} may be offline.",
-        info.quorum
+        "\n\n{} of {validators} make a block, so {faults} may be offline.\nThis is epoch {}.",
+        info.quorum, info.epoch
     ));
     let connected = info.validators.iter().filter(|validator| validator.connected).count();
     if connected < info.quorum as usize {

@@ -1,6 +1,6 @@
 //! Recognises bundled modules and secret files by name, using the lists in `_names.py`.
 
-const LISTS: &str = include_str!("../../../../../python/polity/_names.py");
+use offline::name_lists::list;
 
 /// Whether the interpreter for Python has a module or package.
 pub(super) fn is_bundled_module(module: &str) -> bool {
@@ -29,12 +29,6 @@ pub(super) fn may_hold_secret(path: &str) -> bool {
 /// A name with underscores around and between its words.
 fn delimited(name: &str) -> String {
     format!("_{}_", name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"))
-}
-
-fn list(name: &str) -> std::str::SplitWhitespace<'static> {
-    let start = format!("\n{name} = \"\"\"");
-    let found = LISTS.split_once(start.as_str()).and_then(|(_, rest)| rest.split_once('"'));
-    found.expect("the tests read every list").0.split_whitespace()
 }
 
 #[cfg(test)]

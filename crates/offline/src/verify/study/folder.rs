@@ -1,12 +1,10 @@
 //! Finds the steps and files below some directories, and looks files up by name and by content.
 
+use super::ids::{EntryId, FileId};
 use crate::{
-    content::Content,
     failure::Failure,
     layout::RECEIPT,
-    manifest,
-    notebook::{self, Notebook},
-    publication, read, text,
+    manifest, notebook, publication, text,
     verify::summary::{DESKTOP_FILES, PACKAGE_DIRS},
 };
 use objects::Cid;
@@ -29,10 +27,10 @@ pub(super) struct Folder {
     /// The places where the search began.
     pub(super) tops: Vec<PathBuf>,
     pub(super) is_published: bool,
-    by_ending: BTreeSet<(Vec<u8>, usize)>,
+    by_ending: BTreeSet<(Vec<u8>, EntryId)>,
     /// The files that [`Self::with_content`] has not hashed yet, by size.
-    unhashed: BTreeMap<u64, Vec<usize>>,
-    by_content: BTreeMap<Cid, usize>,
+    unhashed: BTreeMap<u64, Vec<EntryId>>,
+    by_content: BTreeMap<Cid, EntryId>,
     visited: BTreeSet<PathBuf>,
 }
 
@@ -41,7 +39,7 @@ pub(super) struct Entry {
     pub(super) path: PathBuf,
     pub(super) size_bytes: u64,
     /// The study's file, if a step made it. Its signed content then counts, even if it is absent.
-    pub(super) result: Option<usize>,
+    pub(super) result: Option<FileId>,
     /// Whether it belongs to the study, and was not just supplied as a possible input.
     pub(super) is_inside: bool,
     /// Whether it is an input of some step.
@@ -50,19 +48,8 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The CID of the file, and for a notebook those of the scripts that travel in its place.
     pub(super) fn cids(&self) -> &io::Result<Vec<Cid>> {
-        self.cids.get_or_init(|| {
-            let mut contents = vec![Content::File(self.path.clone())];
-            if self.path.extension().is_some_and(|ending| ending == notebook::ENDING) {
-                let bytes = read::read_bounded(&self.path, notebook::FILE_BYTES)?;
-                let parsed =
-                    Notebook::parse(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}'));
-                let scripts = parsed.iter().flat_map(Notebook::scripts);
-                contents.extend(scripts.map(|script| Content::Bytes(script.into())));
-            }
-            contents.iter().map(|content| Ok(content.compute_cids()?.root.cid)).collect()
-        })
+        self.cids.get_or_init(|| notebook::cids_of(&self.path))
     }
 
     pub(super) fn has(&self, cid: &Cid) -> bool {
@@ -125,9 +112,9 @@ impl Folder {
         Ok(paths)
     }
 
-    pub(super) fn add(&mut self, path: PathBuf, is_inside: bool) -> usize {
+    pub(super) fn add(&mut self, path: PathBuf, is_inside: bool) -> EntryId {
         self.find(&path).unwrap_or_else(|| {
-            let at = self.entries.len();
+            let at = EntryId(self.entries.len());
             let size_bytes = path.metadata().map_or(0, |found| found.len());
             self.by_ending.insert((ending(&path), at));
             self.unhashed.entry(size_bytes).or_default().push(at);
@@ -144,34 +131,34 @@ impl Folder {
         })
     }
 
-    pub(super) fn add_result(&mut self, path: &Path, file: usize, cid: Cid) {
+    pub(super) fn add_result(&mut self, path: &Path, file: FileId, cid: Cid) {
         let at = self.add(path.into(), true);
         self.entries[at].result = Some(file);
         self.entries[at].cids = OnceCell::from(Ok(vec![cid]));
     }
 
-    fn find(&self, path: &Path) -> Option<usize> {
+    fn find(&self, path: &Path) -> Option<EntryId> {
         let key = ending(path);
-        let alike = self.by_ending.range((key.clone(), 0)..(key, usize::MAX));
+        let alike = self.by_ending.range((key.clone(), EntryId(0))..(key, EntryId(usize::MAX)));
         alike.map(|(_, at)| *at).find(|at| self.entries[*at].path == path)
     }
 
-    pub(super) fn result_at(&self, path: &Path) -> Option<usize> {
+    pub(super) fn result_at(&self, path: &Path) -> Option<FileId> {
         self.entries[self.find(path)?].result
     }
 
     /// The files that a job could have got under this name.
-    pub(super) fn named(&self, name: &str) -> Vec<usize> {
+    pub(super) fn named(&self, name: &str) -> Vec<EntryId> {
         let name = Path::new(name);
         let key = ending(name);
-        let alike = self.by_ending.range((key.clone(), 0)..);
+        let alike = self.by_ending.range((key.clone(), EntryId(0))..);
         let alike = alike.take_while(|(other, _)| other.starts_with(&key)).map(|(_, at)| *at);
         alike.filter(|at| has_name(&self.entries[*at].path, name)).collect()
     }
 
     /// A file with this content that no step made.
-    pub(super) fn with_content(&mut self, cid: &Cid, size_bytes: Option<u64>) -> Option<usize> {
-        let candidates: Vec<usize> = match size_bytes {
+    pub(super) fn with_content(&mut self, cid: &Cid, size_bytes: Option<u64>) -> Option<EntryId> {
+        let candidates: Vec<EntryId> = match size_bytes {
             Some(size) => self.unhashed.remove(&size).unwrap_or_default(),
             None => std::mem::take(&mut self.unhashed).into_values().flatten().collect(),
         };
@@ -207,7 +194,7 @@ pub(super) fn is_publication(dir: &Path) -> bool {
 }
 
 /// Whether a path ends with a name. `--each` calls `one/x.csv` `one_x.csv` if it has two `x.csv`.
-pub(super) fn has_name(path: &Path, name: &Path) -> bool {
+pub(in crate::verify) fn has_name(path: &Path, name: &Path) -> bool {
     let before = path.as_os_str().as_encoded_bytes().iter().rev().nth(name.as_os_str().len());
     before.is_none_or(|byte| *byte == b'/') && ending(path).starts_with(&ending(name))
 }

@@ -1,72 +1,67 @@
 //! Sums up what each step takes from the others, and puts the steps in order.
 
 use super::{
-    FileKind, Link, Step, StepInput, StepTask, Study, folder::has_name, steps::state_path,
+    FileKind, Link, StepInput, Study,
+    folder::has_name,
+    ids::{FileId, StepId, TaskId},
 };
 use crate::text;
-use objects::Cid;
-use protocol::Checkpoints;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
 
-/// Files by name and content.
-type NamedContents<'a> = BTreeSet<(&'a str, Cid)>;
-
 impl Study {
     pub(super) fn link_steps(&mut self) {
-        let mut readers = vec![Vec::new(); self.steps.len()];
-        for at in 0..self.steps.len() {
-            let mut by_step = BTreeMap::<usize, Vec<&StepInput>>::new();
-            for input in &self.steps[at].inputs {
-                if let Some(from) = self.files[input.file].step {
+        let mut readers = BTreeMap::<StepId, Vec<StepId>>::new();
+        for at in self.step_ids() {
+            let step = &self.steps[at];
+            let mut by_step = BTreeMap::<StepId, Vec<&StepInput>>::new();
+            for input in &step.inputs {
+                if let Some(from) = self.files[input.origin()].maker() {
                     by_step.entry(from).or_default().push(input);
                 }
             }
-            by_step.keys().for_each(|from| readers[*from].push(at));
-            let links =
-                by_step.into_iter().map(|(from, inputs)| self.link(from, &inputs)).collect();
+            let common: BTreeSet<_> = step.common_inputs().map(StepInput::origin).collect();
+            let mut links = Vec::new();
+            for (from, inputs) in by_step {
+                readers.entry(from).or_default().push(at);
+                links.push(self.link(from, &inputs, &common));
+            }
             self.steps[at].links = links;
         }
-        let mut waiting: Vec<_> = self.steps.iter().map(|step| step.links.len()).collect();
-        let sources = (0..waiting.len()).filter(|at| waiting[*at] == 0);
+        let mut done_links = BTreeMap::<StepId, usize>::new();
+        let sources = self.step_ids().filter(|at| self.steps[*at].links.is_empty());
         let mut ready: BTreeSet<_> = sources.map(|at| (self.steps[at].recorded, at)).collect();
         while let Some((_, at)) = ready.pop_first() {
-            self.order.push(at);
+            self.order.push(at.0);
             let is_stale = self.steps[at].is_stale;
-            for &reader in &readers[at] {
-                self.steps[reader].is_stale |= is_stale;
-                waiting[reader] -= 1;
-                if waiting[reader] == 0 {
-                    ready.insert((self.steps[reader].recorded, reader));
+            for reader in readers.remove(&at).unwrap_or_default() {
+                let step = &mut self.steps[reader];
+                step.is_stale |= is_stale;
+                let done = done_links.entry(reader).or_default();
+                *done += 1;
+                if *done == step.links.len() {
+                    ready.insert((step.recorded, reader));
                 }
             }
         }
     }
 
-    /// A step with only checkpoints fails, unless another step goes on from them.
-    pub(super) fn accept_resumed_steps(&mut self) {
-        let inputs = self.steps.iter().flat_map(|step| &step.inputs);
-        let states = inputs.filter(|input| Checkpoints::state_path(&input.name).is_some());
-        let resumed: BTreeSet<_> = states.filter_map(|input| self.files[input.file].step).collect();
-        for at in resumed {
-            let check = &mut self.steps[at].check;
-            let Some(checked) = &mut check.checked else { continue };
-            checked.valid_receipts_mut().into_iter().for_each(|valid| valid.is_resumed = true);
-            check.exit = Some(checked.exit());
-        }
-    }
-
-    fn link(&self, from: usize, inputs: &[&StepInput]) -> Link {
+    /// Every task of the reader has the `common` files.
+    fn link(&self, from: StepId, inputs: &[&StepInput], common: &BTreeSet<FileId>) -> Link {
         let source = &self.steps[from];
-        let mut tasks = BTreeSet::<usize>::new();
-        let mut files = BTreeSet::<usize>::new();
+        let mut tasks = BTreeSet::<TaskId>::new();
+        let mut files = BTreeSet::<FileId>::new();
+        let mut resumed = BTreeSet::new();
         let mut renamed = Vec::new();
         for input in inputs {
-            let file = &self.files[input.file];
-            tasks.extend(&file.tasks);
-            files.extend(file.parts.iter().chain([&input.file]));
+            let file = &self.files[input.origin()];
+            tasks.extend(file.task_ids());
+            files.extend(file.part_ids().chain([input.origin()]));
+            if file.kind == FileKind::State {
+                resumed.extend(file.task_ids().map(|task| &source.tasks[task].signed_name));
+            }
             let signed = file.signed_path.as_ref().unwrap_or(&file.path);
             if file.kind != FileKind::State && input.is_renamed(signed) {
                 renamed.push((
@@ -75,9 +70,9 @@ impl Study {
                 ));
             }
         }
-        let offered = source.check.files.clone().filter(|at| {
+        let offered = source.check.files.clone().map(FileId).filter(|at| {
             let file = &self.files[*at];
-            file.kind == FileKind::Result && tasks.contains(&file.tasks[0])
+            file.kind == FileKind::Result && file.task_ids().any(|task| tasks.contains(&task))
         });
         let of_files = offered.clone().count();
         let taken_files = offered.filter(|file| files.contains(file)).count();
@@ -86,7 +81,12 @@ impl Study {
             tasks.iter().map(|task| &source.tasks[*task].signed_name).collect();
         let taken = names.len();
         let of = source.check.signed_tasks.len();
-        let failed = source.check.signed_tasks.values().filter(|is_success| !**is_success).count();
+        let failed = source
+            .check
+            .signed_tasks
+            .iter()
+            .filter(|(name, is_success)| !**is_success && !resumed.contains(name))
+            .count();
         let number = |count: usize| text::format_number(count as u64);
         let mut words = format!("{} of {}", number(taken), text::plural(of, "result"));
         if taken_files < of_files {
@@ -96,63 +96,26 @@ impl Study {
         if failed > 0 {
             words += &format!("; {} failed", number(failed));
         }
-        Link { from, taken, of, failed, taken_files, of_files, renamed, text: words }
-    }
-
-    /// Whether each task that began from a state continues a task of an earlier step: with that
-    /// task's name, its inputs, and the whole of its last checkpoint.
-    pub(super) fn has_proven_states(&self, step: &Step) -> bool {
-        if step.inputs.iter().all(|input| Checkpoints::state_path(&input.name).is_none()) {
-            return true;
+        if !resumed.is_empty() {
+            words += &format!("; {} resumed from checkpoints", number(resumed.len()));
         }
-        let mut checkpoints = BTreeSet::new();
-        for source in step.links.iter().map(|link| &self.steps[link.from]) {
-            let own = &self.files[source.check.files.clone()];
-            for of_task in own.chunk_by(|one, next| one.tasks == next.tasks) {
-                let task = &source.tasks[of_task[0].tasks[0]];
-                let state = of_task.iter().filter_map(|file| {
-                    Some((
-                        state_path(file.path.strip_prefix(&source.dir).ok()?)?.to_str()?,
-                        file.cid,
-                    ))
-                });
-                let state: NamedContents<'_> = state.collect();
-                checkpoints.insert((
-                    &task.signed_name,
-                    source.program,
-                    state,
-                    state_and_rest(source, task).1,
-                ));
-            }
+        let shared = inputs.iter().filter(|input| common.contains(&input.origin())).count();
+        if (1..inputs.len()).contains(&shared) {
+            words += &format!("; only {} went to every task", text::plural(shared, "file"));
         }
-        step.tasks.iter().all(|task| {
-            let (state, rest) = state_and_rest(step, task);
-            state.is_empty()
-                || checkpoints.contains(&(&task.signed_name, step.program, state, rest))
-        })
+        Link { from: from.0, taken, of, failed, taken_files, of_files, renamed, text: words }
     }
-}
-
-fn state_and_rest<'a>(
-    step: &'a Step,
-    task: &'a StepTask,
-) -> (NamedContents<'a>, NamedContents<'a>) {
-    let mut state = BTreeSet::new();
-    let mut rest = BTreeSet::new();
-    for input in step.inputs_of(task) {
-        match Checkpoints::state_path(&input.name) {
-            Some(path) => state.insert((path, input.cid)),
-            None => rest.insert((input.name.as_str(), input.cid)),
-        };
-    }
-    (state, rest)
 }
 
 impl StepInput {
     /// Whether the step read the file at `path` under another name.
     pub(super) fn is_renamed(&self, path: &Path) -> bool {
-        let added = ["items/", "model/", "packages/"].map(|dir| self.path.strip_prefix(dir));
-        let mut names = added.into_iter().flatten().chain([self.path.as_str()]);
-        self.size_bytes.is_some() && !names.any(|name| has_name(path, Path::new(name)))
+        self.size_bytes.is_some() && self.ending_of(path).is_none()
+    }
+
+    /// The part of this input's path with which `path` ends.
+    pub(super) fn ending_of(&self, path: &Path) -> Option<&str> {
+        let own = self.path.split_once('/').filter(|_| self.has_added_dir).map(|(_, rest)| rest);
+        [self.path.as_str()].into_iter().chain(own).find(|name| has_name(path, Path::new(name)))
     }
 }

@@ -3,16 +3,20 @@
 //! Two steps are linked if a signed input of one has the content of a signed result of the other.
 //! Names choose among equal contents, and show what has changed. No unsigned file makes a link.
 
+mod arrivals;
 mod folder;
+mod ids;
 mod links;
 mod model;
 mod origins;
 mod report;
 mod rerun;
+mod resumed;
 mod sites;
 mod steps;
 mod trace;
 
+pub(super) use folder::has_name;
 pub use model::{
     FileKind, FileState, FinalFiles, Link, Signer, Step, StepInput, StepKind, StepTask, StudyFile,
     Trace,
@@ -32,8 +36,9 @@ use crate::{
 };
 use folder::{Folder, normalized};
 use identity::NetworkId;
+use ids::{FileId, StepId};
 use objects::Cid;
-use protocol::Witnesses;
+use protocol::{Checkpoints, Witnesses};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -142,6 +147,9 @@ impl Study {
         origins::resolve(&mut study, &mut folder);
         study.link_steps();
         study.accept_resumed_steps();
+        for at in study.step_ids() {
+            study.check_arrivals(at);
+        }
         study.sort_other_files(&folder);
         study.refuse_withheld_scripts();
         study.refuse_stand_ins();
@@ -245,7 +253,7 @@ impl Study {
         }
         self.network =
             counts.into_iter().max_by_key(|(_, count)| *count).map(|(network, _)| network);
-        for at in 0..self.steps.len() {
+        for at in self.step_ids() {
             let step = &self.steps[at];
             let receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());
             let other = receipts
@@ -267,7 +275,7 @@ impl Study {
 
     /// A script that an earlier step wrote could be withheld as that step's result.
     fn refuse_withheld_scripts(&mut self) {
-        for at in 0..self.steps.len() {
+        for at in self.step_ids() {
             let mut inputs = self.steps[at].inputs.iter();
             let script =
                 inputs.find(|input| input.kind == FileKind::Script && self.is_withheld(input));
@@ -281,8 +289,8 @@ impl Study {
     /// it lay inside. No other content may lie where the reader then looks.
     fn refuse_stand_ins(&mut self) {
         let top = self.root.parent().filter(|_| self.claims.is_published);
-        let mut stand_ins = BTreeMap::<usize, String>::new();
-        for (at, file) in self.files.iter().enumerate() {
+        let mut stand_ins = BTreeMap::<FileId, String>::new();
+        for (at, file) in self.files_with_ids() {
             let place = match file.state {
                 FileState::LeftOut => Some(file.path.clone()),
                 FileState::Intact if !file.path.starts_with(&self.root) => {
@@ -295,14 +303,14 @@ impl Study {
                 |place: &PathBuf| place.is_file() && files::compare(place, &file.cid).is_some();
             stand_ins.extend(place.filter(differs).map(|place| (at, self.name(&place))));
         }
-        let mut affected = BTreeSet::<(usize, &String)>::new();
-        for (at, step) in self.steps.iter().enumerate() {
-            let read = step.inputs.iter().filter_map(|input| stand_ins.get(&input.file));
+        let mut affected = BTreeSet::<(StepId, &String)>::new();
+        for (at, step) in self.step_ids().zip(&self.steps) {
+            let read = step.inputs.iter().filter_map(|input| stand_ins.get(&input.origin()));
             affected.extend(read.map(|name| (at, name)));
         }
         for (file, name) in &stand_ins {
             self.files[*file].state = FileState::Changed;
-            affected.extend(self.files[*file].step.map(|at| (at, name)));
+            affected.extend(self.files[*file].maker().map(|at| (at, name)));
         }
         for (at, name) in affected {
             self.fail(
@@ -313,12 +321,12 @@ impl Study {
     }
 
     fn is_withheld(&self, input: &StepInput) -> bool {
-        input.copy.is_none() && self.files[input.file].state == FileState::LeftOut
+        input.copy.is_none() && self.files[input.origin()].state == FileState::LeftOut
     }
 
     fn sort_other_files(&mut self, folder: &Folder) {
-        let made = || self.files.iter().enumerate().filter(|(_, file)| file.step.is_some());
-        let by_content: BTreeMap<_, _> = made().map(|(at, file)| (file.cid, at)).collect();
+        let made = || self.files_with_ids().filter(|(_, file)| file.step.is_some());
+        let by_content: BTreeMap<_, _> = made().map(|(at, file)| (file.cid, at.0)).collect();
         let sizes: BTreeSet<_> = made().filter_map(|(_, file)| file.size_bytes).collect();
         let mut known = self.claims.own_files.clone();
         for step in &self.steps {
@@ -348,17 +356,15 @@ impl Study {
 
     /// Works out all verdicts, again after a rerun.
     fn conclude(&mut self) {
-        for at in 0..self.steps.len() {
-            let summary = self.summary_of(&self.steps[at]);
+        let raw =
+            self.files.iter().filter(|file| file.step.is_none()).map(|file| file.cid).collect();
+        for at in self.step_ids() {
+            let summary = self.summary_of(&self.steps[at], &raw);
             let name = self.name(&self.steps[at].dir);
             self.steps[at].conclude(summary, &name);
         }
         self.finals = self.find_finals();
-        let has_failed = !self.failures.is_empty()
-            || self.steps.iter().any(|step| step.verdict == Verdict::Failed);
-        let weakest = self.finals.iter().map(|group| group.trace.verdict).min();
-        let weakest = weakest.or(self.steps.iter().map(|step| step.verdict).min());
-        self.verdict = weakest.filter(|_| !has_failed).unwrap_or(Verdict::Failed);
+        self.verdict = self.weakest_verdict();
         let occurs = |exit: &Exit| self.steps.iter().any(|step| step.check.exit == Some(*exit));
         self.exit = match self.verdict {
             Verdict::Failed => Exit::Unverified,
@@ -369,29 +375,52 @@ impl Study {
         };
     }
 
-    fn summary_of(&self, step: &Step) -> Option<Summary> {
+    fn weakest_verdict(&self) -> Verdict {
+        if !self.failures.is_empty() {
+            return Verdict::Failed;
+        }
+        let mut weakest = Verdict::Repeated;
+        for step in &self.steps {
+            if step.verdict == Verdict::Failed || self.finals.is_empty() {
+                weakest = weakest.min(step.verdict);
+            }
+        }
+        for group in &self.finals {
+            weakest = weakest.min(group.trace.verdict);
+        }
+        weakest
+    }
+
+    /// `raw` has the contents that came from no step.
+    fn summary_of(&self, step: &Step, raw: &BTreeSet<Cid>) -> Option<Summary> {
         let mut found = BTreeMap::new();
-        let mut review = Review { inputs: Vec::new(), ..self.review.clone() };
+        let mut review =
+            Review { inputs: Vec::new(), base: self.root.clone(), ..self.review.clone() };
         for input in &step.inputs {
             let Some(path) = self.local_path(input) else { continue };
-            found.insert(input.cid, self.below_root(path));
-            // The summary reads code and prompts, but need not hash the data again.
-            if input.kind.is_code()
-                || (step.kind == StepKind::Model && input.kind == FileKind::Data)
-            {
+            found.insert(input.cid, path.clone());
+            // The summary reads prompts, but need not hash other data again.
+            if step.kind == StepKind::Model && input.kind == FileKind::Data {
                 review.inputs.push(path.clone());
             }
         }
-        Summary::of_step(step.checked()?, &review, found, self.has_proven_states(step))
+        let has_proven_states = self.has_proven_states(step);
+        let states = step.inputs.iter().filter(|input| input.kind == FileKind::State);
+        let states: BTreeSet<_> = states.map(|input| input.name.as_str()).collect();
+        let is_computed = |name: &str, cid: &Cid| match states.contains(name) {
+            true => has_proven_states && Checkpoints::state_path(name).is_some(),
+            false => !raw.contains(cid),
+        };
+        Summary::of_step(step.checked()?, &review, found, is_computed)
     }
 
     /// A file on this machine with the content of an input.
     pub fn local_path<'a>(&'a self, input: &'a StepInput) -> Option<&'a PathBuf> {
-        let file = &self.files[input.file];
+        let file = &self.files[input.origin()];
         input.copy.as_ref().or((file.state == FileState::Intact).then_some(&file.path))
     }
 
-    fn fail(&mut self, step: usize, reason: &str) {
+    fn fail(&mut self, step: StepId, reason: &str) {
         let name = self.name(&self.steps[step].dir);
         self.steps[step].check.failures.push(format!("{name}: {reason}"));
     }

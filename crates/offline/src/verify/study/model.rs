@@ -3,7 +3,8 @@
 
 use crate::{
     exit::Exit,
-    verify::{Checked, Summary, Verdict},
+    notebook::Notebook,
+    verify::{Checked, Description, Summary, Verdict},
 };
 use identity::{NetworkId, PublicKey};
 use objects::Cid;
@@ -11,6 +12,7 @@ use protocol::{Genesis, JobId, TaskIndex, Time};
 use serde::{Serialize, Serializer};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -54,6 +56,9 @@ pub(super) struct StepCheck {
     pub(super) failures: Vec<String>,
     pub(super) doubts: Vec<String>,
     pub(super) facts: Vec<(&'static str, String)>,
+    /// Doubts and facts whose lists a short report abridges. An empty list is left out.
+    pub(super) listed_doubts: Vec<(&'static str, Vec<String>)>,
+    pub(super) listed_facts: Vec<(&'static str, Vec<String>)>,
     /// Whether each task in the receipts succeeded, by its signed name. The manifest hides none.
     pub(super) signed_tasks: BTreeMap<String, bool>,
     /// The files of its tasks.
@@ -90,6 +95,13 @@ pub struct StepInput {
     /// If `file` is a result: the copy of it that has this input's name.
     #[serde(skip)]
     pub copy: Option<PathBuf>,
+    /// Whether Polity chose the first directory of its path: for a model, a wheel, or the column of
+    /// a sample sheet.
+    #[serde(skip)]
+    pub(super) has_added_dir: bool,
+    /// Whether its task's own arguments name it.
+    #[serde(skip)]
+    pub(super) is_passed: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -154,7 +166,7 @@ pub enum FileKind {
     Program,
     Result,
     Printed,
-    /// A part of the last checkpoint of an unfinished task.
+    /// A part of the last checkpoint of an unfinished task, or a state that the author supplied.
     State,
     /// Outputs that `--collect` joined.
     Table,
@@ -205,15 +217,39 @@ impl Step {
         self.check.genesis.as_ref()
     }
 
-    pub(super) fn inputs_of<'a>(
-        &'a self,
-        task: &'a StepTask,
-    ) -> impl Iterator<Item = &'a StepInput> {
-        task.inputs.iter().chain(&self.shared_inputs[task.shared]).map(|at| &self.inputs[*at])
+    /// Statistics and commands to devices have an empty one.
+    pub fn description(&self) -> Description<'_> {
+        self.checked().map(Checked::description).unwrap_or_default()
+    }
+
+    /// The inputs that every task has.
+    pub(super) fn common_inputs(&self) -> impl Iterator<Item = &StepInput> {
+        let mut counts = vec![0; self.inputs.len()];
+        for tasks in self.tasks.chunk_by(|one, next| one.shared == next.shared) {
+            for input in &self.shared_inputs[tasks[0].shared] {
+                counts[*input] += tasks.len();
+            }
+            for input in tasks.iter().flat_map(|task| &task.inputs) {
+                counts[*input] += 1;
+            }
+        }
+        let counted = self.inputs.iter().zip(counts);
+        counted.filter(|(_, count)| *count == self.tasks.len()).map(|(input, _)| input)
     }
 }
 
 impl StudyFile {
+    /// The cells that ran, if this is a notebook whose script was signed.
+    pub fn notebook_code(&self) -> io::Result<Option<String>> {
+        if self.state == FileState::Intact
+            && let Some(notebook) = Notebook::in_file(&self.path)?
+        {
+            let signed = notebook.listings()?.into_iter().find(|(cid, _)| *cid == self.cid);
+            return Ok(signed.map(|(_, code)| code));
+        }
+        Ok(None)
+    }
+
     pub(super) fn new(path: PathBuf, cid: Cid, kind: FileKind, state: FileState) -> Self {
         Self {
             path,

@@ -6,6 +6,7 @@
 use super::{
     FileKind, FileState, Step, StepInput, StepKind, Study, StudyFile,
     folder::{Entry, Folder},
+    ids::{EntryId, FileId, StepId},
     steps::state_path,
 };
 use crate::{
@@ -31,24 +32,24 @@ struct OriginSearch<'a> {
     study: &'a mut Study,
     folder: &'a mut Folder,
     /// The results with each content, unless they are empty or their step was given that content.
-    computed: BTreeMap<Cid, Vec<usize>>,
+    computed: BTreeMap<Cid, Vec<FileId>>,
     /// The steps that read from each step. They never form a cycle.
-    readers: Vec<BTreeSet<usize>>,
+    readers: BTreeMap<StepId, BTreeSet<StepId>>,
     /// The study's files that no step made.
-    sources: BTreeMap<(PathBuf, Cid), usize>,
+    sources: BTreeMap<(PathBuf, Cid), FileId>,
 }
 
 /// What is known about one input.
 #[derive(Default)]
 struct Candidates {
     /// The entries with its name and its content.
-    equal: Vec<usize>,
+    equal: Vec<EntryId>,
     /// The entries with its name and another content.
-    differing: Vec<usize>,
+    differing: Vec<EntryId>,
     /// Whether its signed path says exactly where it lies.
     is_placed: bool,
     /// The study's file with its content.
-    origin: Option<usize>,
+    origin: Option<FileId>,
     is_found_by_name: bool,
 }
 
@@ -58,29 +59,29 @@ pub(super) fn resolve(study: &mut Study, folder: &mut Folder) {
         .iter()
         .map(|step| step.inputs.iter().map(|input| input.cid).collect())
         .collect();
-    let mut computed = BTreeMap::<Cid, Vec<usize>>::new();
-    for (at, file) in study.files.iter().enumerate() {
+    let mut computed = BTreeMap::<Cid, Vec<FileId>>::new();
+    for (at, file) in study.files_with_ids() {
         let is_new = file.step.is_some_and(|step| !given[step].contains(&file.cid));
         if file.kind == FileKind::State || (is_new && file.size_bytes != Some(0)) {
             computed.entry(file.cid).or_default().push(at);
         }
     }
-    let mut latest_first: Vec<_> = (0..study.steps.len()).collect();
+    let mut latest_first: Vec<_> = study.step_ids().collect();
     latest_first.sort_by_key(|at| Reverse(study.steps[*at].recorded));
     let mut all: Vec<Vec<Candidates>> = Vec::new();
     for step in &study.steps {
         all.push(step.inputs.iter().map(|input| Candidates::of(step, input, folder)).collect());
     }
-    let readers = vec![BTreeSet::new(); all.len()];
+    let readers = BTreeMap::new();
     let mut search = OriginSearch { study, folder, computed, readers, sources: BTreeMap::new() };
     // Inputs that can only be results go first, so that no chance equality reverses a real link.
     for may_be_raw in [false, true] {
         for at in &latest_first {
-            search.choose(*at, &mut all[*at], may_be_raw);
+            search.choose(*at, &mut all[at.0], may_be_raw);
         }
     }
     for (at, candidates) in all.iter().enumerate() {
-        search.judge(at, candidates);
+        search.judge(StepId(at), candidates);
     }
 }
 
@@ -99,7 +100,7 @@ impl Candidates {
                 .then(|| step.dir.join(OWN_DIR).join("inputs").join(own_name)),
         );
         places.retain(|path| match folder.result_at(path) {
-            Some(file) => !step.check.files.contains(&file),
+            Some(file) => !step.check.files.contains(&file.0),
             None => path.is_file(),
         });
         let mut named: Vec<_> = places.into_iter().map(|path| folder.add(path, false)).collect();
@@ -117,7 +118,7 @@ impl Candidates {
 }
 
 impl OriginSearch<'_> {
-    fn choose(&mut self, at: usize, all: &mut [Candidates], may_be_raw: bool) {
+    fn choose(&mut self, at: StepId, all: &mut [Candidates], may_be_raw: bool) {
         let later = self.dependents(at);
         // The files of one `--each` usually come from one directory.
         let mut votes = BTreeMap::<PathBuf, usize>::new();
@@ -155,9 +156,9 @@ impl OriginSearch<'_> {
             }
             candidates.is_found_by_name = named.is_some();
             candidates.origin = result;
-            match result.and_then(|file| self.study.files[file].step) {
+            match result.and_then(|file| self.study.files[file].maker()) {
                 Some(maker) => {
-                    self.readers[maker].insert(at);
+                    self.readers.entry(maker).or_default().insert(at);
                     self.study.steps[at].inputs[position].copy = own_file;
                 }
                 None => {
@@ -169,12 +170,12 @@ impl OriginSearch<'_> {
     }
 
     /// The result with an input's content whose path ends most like the input's.
-    fn computed_as(&self, input: &StepInput, later: &BTreeSet<usize>) -> Option<usize> {
+    fn computed_as(&self, input: &StepInput, later: &BTreeSet<StepId>) -> Option<FileId> {
         let Study { files, steps, .. } = &*self.study;
         let state = Checkpoints::state_path(&input.name).map(Path::new);
-        let fits = |file: &usize| {
+        let fits = |file: &FileId| {
             let file = &files[*file];
-            let Some(maker) = file.step.filter(|maker| !later.contains(maker)) else {
+            let Some(maker) = file.maker().filter(|maker| !later.contains(maker)) else {
                 return false;
             };
             let below = file.path.strip_prefix(&steps[maker].dir).ok();
@@ -187,7 +188,7 @@ impl OriginSearch<'_> {
         })
     }
 
-    fn with_content(&mut self, input: &StepInput) -> Option<usize> {
+    fn with_content(&mut self, input: &StepInput) -> Option<EntryId> {
         match self.study.programs.get(&input.cid) {
             Some(path) => Some(self.folder.add(path.clone(), false)),
             None if input.size_bytes == Some(0) => None,
@@ -196,7 +197,7 @@ impl OriginSearch<'_> {
     }
 
     /// Gives each input of a step its file, and says what is wrong with them.
-    fn judge(&mut self, at: usize, all: &[Candidates]) {
+    fn judge(&mut self, at: StepId, all: &[Candidates]) {
         let later = self.dependents(at);
         let mut changed = BTreeMap::new();
         let mut missing = Vec::new();
@@ -225,10 +226,12 @@ impl OriginSearch<'_> {
             } else if let Some(path) = withheld {
                 self.source(path, &input, FileState::LeftOut)
             } else {
-                missing.extend((!is_optional).then(|| input.path.clone()));
+                if !is_optional {
+                    missing.push(input.path.clone());
+                }
                 self.source(input.path.clone().into(), &input, FileState::Missing)
             };
-            self.study.steps[at].inputs[position].file = file;
+            self.study.steps[at].inputs[position].file = file.0;
         }
         if let Some((entry, position)) = changed.first_key_value() {
             let cause =
@@ -265,15 +268,15 @@ impl OriginSearch<'_> {
     /// The file that a reader would take for an input, although it has another content.
     fn culprit(
         &self,
-        at: usize,
+        at: StepId,
         input: &StepInput,
         candidates: &Candidates,
         may_be_absent: bool,
-        later: &BTreeSet<usize>,
-    ) -> Option<usize> {
+        later: &BTreeSet<StepId>,
+    ) -> Option<EntryId> {
         let step = &self.study.steps[at];
         let is_published = self.study.claims.is_published;
-        let misleads = |number: &usize| {
+        let misleads = |number: &EntryId| {
             let entry = &self.folder.entries[*number];
             if candidates.is_found_by_name {
                 is_unexplained(entry)
@@ -292,13 +295,14 @@ impl OriginSearch<'_> {
         });
         earlier.filter(misleads).max_by_key(|number| {
             let entry = &self.folder.entries[*number];
-            let is_linked =
-                self.maker(*number).is_some_and(|maker| self.readers[maker].contains(&at));
+            let is_linked = self
+                .maker(*number)
+                .is_some_and(|maker| self.readers.get(&maker).is_some_and(|all| all.contains(&at)));
             (is_linked, is_unexplained(entry), !entry.is_read)
         })
     }
 
-    fn cause(&self, culprit: usize, input: &StepInput, origin: Option<usize>) -> String {
+    fn cause(&self, culprit: EntryId, input: &StepInput, origin: Option<FileId>) -> String {
         let entry = &self.folder.entries[culprit];
         let name = self.study.name(&entry.path);
         if let Err(error) = entry.cids() {
@@ -323,7 +327,7 @@ impl OriginSearch<'_> {
         }
     }
 
-    fn source(&mut self, path: PathBuf, input: &StepInput, state: FileState) -> usize {
+    fn source(&mut self, path: PathBuf, input: &StepInput, state: FileState) -> FileId {
         let files = &mut self.study.files;
         *self.sources.entry((path.clone(), input.cid)).or_insert_with(|| {
             let size_bytes = input.size_bytes.or_else(|| Some(path.metadata().ok()?.len()));
@@ -331,32 +335,32 @@ impl OriginSearch<'_> {
                 size_bytes,
                 ..StudyFile::new(path, input.cid, input.kind, state)
             });
-            files.len() - 1
+            FileId(files.len() - 1)
         })
     }
 
     /// A step, and all that depend on it.
-    fn dependents(&self, step: usize) -> BTreeSet<usize> {
+    fn dependents(&self, step: StepId) -> BTreeSet<StepId> {
         let mut found = BTreeSet::new();
         let mut next = vec![step];
         while let Some(step) = next.pop() {
             if found.insert(step) {
-                next.extend(&self.readers[step]);
+                next.extend(self.readers.get(&step).into_iter().flatten());
             }
         }
         found
     }
 
-    fn maker(&self, entry: usize) -> Option<usize> {
-        self.study.files[self.folder.entries[entry].result?].step
+    fn maker(&self, entry: EntryId) -> Option<StepId> {
+        self.study.files[self.folder.entries[entry].result?].maker()
     }
 
-    fn is_made_by(&self, entry: usize, steps: &BTreeSet<usize>) -> bool {
+    fn is_made_by(&self, entry: EntryId, steps: &BTreeSet<StepId>) -> bool {
         self.maker(entry).is_some_and(|maker| steps.contains(&maker))
     }
 
     /// The directory of an entry's step, or else its own.
-    fn home(&self, entry: usize) -> &Path {
+    fn home(&self, entry: EntryId) -> &Path {
         match self.maker(entry) {
             Some(maker) => &self.study.steps[maker].dir,
             None => self.folder.entries[entry].path.parent().unwrap_or(Path::new("")),

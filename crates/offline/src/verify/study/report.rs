@@ -3,11 +3,12 @@
 use super::{FileKind, FileState, FinalFiles, Signer, Step, StepKind, Study};
 use crate::{
     exit::Exit,
+    lazy_json::LazyJson,
     text::{self, plural},
     verify::{
         Overview, Verdict,
         files::LINE_ENDS,
-        summary::{abridged, listed, quoted},
+        summary::{OTHER_PAGE, STORED_OUTPUTS, abridged, listed, quoted},
     },
 };
 use serde_json::{Value, json};
@@ -71,18 +72,24 @@ impl Study {
         }
         for step in self.ordered_steps() {
             text += &format!("\n== {} ==\n{}", self.name(&step.dir), step.overview(true).text());
+            text += &step.description().text();
         }
         text
     }
 
     pub fn json(&self) -> Value {
-        let step = |step: &Step| {
+        self.lazy_json().into_value()
+    }
+
+    /// As [`Self::json`], for writing.
+    pub fn lazy_json(&self) -> LazyJson<'_> {
+        let steps = self.steps.iter().map(|step| {
             let mut value = json!(step);
             value["summary"] = json!(step.overview(true));
-            value
-        };
+            step.description().add_to(value.into())
+        });
         let copies = self.copies.iter().map(|(path, file)| (path.to_string_lossy(), file));
-        json!({
+        let value = json!({
             "kind": "study",
             "holds": self.verdict != Verdict::Failed,
             "verdict": self.verdict,
@@ -90,14 +97,14 @@ impl Study {
             "network": self.network,
             "root": self.root.to_string_lossy(),
             "summary": self.overview(true),
-            "steps": self.steps.iter().map(step).collect::<Vec<_>>(),
             "order": self.order,
             "files": self.files,
             "finals": self.finals,
             "copies": copies.collect::<Vec<_>>(),
             "unrelated": self.unrelated.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>(),
             "sample": self.sample,
-        })
+        });
+        LazyJson::with_list(value, "steps", steps)
     }
 
     fn ordered_steps(&self) -> impl Iterator<Item = &Step> {
@@ -120,9 +127,14 @@ impl Step {
         };
         if verdict != Verdict::Failed {
             overview.doubts.extend(self.check.doubts.iter().cloned());
-            overview.facts.extend(self.check.facts.iter().cloned());
+            overview.doubts.extend(sentences(joined(&self.check.listed_doubts, is_detailed)));
+            overview.facts.extend(self.own_facts(is_detailed));
         }
         overview
+    }
+
+    fn own_facts(&self, is_detailed: bool) -> impl Iterator<Item = Fact> {
+        self.check.facts.iter().cloned().chain(joined(&self.check.listed_facts, is_detailed))
     }
 }
 
@@ -147,23 +159,21 @@ impl StudyWording<'_> {
         for step in &study.steps {
             match &step.check.summary {
                 Some(summary) => limits.extend(summary.limits()),
-                None => limits.extend(
-                    (study.exit == Exit::Unpinned || study.review.has_genesis_file)
-                        .then_some(UNPINNED),
-                ),
+                None if study.exit == Exit::Unpinned || study.review.has_genesis_file => {
+                    limits.insert(UNPINNED);
+                }
+                None => {}
+            }
+            if step.inputs.iter().any(|input| input.kind.is_code() && study.is_withheld(input)) {
+                limits.insert("code is withheld");
             }
         }
-        let mut inputs = study.steps.iter().flat_map(|step| &step.inputs);
-        let hides_code = inputs.any(|input| input.kind.is_code() && study.is_withheld(input));
-        limits.extend(hides_code.then_some("code is withheld"));
-        limits.extend((!study.lookalikes.is_empty()).then_some("files differ from what ran"));
-        limits.extend(
-            study
-                .files
-                .iter()
-                .any(|file| file.state != FileState::Intact)
-                .then_some("some files are not here"),
-        );
+        if !study.lookalikes.is_empty() {
+            limits.insert("files differ from what ran");
+        }
+        if study.files.iter().any(|file| file.state != FileState::Intact) {
+            limits.insert("some files are not here");
+        }
         match self.list(limits.into_iter().map(String::from)) {
             limits if limits.is_empty() => headline,
             limits => format!("{headline}, BUT {limits}"),
@@ -211,12 +221,7 @@ impl StudyWording<'_> {
         // A doubt about many steps appears once.
         let mut shared = BTreeMap::<String, Vec<&PathBuf>>::new();
         for step in study.ordered_steps() {
-            for doubt in step
-                .overview(self.is_detailed)
-                .doubts
-                .into_iter()
-                .chain(self.doubts_about_inputs(step))
-            {
+            for doubt in step.overview(self.is_detailed).doubts {
                 shared.entry(doubt).or_default().push(&step.dir);
             }
         }
@@ -259,7 +264,13 @@ impl StudyWording<'_> {
             .iter()
             .filter(|file| file.step.is_none() && study.unjoined.contains(&file.cid));
         let weaker = study.ordered_steps().filter(|step| step.verdict < study.verdict);
+        let copies = study.copies.iter().map(|(path, _)| path).filter(|path| is_below(path, &dirs));
+        let summaries = study.steps.iter().flat_map(|step| &step.check.summary);
+        let notebooks: BTreeSet<_> =
+            summaries.flat_map(|summary| summary.notebooks_with_outputs()).collect();
         sentences([
+            ("These files are among results, but are only copies of others", self.paths(copies)),
+            (STORED_OUTPUTS, self.paths(notebooks)),
             (
                 "These files have the names of inputs, but differ from what ran",
                 self.paths(&study.lookalikes),
@@ -285,30 +296,6 @@ impl StudyWording<'_> {
                 "The verdict covers only the results named below. Others have a weaker one, in",
                 self.paths(weaker.map(|step| &step.dir)),
             ),
-        ])
-        .collect()
-    }
-
-    fn doubts_about_inputs(&self, step: &Step) -> Vec<String> {
-        let study = self.study;
-        let renamed = step.links.iter().flat_map(|link| &link.renamed);
-        let mut renamed: Vec<_> =
-            renamed.map(|(from, to)| format!("{} as {}", quoted(from), quoted(to))).collect();
-        let mut unfinished = BTreeSet::new();
-        for input in &step.inputs {
-            let file = &study.files[input.file];
-            if let Some(maker) = file.step {
-                let has_failed =
-                    file.tasks.iter().any(|task| !study.steps[maker].tasks[*task].has_succeeded);
-                unfinished
-                    .extend((has_failed && file.kind != FileKind::State).then_some(input.file));
-            } else if input.is_renamed(&file.path) {
-                renamed.push(format!("{} as {}", study.name(&file.path), quoted(&input.path)));
-            }
-        }
-        sentences([
-            ("It read files under other names", self.list(renamed)),
-            ("It read files of failed tasks, which may be incomplete", self.files(&unfinished)),
         ])
         .collect()
     }
@@ -348,6 +335,7 @@ impl StudyWording<'_> {
             ("Author", self.list(authors)),
             ("Program", programs.into_iter().collect::<Vec<_>>().join("; ")),
             ("Rerun", self.rerun()),
+            ("Page", self.page().into()),
             ("Copies", self.list(copies)),
             (
                 "Other",
@@ -362,11 +350,24 @@ impl StudyWording<'_> {
         facts
     }
 
+    fn page(&self) -> &'static str {
+        let Study { review, root, steps, claims, .. } = self.study;
+        let published = claims.own_files.iter().filter_map(|path| path.parent());
+        let dirs: BTreeSet<_> = published
+            .chain([root.as_path()])
+            .chain(steps.iter().map(|step| step.dir.as_path()))
+            .collect();
+        match dirs.into_iter().filter_map(|dir| review.has_own_page(dir)).min() {
+            Some(true) => "verify.html equals this command's own page.",
+            Some(false) => OTHER_PAGE,
+            None => "",
+        }
+    }
+
     fn trust(&self) -> String {
         let Study { steps, verdict, .. } = self.study;
         let summaries = steps.iter().filter_map(|step| step.check.summary.as_ref());
-        match summaries.min_by_key(|summary| (!summary.rests_on_author(*verdict), summary.verdict))
-        {
+        match summaries.min_by_key(|summary| summary.strength(*verdict)) {
             Some(weakest) => weakest.trust(*verdict),
             None => "the owners of the data, and those who added it up.".into(),
         }
@@ -380,9 +381,15 @@ impl StudyWording<'_> {
         data.sort_by_key(|name| name.contains(".polity"));
         let mut unnamed = trace.scripts.clone();
         for step in trace.steps.iter().map(|at| &study.steps[*at]) {
-            let own = step.inputs.iter().filter(|input| unnamed.remove(&input.file));
+            let mut own = Vec::new();
+            for input in &step.inputs {
+                if unnamed.remove(&input.file) {
+                    own.push(input);
+                }
+            }
+            own.sort_by_key(|input| input.kind != FileKind::Script);
             let title = (step.kind != StepKind::Job).then(|| step.title.clone());
-            let names = self.list(own.map(|input| self.files([&input.file])).chain(title));
+            let names = self.list(own.iter().map(|input| self.files([&input.file])).chain(title));
             scripts.extend((!names.is_empty()).then_some(names));
             if matches!(step.kind, StepKind::Question | StepKind::Command) {
                 data.insert(0, format!("what others reported for {}", study.name(&step.dir)));
@@ -425,10 +432,14 @@ impl StudyWording<'_> {
         facts.extend(abridged(links, self.is_detailed).into_iter().map(|link| ("  takes", link)));
         let settings =
             step.check.summary.iter().flat_map(|summary| summary.settings(self.is_detailed));
-        for (label, fact) in settings.chain(step.check.facts.iter().cloned()) {
+        for (label, fact) in settings.chain(step.own_facts(self.is_detailed)) {
             facts.push(match label {
                 "Variables" => ("  with", fact),
                 "Table" => ("  table", fact),
+                "Order" => ("  order", fact),
+                "Task" => ("  task", fact),
+                "Sees" => ("  sees", fact),
+                "Notes" => ("  notes", fact),
                 _ => ("  with", format!("{}: {fact}", label.to_lowercase())),
             });
         }
@@ -451,12 +462,17 @@ impl StudyWording<'_> {
         words
     }
 
-    /// The files from no step that a reader could take for results, or the others.
+    /// The files from no step that a reader could take for results or data, or the others.
     fn unrelated(&self, like_results: bool) -> Vec<&PathBuf> {
         let dirs = self.step_dirs();
+        let data = self.study.files.iter().filter(|file| file.kind == FileKind::Data);
+        let mut families: BTreeSet<_> =
+            data.map(|file| (file.path.parent(), file.path.extension())).collect();
+        families.retain(|(dir, _)| *dir != Some(&self.study.root));
         let is_like_result = |path: &Path| {
             let extension = path.extension().unwrap_or_default();
             is_below(path, &dirs)
+                || families.contains(&(path.parent(), path.extension()))
                 || RESULT_EXTENSIONS.iter().any(|usual| extension.eq_ignore_ascii_case(usual))
         };
         let others =
@@ -483,6 +499,11 @@ impl StudyWording<'_> {
 
 fn is_below(path: &Path, dirs: &BTreeSet<&Path>) -> bool {
     path.ancestors().any(|above| dirs.contains(above))
+}
+
+fn joined(lists: &[(&'static str, Vec<String>)], is_detailed: bool) -> impl Iterator<Item = Fact> {
+    let lists = lists.iter().filter(|(_, items)| !items.is_empty());
+    lists.map(move |(label, items)| (*label, listed(items.iter().cloned(), is_detailed)))
 }
 
 /// A sentence for each list that is not empty.

@@ -1,7 +1,7 @@
 //! Runs the tasks of a study again. Each input is raw data or has the content that an earlier task
 //! must give again, so repeating all tasks repeats the study from its raw data.
 
-use super::{Step, Study};
+use super::{Step, Study, ids::StepId};
 use crate::{
     exit::Exit,
     failure::Failure,
@@ -28,11 +28,11 @@ impl Study {
         if self.exit == Exit::Unverified {
             return Ok(());
         }
-        let runnable: Vec<_> = (0..self.steps.len()).map(|at| self.runnable(at)).collect();
+        let runnable: BTreeMap<_, _> = self.step_ids().map(|at| (at, self.runnable(at))).collect();
         // A job counts once, or copies of one step could crowd the others out of a sample.
         let mut numbers = BTreeMap::new();
         let mut drawn = BTreeSet::new();
-        for (job, tasks) in runnable.iter().flatten() {
+        for (job, tasks) in runnable.values().flatten() {
             let next = numbers.len();
             let number = *numbers.entry(*job).or_insert(next);
             drawn.extend(tasks.iter().map(|task| (number, *task)));
@@ -42,7 +42,7 @@ impl Study {
             drawn = sample.draw(drawn.into_iter().collect());
         }
         let mut repeated = BTreeSet::new();
-        for at in self.order.clone().into_iter().filter(|at| !runnable[*at].is_empty()) {
+        for at in self.ordered_ids().into_iter().filter(|at| !runnable[at].is_empty()) {
             let step = &self.steps[at];
             let name = self.name(&step.dir);
             let in_step = |failure: Failure| Failure {
@@ -59,7 +59,7 @@ impl Study {
             let _temporary = prepare(step, &mut inputs).map_err(in_step)?;
             let Some(checked) = &mut self.steps[at].check.checked else { continue };
             for valid in checked.valid_receipts_mut() {
-                let Some(wanted) = runnable[at].get(&valid.report.job) else { continue };
+                let Some(wanted) = runnable[&at].get(&valid.report.job) else { continue };
                 let number = numbers[&valid.report.job];
                 let mut tasks = rerun::selected(valid, &[])?;
                 tasks.retain(|task| wanted.contains(task));
@@ -81,7 +81,7 @@ impl Study {
     }
 
     /// Also notes how many tasks cannot run.
-    fn runnable(&mut self, at: usize) -> Runnable {
+    fn runnable(&mut self, at: StepId) -> Runnable {
         let step = &self.steps[at];
         let is_withheld = |input: &usize| self.is_withheld(&step.inputs[*input]);
         let lacks_shared: Vec<_> =

@@ -1,6 +1,6 @@
 //! Reads steps whose data stays with others: statistics and fits, and commands to devices.
 
-use super::{FileKind, FileState, Signer, StepKind, StepTask, Study, StudyFile};
+use super::{FileKind, FileState, Signer, StepKind, StepTask, Study, StudyFile, ids::StepId};
 use crate::{
     content::Content,
     devices,
@@ -21,7 +21,7 @@ const NO_OWNERS: &str =
 impl Study {
     pub(super) fn read_question(
         &mut self,
-        at: usize,
+        at: StepId,
         pins: &NetworkPins,
         check_sum: CheckSum,
     ) -> Result<(), Failure> {
@@ -67,6 +67,9 @@ impl Study {
         step.check
             .doubts
             .extend(question.caveats().iter().map(|caveat| format!("In this answer, {caveat}.")));
+        for warning in valid.site_warnings() {
+            step.check.doubts.push(format!("The author was warned: {warning}."));
+        }
 
         let mut result = None;
         if let Some((name, table)) = &valid.answer.table {
@@ -86,7 +89,7 @@ impl Study {
 
     pub(super) fn read_command(
         &mut self,
-        at: usize,
+        at: StepId,
         command: &CommandCheck,
     ) -> Result<(), Failure> {
         let step = &mut self.steps[at];
@@ -112,7 +115,7 @@ impl Study {
     /// Each file comes with whether it is intact.
     fn add_only_task(
         &mut self,
-        at: usize,
+        at: StepId,
         verdict: Verdict,
         files: impl IntoIterator<Item = (PathBuf, Cid, bool)>,
     ) {
@@ -137,7 +140,7 @@ impl Study {
             }
             self.files.push(StudyFile {
                 size_bytes: path.metadata().ok().map(|found| found.len()),
-                step: Some(at),
+                step: Some(at.0),
                 tasks: vec![0],
                 ..StudyFile::new(path, cid, FileKind::Result, state)
             });

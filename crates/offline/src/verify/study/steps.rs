@@ -3,6 +3,7 @@
 use super::{
     FileKind, FileState, Step, StepInput, StepKind, StepTask, Study, StudyFile,
     folder::{Folder, normalized},
+    ids::{FileId, StepId, TaskId},
     model::StepCheck,
 };
 use crate::{
@@ -12,12 +13,16 @@ use crate::{
     layout::{OWN_DIR, RECEIPT, RECEIPTS, ResultFile},
     segments, text,
     verify::{
-        self, CheckSum, Checked, Difference, JoinedTable, NetworkPins, QuestionCheck, Summary,
-        Verdict, files, run_tasks::TaskOfRun, summary::quoted,
+        self, CheckSum, Checked, Description, Difference, JoinedTable, NetworkPins, QuestionCheck,
+        Summary, Verdict,
+        description::{PlacedFile, TaskRow},
+        files,
+        run_tasks::TaskOfRun,
+        summary::quoted,
     },
 };
 use objects::{Cid, Codec};
-use protocol::{Input, InputPlace, TaskTable, Time};
+use protocol::Time;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -25,9 +30,10 @@ use std::{
 
 /// Explaining a changed result reads it again.
 const MAX_EXPLAINED_FILES: usize = 20;
+const HEADER_CHARS: usize = 40;
 
 /// A table of `--collect`, with the step that it belongs to.
-type StepTable = (usize, JoinedTable);
+type StepTable = (StepId, JoinedTable);
 
 impl Study {
     pub(super) fn add_step(
@@ -37,7 +43,7 @@ impl Study {
         check_sum: CheckSum,
         folder: &mut Folder,
     ) -> Vec<StepTable> {
-        let at = self.steps.len();
+        let at = StepId(self.steps.len());
         let first_file = self.files.len();
         self.steps.push(Step::new(dir));
         let tables = self.read_step(at, pins, check_sum).unwrap_or_else(|failure| {
@@ -45,7 +51,7 @@ impl Study {
             Vec::new()
         });
         self.steps[at].check.files = first_file..self.files.len();
-        for (number, file) in self.files.iter().enumerate().skip(first_file) {
+        for (number, file) in (first_file..).map(FileId).zip(&self.files[first_file..]) {
             folder.add_result(&file.path, number, file.cid);
         }
         self.explain_swaps(at);
@@ -54,7 +60,7 @@ impl Study {
 
     fn read_step(
         &mut self,
-        at: usize,
+        at: StepId,
         pins: &NetworkPins,
         check_sum: CheckSum,
     ) -> Result<Vec<JoinedTable>, Failure> {
@@ -87,16 +93,16 @@ impl Study {
         Ok(tables)
     }
 
-    fn read_job(&mut self, at: usize, checked: &mut Checked) {
+    fn read_job(&mut self, at: StepId, checked: &mut Checked) {
         if !self.steps[at].dir.join(OWN_DIR).is_dir() {
             self.fail(at, files::NO_OWN_DIR);
         }
         let first_file = self.files.len();
         let tasks = checked.tasks_of_run();
         self.steps[at].read_tasks(checked, &tasks);
-        self.steps[at].read_inputs(checked, &tasks);
+        self.steps[at].read_inputs(&checked.description());
         for (position, task) in tasks.iter().enumerate() {
-            self.add_results(at, position, task);
+            self.add_results(at, TaskId(position), task);
         }
         drop(tasks);
         let own = self.files[first_file..].iter();
@@ -109,7 +115,7 @@ impl Study {
         }
     }
 
-    fn add_results(&mut self, at: usize, position: usize, task: &TaskOfRun<'_>) {
+    fn add_results(&mut self, at: StepId, position: TaskId, task: &TaskOfRun<'_>) {
         let step = &self.steps[at];
         let valid = task.valid;
         let files_as = |name: &str| -> Vec<ResultFile> {
@@ -133,8 +139,8 @@ impl Study {
             let size_bytes = output.map(|output| output.size_bytes);
             self.files.push(StudyFile {
                 size_bytes: size_bytes.or_else(|| Some(path.metadata().ok()?.len())),
-                step: Some(at),
-                tasks: vec![position],
+                step: Some(at.0),
+                tasks: vec![position.0],
                 signed_path: (signed.path != file.path).then(|| step.dir.join(&signed.path)),
                 ..StudyFile::new(path, file.cid, kind, state)
             });
@@ -154,7 +160,7 @@ impl Study {
     }
 
     /// Finds results that have each other's names, on the disk or in the manifest.
-    fn explain_swaps(&mut self, at: usize) {
+    fn explain_swaps(&mut self, at: StepId) {
         let step = &self.steps[at];
         let own = &self.files[step.check.files.clone()];
         let mut swaps = Vec::new();
@@ -197,16 +203,14 @@ impl Study {
                 .tasks
                 .iter()
                 .filter_map(|task| tasks[*task].pieces(table.output.as_deref(), &step.dir));
-            let parts = pieces.flatten().filter_map(|piece| folder.result_at(&piece)).collect();
+            let parts =
+                pieces.flatten().filter_map(|piece| Some(folder.result_at(&piece)?.0)).collect();
             drop(tasks);
-            let output = table.output.as_deref().map_or("the printed output".into(), quoted);
-            let count = text::plural(table.tasks.len(), "task");
-            step.check.facts.push(("Table", format!("{name} joins {output} of {count}")));
-            step.check.doubts.extend(table.caveat(&name).map(|caveat| format!("Note: {caveat}.")));
-            folder.add_result(&path, self.files.len(), table.cid);
+            step.describe_table(&table, &path, &name);
+            folder.add_result(&path, FileId(self.files.len()), table.cid);
             self.files.push(StudyFile {
                 size_bytes: Some(table.size_bytes),
-                step: Some(at),
+                step: Some(at.0),
                 tasks: table.tasks,
                 parts,
                 ..StudyFile::new(path, table.cid, FileKind::Table, state)
@@ -303,41 +307,49 @@ impl Step {
         }
     }
 
-    fn read_inputs(&mut self, checked: &Checked, tasks: &[TaskOfRun<'_>]) {
-        let mut list = InputList { kinds: self.read_computation(checked), ..InputList::default() };
+    fn read_inputs(&mut self, description: &Description<'_>) {
+        let mut list =
+            InputList { kinds: self.read_computation(description), ..InputList::default() };
         // An interpreter is no file of the study, and neither is the image of a box.
         let has_own_program = self.program_name.is_none()
             && !list.kinds.values().any(|kind| *kind == FileKind::Script)
-            && tasks.iter().all(|task| task.valid.receipt.body.order.payload.kind.is_compared());
+            && description.batches.iter().all(|batch| batch.kind.is_compared());
         let program = self.program.filter(|_| has_own_program);
         let program = program.map(|cid| list.add_unnamed("the program", cid, FileKind::Program));
-        let mut own_tasks = self.tasks.iter_mut();
-        for of_receipt in tasks.chunk_by(|one, next| std::ptr::eq(one.valid, next.valid)) {
-            let tables = of_receipt[0].valid.receipt.body.tables();
-            let mut current: Option<&TaskTable> = None;
-            for (task, own) in of_receipt.iter().zip(own_tasks.by_ref()) {
-                let Some((table, index)) = tables.find(task.index) else { continue };
-                let Some(row) = table.row_of(index.0 as usize) else { continue };
-                if current.replace(table).is_none_or(|previous| !std::ptr::eq(previous, table)) {
-                    list.places = table
-                        .common()
-                        .places
-                        .iter()
-                        .map(|place| (place.name.as_str(), place))
-                        .collect();
-                    let mut shared = list.add_all(&table.common().inputs);
-                    shared.extend(program);
-                    self.shared_inputs.push(shared);
+        let mut by_task = BTreeMap::new();
+        for batch in &description.batches {
+            let mut shared = list.add_all(&batch.files, self.kind, None);
+            shared.extend(program);
+            for row in batch.rows() {
+                let mut own = list.add_all(&row.files, self.kind, Some(&row));
+                if let Some(cid) = row.stdin.filter(|cid| *cid != Cid::of(Codec::Raw, b"")) {
+                    own.push(list.add_unnamed("standard input", cid, FileKind::Data));
                 }
-                own.shared = self.shared_inputs.len() - 1;
-                own.inputs = list.add_all(&row.inputs);
-                let stdin = row.stdin.filter(|cid| *cid != Cid::of(Codec::Raw, b""));
-                own.inputs.extend(
-                    stdin.map(|cid| list.add_unnamed("standard input", cid, FileKind::Data)),
-                );
+                by_task.insert((Some(batch.job), row.index), (self.shared_inputs.len(), own));
+            }
+            self.shared_inputs.push(shared);
+        }
+        for task in &mut self.tasks {
+            if let Some(inputs) = by_task.get(&(task.job, task.index)) {
+                (task.shared, task.inputs) = inputs.clone();
             }
         }
         self.inputs = list.inputs;
+    }
+
+    fn describe_table(&mut self, table: &JoinedTable, path: &Path, name: &str) {
+        let count = text::plural(table.tasks.len(), "task");
+        let mut fact = format!("{name} joins {} of {count}", table.source());
+        if let Some(header) = &table.header {
+            fact +=
+                &format!(", under one header {}", quoted(&text::truncate(header, HEADER_CHARS)));
+        }
+        self.check.facts.push(("Table", fact));
+        self.check.doubts.extend(table.caveat(path, name).map(|caveat| format!("Note: {caveat}.")));
+        if table.spans_jobs {
+            let names = table.tasks.iter().map(|task| quoted(&self.tasks[TaskId(*task)].name));
+            self.check.listed_facts.push(("Order", names.collect()));
+        }
     }
 
     pub(super) fn conclude(&mut self, summary: Option<Summary>, name: &str) {
@@ -365,30 +377,45 @@ impl Step {
 
 /// The inputs of a step, each once.
 #[derive(Default)]
-struct InputList<'a> {
+struct InputList {
     inputs: Vec<StepInput>,
     positions: BTreeMap<(String, String, Cid), usize>,
     kinds: BTreeMap<String, FileKind>,
-    /// Those of the current table.
-    places: BTreeMap<&'a str, &'a InputPlace>,
 }
 
-impl InputList<'_> {
-    fn add_all(&mut self, inputs: &[Input]) -> Vec<usize> {
+impl InputList {
+    fn add_all(
+        &mut self,
+        files: &[PlacedFile],
+        kind: StepKind,
+        row: Option<&TaskRow>,
+    ) -> Vec<usize> {
         let mut positions = Vec::new();
-        for Input { name, cid, size_bytes } in inputs {
+        for PlacedFile { name, path, cid, size_bytes } in files {
             if name == segments::PYTHON_MODULE && segments::is_python_module(cid) {
                 continue;
             }
-            let path = InputPlace::path_of(name, |above| self.places.get(above).copied());
+            let is_in_column =
+                row.into_iter().flat_map(|row| &row.parameters).any(|(column, value)| {
+                    value != column
+                        && Path::new(value).starts_with(column)
+                        && Path::new(name).starts_with(value)
+                });
+            let is_wheel = name.starts_with("packages/") && name.ends_with(".whl");
+            let mut arguments = row.into_iter().flat_map(|row| &row.arguments).flatten();
             positions.push(self.add(StepInput {
                 name: name.clone(),
-                path: path.unwrap_or_else(|| name.clone()),
+                path: path.as_ref().unwrap_or(name).clone(),
                 cid: *cid,
                 size_bytes: Some(*size_bytes),
                 kind: self.kinds.get(name).copied().unwrap_or(FileKind::Code),
                 file: 0,
                 copy: None,
+                has_added_dir: kind == StepKind::Model || is_wheel || is_in_column,
+                is_passed:
+                    arguments.any(|argument| {
+                        Path::new(name).starts_with(argument) && !argument.is_empty()
+                    }),
             }));
         }
         positions
@@ -404,6 +431,8 @@ impl InputList<'_> {
             kind,
             file: 0,
             copy: None,
+            has_added_dir: false,
+            is_passed: false,
         })
     }
 

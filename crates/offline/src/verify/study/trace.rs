@@ -1,7 +1,11 @@
 //! Follows files back to their raw data, task by task.
 
-use super::{FileKind, FileState, FinalFiles, Study, StudyFile, Trace, folder::normalized};
-use crate::verify::Verdict;
+use super::{
+    FileKind, FileState, FinalFiles, Study, StudyFile, Trace,
+    folder::normalized,
+    ids::{FileId, StepId, TaskId},
+};
+use crate::verify::{Verdict, summary::TaskNotes};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -13,44 +17,70 @@ const MAX_SEPARATE_TRACES: usize = 1_000;
 impl Study {
     /// A task depends on every file that it was given, whether or not it opened it.
     pub fn trace(&self, files: &[usize]) -> Trace {
-        let mut tasks = BTreeMap::<usize, BTreeSet<usize>>::new();
-        let mut shared = BTreeSet::new();
-        let mut scripts = BTreeSet::new();
-        let mut seen = BTreeSet::new();
-        let mut verdicts = BTreeSet::new();
-        let mut next = files.to_vec();
-        while let Some(number) = next.pop() {
-            let file = &self.files[number];
-            let (true, Some(at)) = (seen.insert(number), file.step) else { continue };
+        let mut trace = Trace {
+            verdict: Verdict::Failed,
+            tasks: BTreeMap::new(),
+            steps: Vec::new(),
+            data: BTreeSet::new(),
+            scripts: BTreeSet::new(),
+            results: BTreeSet::new(),
+        };
+        let mut seen_shared = BTreeSet::new();
+        let mut next: Vec<_> = files.iter().copied().map(FileId).collect();
+        while let Some(id) = next.pop() {
+            let file = &self.files[id];
+            let Some(at) = file.maker() else {
+                trace.data.insert(id.0);
+                continue;
+            };
+            if !trace.results.insert(id.0) {
+                continue;
+            }
+            next.extend(file.part_ids());
             let step = &self.steps[at];
-            verdicts.extend((step.verdict == Verdict::Failed).then_some(Verdict::Failed));
-            next.extend(&file.parts);
-            let known = tasks.entry(at).or_default();
-            for task in file.tasks.iter().filter(|task| known.insert(**task)) {
-                let task = &step.tasks[*task];
-                verdicts.insert(task.verdict);
-                // The common inputs follow a task's own, and are visited once.
-                let count =
-                    if shared.insert((at, task.shared)) { usize::MAX } else { task.inputs.len() };
-                for input in step.inputs_of(task).take(count) {
-                    scripts.extend(input.kind.is_code().then_some(input.file));
-                    next.push(input.file);
+            let seen_tasks = trace.tasks.entry(at.0).or_default();
+            for task in file.task_ids() {
+                if !seen_tasks.insert(task.0) {
+                    continue;
+                }
+                let task = &step.tasks[task];
+                let mut inputs = task.inputs.clone();
+                if seen_shared.insert((at, task.shared)) {
+                    inputs.extend(&step.shared_inputs[task.shared]);
+                }
+                for input in inputs.into_iter().map(|input| &step.inputs[input]) {
+                    if input.kind.is_code() {
+                        trace.scripts.insert(input.file);
+                    }
+                    next.push(input.origin());
                 }
             }
         }
-        let (results, given): (BTreeSet<usize>, BTreeSet<usize>) =
-            seen.into_iter().partition(|file| self.files[*file].step.is_some());
-        if given.iter().any(|file| self.unjoined.contains(&self.files[*file].cid)) {
-            verdicts.insert(Verdict::AuthorOnly);
+        trace.verdict = self.weakest_on(&trace);
+        trace.data = &trace.data - &trace.scripts;
+        trace.steps =
+            self.order.iter().copied().filter(|at| trace.tasks.contains_key(at)).collect();
+        trace
+    }
+
+    fn weakest_on(&self, trace: &Trace) -> Verdict {
+        let mut weakest =
+            if trace.tasks.is_empty() { Verdict::AuthorOnly } else { Verdict::Repeated };
+        for (step, tasks) in &trace.tasks {
+            let step = &self.steps[StepId(*step)];
+            if step.verdict == Verdict::Failed {
+                return Verdict::Failed;
+            }
+            for task in tasks {
+                weakest = weakest.min(step.tasks[TaskId(*task)].verdict);
+            }
         }
-        Trace {
-            verdict: verdicts.first().copied().unwrap_or(Verdict::AuthorOnly),
-            steps: self.order.iter().copied().filter(|step| tasks.contains_key(step)).collect(),
-            tasks,
-            data: &given - &scripts,
-            scripts,
-            results,
+        for file in &trace.data {
+            if self.unjoined.contains(&self.files[FileId(*file)].cid) {
+                weakest = weakest.min(Verdict::AuthorOnly);
+            }
         }
+        weakest
     }
 
     /// The files that steps made at or below a path, and the originals of the copies there. A
@@ -58,7 +88,7 @@ impl Study {
     pub fn results_at(&self, path: &Path) -> Vec<usize> {
         let path = normalized(path);
         let is_there = |file: &StudyFile| {
-            file.step.is_some_and(|step| {
+            file.maker().is_some_and(|step| {
                 file.path.starts_with(&path) || self.steps[step].dir.starts_with(&path)
             })
         };
@@ -72,13 +102,13 @@ impl Study {
 
     pub(super) fn find_finals(&self) -> Vec<FinalFiles> {
         let files = self.final_files();
-        let origin = |file: &usize| (self.files[*file].step, self.files[*file].tasks.as_slice());
+        let origin = |file: &FileId| (self.files[*file].step, self.files[*file].tasks.as_slice());
         let is_separate =
             files.iter().map(origin).collect::<BTreeSet<_>>().len() <= MAX_SEPARATE_TRACES;
         let mut by_task = BTreeMap::<_, Vec<usize>>::new();
         for file in files {
             let (step, tasks) = origin(&file);
-            by_task.entry((step, is_separate.then_some(tasks))).or_default().push(file);
+            by_task.entry((step, is_separate.then_some(tasks))).or_default().push(file.0);
         }
         let mut alike = BTreeMap::<_, Vec<usize>>::new();
         for ((step, _), files) in by_task {
@@ -89,35 +119,43 @@ impl Study {
         alike.into_values().map(|files| FinalFiles { trace: self.trace(&files), files }).collect()
     }
 
-    fn final_files(&self) -> BTreeSet<usize> {
-        let mut files: BTreeSet<usize> =
-            self.claims.results.iter().flat_map(|path| self.results_at(path)).collect();
-        let inputs = self.steps.iter().flat_map(|step| &step.inputs);
-        let read: BTreeSet<_> = inputs.map(|input| input.file).collect();
+    fn final_files(&self) -> BTreeSet<FileId> {
+        let named = self.claims.results.iter().flat_map(|path| self.results_at(path));
+        let mut files: BTreeSet<_> = named.map(FileId).collect();
+        let mut read = BTreeSet::new();
         if self.claims.results.is_empty() {
-            files.extend(
-                (0..self.files.len())
-                    .filter(|at| self.files[*at].step.is_some() && !read.contains(at)),
+            read.extend(
+                self.steps.iter().flat_map(|step| &step.inputs).map(|input| input.origin()),
             );
+            for (id, file) in self.files_with_ids() {
+                if file.step.is_some() && !read.contains(&id) {
+                    files.insert(id);
+                }
+            }
         }
         // Logs, states and the parts of a table are no news beside another file of their task.
-        let joined: BTreeSet<_> = self.files.iter().flat_map(|file| &file.parts).collect();
-        let is_main = |at: &usize| {
-            matches!(self.files[*at].kind, FileKind::Result | FileKind::Table)
-                && !joined.contains(at)
-        };
-        let mut covered = BTreeSet::new();
-        let others = read.iter().filter(|_| self.claims.results.is_empty());
-        for at in files.iter().filter(|at| is_main(at)).chain(others) {
-            let file = &self.files[*at];
-            covered.extend(file.tasks.iter().map(|task| (file.step, *task)));
-        }
-        files.retain(|at| {
-            let file = &self.files[*at];
-            is_main(at)
-                || (file.state != FileState::Missing
-                    && !covered.contains(&(file.step, file.tasks[0])))
+        let joined: BTreeSet<_> = self.files.iter().flat_map(StudyFile::part_ids).collect();
+        let (mut finals, others): (BTreeSet<_>, BTreeSet<_>) = files.into_iter().partition(|id| {
+            matches!(self.files[*id].kind, FileKind::Result | FileKind::Table)
+                && !joined.contains(id)
         });
-        files
+        let mut covered = BTreeSet::new();
+        for file in finals.iter().chain(&read).map(|id| &self.files[*id]) {
+            covered.extend(file.task_ids().map(|task| (file.maker(), task)));
+        }
+        for id in others {
+            let file = &self.files[id];
+            let is_covered = file.task_ids().any(|task| covered.contains(&(file.maker(), task)));
+            if file.state != FileState::Missing && !is_covered && !self.is_diagnostic(file) {
+                finals.insert(id);
+            }
+        }
+        finals
+    }
+
+    /// Whether a file has only what Polity's interpreter told the author.
+    fn is_diagnostic(&self, file: &StudyFile) -> bool {
+        let in_step = file.maker().and_then(|at| file.path.strip_prefix(&self.steps[at].dir).ok());
+        in_step.is_some_and(TaskNotes::is_stderr) && TaskNotes::are_all_of(&file.path)
     }
 }

@@ -1,10 +1,12 @@
 //! Compares the scripts, data and prompts on this disk with the signed ones.
 
-use super::computation::{Computation, Role, SignedInput};
+use super::{
+    computation::{Computation, SignedInput},
+    roles::Role,
+};
 use crate::{
-    content::Content,
     layout::OWN_DIR,
-    notebook::{self, Notebook},
+    notebook,
     read::{plain, read_bounded},
 };
 use objects::Cid;
@@ -20,8 +22,6 @@ const MAX_ENTRIES: usize = 200_000;
 const MAX_TEXT_BYTES: u64 = 8 << 20;
 pub(in crate::verify) const PACKAGE_DIRS: [&str; 4] =
     ["venv", "lib64", "site-packages", "node_modules"];
-/// Encodings of Python files that leave ASCII as it is.
-const ENCODING_PREFIXES: [&str; 6] = ["utf-8", "utf8", "ascii", "latin", "iso-8859", "cp125"];
 const LINK: &str = "a symbolic link, which is followed only if you list it too";
 
 #[derive(Debug, Default)]
@@ -44,10 +44,6 @@ pub(super) struct LocalInputs {
     pub(super) is_of_study: bool,
     /// Names that fit several signed contents, one of which could be a decoy.
     pub(super) ambiguous: BTreeSet<PathBuf>,
-    /// Python files that may run something other than their text.
-    pub(super) disguised: BTreeSet<PathBuf>,
-    /// The numbers of the notebook's code cells that did not run.
-    pub(super) skipped_cells: BTreeSet<usize>,
     /// Links to directories, and whatever was unreadable or beyond the limit, each with the reason.
     pub(super) unsearched: BTreeSet<(PathBuf, String)>,
     /// The content of a model's description, its options and its prompts, by signed name.
@@ -57,7 +53,6 @@ pub(super) struct LocalInputs {
 struct InputSearch<'a> {
     by_name: &'a BTreeMap<&'a Path, BTreeSet<Cid>>,
     code_names: BTreeSet<&'a Path>,
-    python_cids: BTreeSet<Cid>,
     sizes: BTreeSet<Option<u64>>,
     cids: BTreeSet<Cid>,
     results: &'a BTreeSet<PathBuf>,
@@ -82,13 +77,10 @@ impl LocalInputs {
                 by_name.entry(name).or_default().insert(input.cid);
             }
         }
-        let code = || computation.with_role(Role::Script).chain(computation.with_role(Role::Code));
-        let python =
-            code().filter(|file| file.name.ends_with(".py") || file.name.ends_with(".ipynb"));
+        let code = inputs.iter().filter(|input| input.role.is_code());
         let mut search = InputSearch {
             by_name: &by_name,
-            code_names: code().map(local_name).collect(),
-            python_cids: python.map(|input| input.cid).collect(),
+            code_names: code.map(local_name).collect(),
             sizes: inputs.iter().map(|input| input.size_bytes).collect(),
             cids: inputs.iter().map(|input| input.cid).chain(computation.program).collect(),
             results,
@@ -122,7 +114,7 @@ impl LocalInputs {
                 local.ambiguous.insert(name.to_path_buf());
             }
         }
-        if computation.with_role(Role::Model).next().is_some() {
+        if computation.has(Role::Model) {
             local.read_texts(inputs);
         }
         local
@@ -227,36 +219,17 @@ impl<'a> InputSearch<'a> {
 
     /// Whether a file has a content that is `signed` for its name, or any if its name is unknown.
     fn record_match(&mut self, path: &Path, signed: Option<&BTreeSet<Cid>>) -> io::Result<bool> {
-        let read = || {
-            let bytes = read_bounded(path, notebook::FILE_BYTES)?;
-            io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
+        let mut cids = notebook::cids_of(path)?.into_iter();
+        let Some(cid) = cids.find(|cid| signed.unwrap_or(&self.cids).contains(cid)) else {
+            let explain = || crate::verify::files::line_ends(path, signed?.first()?);
+            self.local.likely_cause = self.local.likely_cause.or_else(explain);
+            return Ok(false);
         };
-        let parsed = match path.extension().is_some_and(|ending| ending == notebook::ENDING) {
-            true => Notebook::parse(read()?.trim_start_matches('\u{feff}')).ok(),
-            false => None,
-        };
-        // A script travels in place of a notebook.
-        let scripts = parsed.iter().flat_map(Notebook::scripts);
-        let scripts = scripts.map(|script| Content::Bytes(script.into()));
-        for content in scripts.chain([Content::File(path.into())]) {
-            let cid = content.compute_cids()?.root.cid;
-            if !signed.unwrap_or(&self.cids).contains(&cid) {
-                continue;
-            }
-            if let (Some(parsed), Content::Bytes(_)) = (&parsed, &content) {
-                self.local.skipped_cells.extend(&parsed.skipped);
-            } else if self.python_cids.contains(&cid) && !is_plain_python(&read()?) {
-                self.local.disguised.insert(path.into());
-            }
-            if signed.is_some() || !self.local.found.contains_key(&cid) {
-                self.local.found.insert(cid, path.into());
-            }
-            self.local.matching.insert(path.into());
-            return Ok(true);
+        if signed.is_some() || !self.local.found.contains_key(&cid) {
+            self.local.found.insert(cid, path.into());
         }
-        let explain = || crate::verify::files::line_ends(path, signed?.first()?);
-        self.local.likely_cause = self.local.likely_cause.or_else(explain);
-        Ok(false)
+        self.local.matching.insert(path.into());
+        Ok(true)
     }
 }
 
@@ -269,18 +242,6 @@ fn splits(path: &Path) -> impl Iterator<Item = (&Path, &Path)> {
 fn is_hidden(path: &Path, root: &Path) -> bool {
     let below = path.strip_prefix(root).unwrap_or(Path::new("")).to_string_lossy();
     below.split('/').any(|name| name.starts_with('.') || PACKAGE_DIRS.contains(&name))
-}
-
-/// Python runs a zip archive at the end of a script in place of its text, and an encoding such as
-/// UTF-7 turns comments into code.
-fn is_plain_python(text: &str) -> bool {
-    let is_binary = |c: char| c.is_ascii_control() && c != '\t' && c != '\x0c';
-    let comments = text.lines().take(2).filter_map(|line| line.split_once('#'));
-    let mut encodings = comments
-        .flat_map(|(_, comment)| comment.split("coding").skip(1))
-        .filter_map(|rest| Some(rest.strip_prefix([':', '='])?.trim_start().to_lowercase()));
-    !text.lines().any(|line| line.contains(is_binary))
-        && encodings.all(|name| ENCODING_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 /// The name without the directory that Polity adds for a task, or in which a script could hide.
@@ -362,23 +323,5 @@ mod tests {
             let found = search(&[("fit.py", ""), ("a", "false"), (decoy, "real")], &[]);
             assert_eq!(!found.ambiguous.is_empty(), is_reported, "{decoy}");
         }
-    }
-
-    #[test]
-    fn a_script_that_runs_differently_than_it_reads_is_reported() {
-        for (text, disguised) in [
-            ("# -*- coding: UTF-8 -*-\r\nopen(x, encoding=y)\r\n", 0),
-            ("x\n#PK\x05\x06", 1),
-            ("\n# coding=utf-7\n", 1),
-            ("lie() #\rtruth()", 1),
-        ] {
-            let files = [("fit.py", text)];
-            assert_eq!(search(&files, &files).disguised.len(), disguised, "{text:?}");
-        }
-        let json = r#"{"nbformat": 4, "cells": [{"cell_type": "code", "source": "x"},
-            {"cell_type": "code", "source": "y", "metadata": {"tags": ["skip-execution"]}}]}"#;
-        let script = Notebook::parse(json).unwrap().script();
-        let found = search(&[("a.ipynb", script.as_str())], &[("a.ipynb", json)]);
-        assert_eq!(found.skipped_cells, BTreeSet::from([2]));
     }
 }

@@ -1,27 +1,36 @@
 //! What a reviewer needs to know about a run: one verdict, who vouches for it, and what ran.
 
 mod computation;
+mod doubts;
 mod local_inputs;
 mod overview;
+mod programs;
+mod roles;
 mod signers;
+mod sources;
 mod step;
+mod task_names;
+mod task_notes;
 mod wording;
 
+pub(super) use doubts::STORED_OUTPUTS;
 pub(super) use local_inputs::PACKAGE_DIRS;
 pub use overview::Overview;
 pub(super) use overview::quoted;
-pub(super) use wording::{abridged, listed};
+pub(super) use task_notes::TaskNotes;
+pub(super) use wording::{abridged, listed, seed_text};
 
 use super::{
     Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun_report::Comparison,
 };
-use crate::{exit::Exit, failure::Failure, text};
+use crate::{exit::Exit, failure::Failure, layout::PAGE, read::read_bounded, text};
 use computation::Computation;
 use identity::PublicKey;
 use local_inputs::LocalInputs;
 use protocol::{Receipt, TaskIndex, Witnesses, Witnessing};
 use serde::Serialize;
 use signers::Signers;
+use sources::Sources;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
@@ -29,6 +38,9 @@ use std::{
 
 /// Files that a desktop adds to folders.
 pub(super) const DESKTOP_FILES: [&str; 4] = [".DS_Store", "Icon\r", "Thumbs.db", "desktop.ini"];
+
+pub(super) const OTHER_PAGE: &str =
+    "verify.html differs from this command's own page, so do not rely on what it shows.";
 
 /// The details of this many tasks are in memory at a time.
 const PIECE_TASKS: usize = 16_384;
@@ -55,9 +67,22 @@ pub struct Review {
     pub owners: BTreeSet<PublicKey>,
     /// Whether a genesis file names the network. It may have come from the author.
     pub has_genesis_file: bool,
+    /// Validators of earlier epochs do not count as witnesses.
+    pub min_epoch: u64,
+    /// Makes the reviewer's own `verify.html`.
+    pub page: Option<fn() -> String>,
+    /// Reports show the paths below this directory without it.
+    pub base: PathBuf,
 }
 
 impl Review {
+    /// Whether the page in a directory is the reviewer's own. `None` unless both exist.
+    pub(super) fn has_own_page(&self, dir: &Path) -> Option<bool> {
+        let path = dir.join(PAGE);
+        let own = self.page.filter(|_| path.is_file())?();
+        Some(read_bounded(&path, own.len() as u64).is_ok_and(|found| found == own.as_bytes()))
+    }
+
     /// Everything to compare with the signed inputs.
     pub fn paths(&self) -> Vec<PathBuf> {
         [self.inputs.as_slice(), &self.sources].concat()
@@ -76,7 +101,13 @@ pub struct Summary {
     likely_causes: BTreeSet<&'static str>,
     signers: Signers,
     computation: Computation,
+    /// Without the first one of each task.
+    later_segments: usize,
     inputs: LocalInputs,
+    sources: Sources,
+    notes: TaskNotes,
+    base: PathBuf,
+    has_other_page: bool,
     /// The intact results, by their paths in the directory. `None` if only a receipt was checked.
     results: Option<Vec<String>>,
     /// Other files in that directory, which a reader could take for results.
@@ -86,12 +117,16 @@ pub struct Summary {
 }
 
 /// A valid receipt, and those of its tasks that belong to the run.
-struct RunPart<'a> {
-    valid: &'a ValidReceipt,
+pub(super) struct RunPart<'a> {
+    pub(super) valid: &'a ValidReceipt,
     tasks: BTreeSet<TaskIndex>,
 }
 
 impl RunPart<'_> {
+    pub(super) fn first_segments(&self) -> impl Iterator<Item = TaskIndex> {
+        self.tasks.iter().copied().filter(|task| self.valid.report.segments.task_of(*task) == *task)
+    }
+
     /// The same receipt with a few of its tasks at a time; at least once.
     fn pieces(&self) -> impl Iterator<Item = Self> {
         let mut tasks = self.tasks.iter().copied();
@@ -124,7 +159,8 @@ impl Summary {
         let dir = files.first().map(|files| files.dir.as_path());
         let name = |path: &PathBuf| name_in(dir.unwrap_or(receipts_dir), path);
         let results: BTreeSet<_> = files.iter().flat_map(|files| files.known_paths()).collect();
-        let mut failures: Vec<_> = checks.into_iter().flat_map(failures_of).collect();
+        let mut failures: Vec<_> =
+            checks.into_iter().flat_map(|check| failures_of(check, &review.base)).collect();
         let mut caveats = Vec::from_iter(checked.unsuccessful_tasks());
         caveats.extend(checked.caveats());
         let mut absent = checked.segment_files(false);
@@ -146,15 +182,27 @@ impl Summary {
                 Some(fault) if table.is_among_results => failures.push(fault),
                 // A later run may have collected into the same file.
                 Some(fault) => caveats.push(fault),
-                None if table.difference.is_none() => caveats.extend(table.caveat(&shown)),
+                None if table.difference.is_none() => caveats.extend(table.caveat(path, &shown)),
                 None => {}
             }
             joined.insert(path);
         }
 
+        let mut notes = TaskNotes::default();
+        for path in files.iter().flat_map(|files| &files.intact) {
+            if TaskNotes::is_stderr(Path::new(&name(path)))
+                && let Err(error) = notes.read(path)
+            {
+                failures.push(format!("{} cannot be read: {error}", quoted(&name(path))));
+            }
+        }
+
+        let mut computation = Computation::of(&checked.description());
         let parts = parts_of(checked);
-        let computation = Computation::of(&parts);
+        let later_segments =
+            parts.iter().map(|part| part.tasks.len() - part.first_segments().count()).sum();
         let mut inputs = LocalInputs::compare(&computation, dir, &results, &review.paths());
+        let sources = Sources::read(&mut computation, &inputs.found);
         inputs.has_given_paths = !review.inputs.is_empty();
         for (path, fault) in &inputs.changed {
             failures.push(format!("{} {fault}", quoted(&name(path))));
@@ -198,7 +246,12 @@ impl Summary {
             likely_causes: causes.chain(inputs.likely_cause).collect(),
             signers,
             computation,
+            later_segments,
             inputs,
+            sources,
+            notes,
+            base: review.base.clone(),
+            has_other_page: dir.and_then(|dir| review.has_own_page(dir)) == Some(false),
             results,
             unsigned,
             caveats,
@@ -245,7 +298,7 @@ impl Checked {
     }
 }
 
-fn parts_of(checked: &Checked) -> Vec<RunPart<'_>> {
+pub(super) fn parts_of(checked: &Checked) -> Vec<RunPart<'_>> {
     let mut parts = Vec::new();
     if let Checked::ReceiptSet(set) = checked {
         for part in &set.parts {
@@ -260,11 +313,11 @@ fn parts_of(checked: &Checked) -> Vec<RunPart<'_>> {
     parts
 }
 
-fn failures_of(check: &ReceiptCheck) -> Vec<String> {
+fn failures_of(check: &ReceiptCheck, base: &Path) -> Vec<String> {
     let valid = match &check.result {
         Ok(valid) => valid,
         Err(error) => {
-            let path = text::path(&check.path);
+            let path = text::path(Path::new(&name_in(base, &check.path)));
             return vec![format!("{path}: {}", text::escape(&error.to_string()))];
         }
     };

@@ -9,7 +9,8 @@ use crate::{
 };
 use identity::PublicKey;
 use protocol::{
-    CheckedWitnesses, Doubt, JobId, ReceiptError, TaskIndex, Time, Warning, Witnesses, Witnessing,
+    Certificate, CheckedWitnesses, Doubt, JobId, ReceiptError, TaskIndex, Time, Warning, Witnesses,
+    Witnessing,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,6 +52,28 @@ pub(super) struct Signers {
     pub(super) recorded: Time,
     /// The date of the list of validators.
     pub(super) as_of: Time,
+    /// The weakest majority of any task that has one.
+    pub(super) majority: Option<Majority>,
+    pub(super) heavyweight: Option<Heavyweight>,
+    /// The epoch that the reviewer asked for, if the files end before it.
+    pub(super) missing_epoch: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Majority {
+    pub(super) epoch: u64,
+    pub(super) seats: usize,
+    pub(super) validators: usize,
+}
+
+/// An owner with more validators than its epoch tolerates as liars. It need not be the submitter,
+/// because it can submit under the name of an owner that it invited.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Heavyweight {
+    pub(super) owner: PublicKey,
+    pub(super) epoch: usize,
+    pub(super) seats: usize,
+    pub(super) validators: usize,
 }
 
 impl Signers {
@@ -87,7 +110,7 @@ impl Signers {
                 return Err(Failure::new(Exit::Unverified, "the witnesses got different results"));
             }
             signers.add_receipt(&part, &witnessing, review);
-            signers.add_tasks(&part, &witnessing, &review.owners);
+            signers.add_tasks(&part, &witnessing, review);
         }
         signers.verdicts.values_mut().for_each(|verdicts| verdicts.sort_unstable());
         Ok(signers)
@@ -110,6 +133,10 @@ impl Signers {
         self.is_beyond_audits |= report.warnings.contains(&Warning::BeyondVerdicts);
         self.doubt = self.doubt.or(witnessing.doubt);
         self.as_of = self.as_of.max(witnessing.as_of);
+        if witnessing.epoch < review.min_epoch {
+            self.missing_epoch = Some(review.min_epoch);
+        }
+        self.heavyweight = self.heavyweight.or_else(|| heavyweight(witnessing, &report.submitter));
         let times = part.valid.receipt.body.parts.iter().map(|part| part.header.time);
         self.recorded = times.fold(self.recorded, Time::max);
         let owners = witnessing.validators.seats.keys();
@@ -125,12 +152,8 @@ impl Signers {
         }
     }
 
-    fn add_tasks(
-        &mut self,
-        part: &RunPart<'_>,
-        witnessing: &Witnessing,
-        pins: &BTreeSet<PublicKey>,
-    ) {
+    fn add_tasks(&mut self, part: &RunPart<'_>, witnessing: &Witnessing, review: &Review) {
+        let pins = &review.owners;
         let report = &part.valid.report;
         let body = &part.valid.receipt.body;
         let reruns = part.valid.rerun.iter().flat_map(|rerun| &rerun.0);
@@ -183,7 +206,15 @@ impl Signers {
                 Verdict::Repeated
             } else if others == 0 && !is_decided {
                 Verdict::AuthorOnly
-            } else if witnessing.validators.is_majority(counts) {
+            } else if witnessing.validators.is_majority(counts)
+                && witnessing.epoch >= review.min_epoch
+            {
+                let majority = Majority {
+                    epoch: witnessing.epoch,
+                    seats: witnessing.validators.seats_of(counts),
+                    validators: witnessing.validators.validators,
+                };
+                self.majority = Some(majority.min(self.majority.unwrap_or(majority)));
                 Verdict::Witnessed
             } else {
                 Verdict::Agreed
@@ -203,4 +234,20 @@ impl Signers {
             self.nodes.extend(nodes);
         }
     }
+}
+
+/// Earlier epochs count too, because their validators chose the later ones.
+fn heavyweight(witnessing: &Witnessing, author: &PublicKey) -> Option<Heavyweight> {
+    let mut latest = None;
+    let epochs = witnessing.earlier_validators.iter().chain([&witnessing.validators]);
+    for (epoch, owners) in epochs.enumerate() {
+        let validators = owners.validators;
+        let largest = owners.seats.iter().max_by_key(|(owner, seats)| (**seats, *owner == author));
+        if let Some((&owner, &seats)) = largest
+            && seats > Certificate::tolerated_faults(validators)
+        {
+            latest = Some(Heavyweight { owner, epoch, seats, validators });
+        }
+    }
+    latest
 }

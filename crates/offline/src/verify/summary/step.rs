@@ -1,12 +1,11 @@
 //! What a study takes from the summary of one of its steps.
 
 use super::{
-    Review, Summary, Verdict,
-    computation::{Computation, Role, Runtime},
-    parts_of,
+    Review, Summary, Verdict, computation::Computation, programs::Runtime, roles::Role,
+    sources::Sources,
 };
 use crate::verify::{
-    Checked,
+    Checked, Description,
     study::{FileKind, Signer, Step, StepKind},
 };
 use identity::PublicKey;
@@ -18,9 +17,9 @@ impl Step {
     /// Notes which program ran. Returns the kind of each input by its name.
     pub(in crate::verify) fn read_computation(
         &mut self,
-        checked: &Checked,
+        description: &Description<'_>,
     ) -> BTreeMap<String, FileKind> {
-        let computation = Computation::of(&parts_of(checked));
+        let computation = Computation::of(description);
         self.program = computation.program;
         // A reviewer cannot install the example, so it travels with a study as the author's own.
         let installable = computation.known.filter(|(runtime, _)| *runtime != Runtime::Example);
@@ -35,7 +34,13 @@ impl Step {
         for input in computation.inputs {
             kinds.entry(input.name).or_insert(match input.role {
                 Role::Script => FileKind::Script,
-                Role::Code => FileKind::Code,
+                Role::Module
+                | Role::Settings
+                | Role::Pickle
+                | Role::Package
+                | Role::Shadow
+                | Role::Compiled => FileKind::Code,
+                Role::State => FileKind::State,
                 Role::Model => FileKind::Model,
                 Role::Data => FileKind::Data,
             });
@@ -45,15 +50,19 @@ impl Step {
 }
 
 impl Summary {
-    /// The study has `found` the inputs, and itself judges tables and unsigned files.
+    /// The study has `found` the inputs, and itself judges tables and unsigned files. States and
+    /// pickles are data if `is_computed` says that an earlier step made that name and content.
     pub(in crate::verify) fn of_step(
         checked: &Checked,
         review: &Review,
         found: BTreeMap<Cid, PathBuf>,
-        has_proven_states: bool,
+        is_computed: impl Fn(&str, &Cid) -> bool,
     ) -> Option<Self> {
         let mut summary = Self::with_tables(checked, review, Ok(Vec::new()))?;
-        summary.computation.has_given_state &= !has_proven_states;
+        summary.computation.reassign(Role::Data, |input| {
+            matches!(input.role, Role::State | Role::Pickle) && is_computed(&input.name, &input.cid)
+        });
+        summary.sources = Sources::read(&mut summary.computation, &found);
         summary.unsigned.clear();
         summary.inputs.differing.clear();
         summary.inputs.edited.clear();
@@ -67,6 +76,10 @@ impl Summary {
                 .map(|cause| cause.to_string()),
         );
         Some(summary)
+    }
+
+    pub(in crate::verify) fn notebooks_with_outputs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.sources.with_outputs.iter()
     }
 
     pub(in crate::verify) fn verdict_of(&self, job: &JobId, segment: TaskIndex) -> Option<Verdict> {

@@ -1,31 +1,28 @@
 //! Puts a summary into words, for a reader who knows nothing of Polity.
 
 use super::{
-    Overview, Summary, Verdict,
-    computation::{Role, Runtime, SignedInput},
-    local_inputs::local_name,
-    quoted,
+    OTHER_PAGE, Overview, Summary, Verdict, computation::SignedInput, local_inputs::local_name,
+    name_in, quoted, roles::Role,
 };
 use crate::text::{self, plural};
 use identity::{Digest, PublicKey};
-use protocol::{Doubt, Time};
+use protocol::Time;
 use serde_json::Value;
 use std::{collections::BTreeSet, path::PathBuf};
 
 /// The limits of a short report. A detailed one has none, so nothing can hide behind them.
 const MAX_ITEMS: usize = 5;
 const MAX_CHARS: usize = 60;
-const IN_BROWSER: bool = cfg!(target_family = "wasm");
 /// Orders have only the hash of a seed. The report recognises the numbers up to this one.
 const MAX_GUESSED_SEED: u32 = 9_999;
 /// Every model job has these options, but the ONNX program does not read them.
 const GENERATION_OPTIONS: [&str; 4] = ["form", "max_tokens", "temperature", "top_p"];
 const CHANGED: &str = "changed";
-const NOT_COMPARED: &str = "not compared";
+pub(super) const NOT_COMPARED: &str = "not compared";
 const UNCHANGED: &str = "unchanged";
 
-struct Wording<'a> {
-    summary: &'a Summary,
+pub(super) struct Wording<'a> {
+    pub(super) summary: &'a Summary,
     is_detailed: bool,
 }
 
@@ -54,76 +51,15 @@ impl Summary {
         if !self.computation.seeds.iter().all(is_default_seed) {
             settings.push(("Seed", wording.seeds()));
         }
+        settings.extend(wording.rows().into_iter().map(|row| ("Task", row)));
+        settings.push(("Notes", wording.notes()));
         settings.retain(|(_, setting)| !setting.is_empty());
         settings
     }
 
     fn passes_only_task_names(&self) -> bool {
-        let arguments = self.computation.arguments.iter().flatten().map(String::as_str);
+        let arguments = self.computation.arguments.iter().flatten().map(|argument| &argument.text);
         self.computation.variables.contains_key("{}") && arguments.eq(["{}"])
-    }
-
-    /// The doubts that belong in a headline.
-    pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
-        let Self { computation, inputs, .. } = self;
-        let script = computation.with_role(Role::Script).next();
-        let program = script.map_or("the program is unknown", |_| "the script may not have run");
-        let limits = [
-            (!inputs.differing.is_empty()).then_some("files differ from what ran"),
-            computation.known.is_none().then_some(program),
-            computation.has_given_state.then_some("only from a saved state on"),
-            self.may_be_invented().then_some("anybody may have founded this network"),
-        ];
-        limits.into_iter().flatten()
-    }
-
-    /// Whom a reader has to trust for results with this verdict.
-    pub(in crate::verify) fn trust(&self, verdict: Verdict) -> String {
-        let signers = &self.signers;
-        let mut whom: String = match verdict {
-            Verdict::Failed | Verdict::AuthorOnly => {
-                return "the author alone, who could have made these results up.".into();
-            }
-            Verdict::Repeated => "this machine, and the author for the data.".into(),
-            _ if signers.is_vouched_for() => {
-                "the owners whose keys you gave: most of them computed each result.".into()
-            }
-            Verdict::Agreed => format!(
-                "that these owners are honest, and not the author under other names. The author \
-                 and {} could fake a result together.",
-                plural(signers.min_others.unwrap_or(1).max(1), "other owner")
-            ),
-            Verdict::Witnessed => "that fewer than a third of those who run this network lie. A \
-                 majority computed each result, so the author could not just pick friends."
-                .into(),
-        };
-        if verdict == Verdict::Agreed {
-            whom.push_str(" The author can block the network's random audits.");
-        }
-        if verdict < Verdict::Repeated && !signers.is_network_unpinned {
-            whom.push_str(" The network's hash must not come from the author.");
-        }
-        match self.rests_on_author(verdict) {
-            true => {
-                format!("the author until the doubts above are resolved. Then you trust {whom}")
-            }
-            false => whom,
-        }
-    }
-
-    pub(in crate::verify) fn rests_on_author(&self, verdict: Verdict) -> bool {
-        let Self { signers, computation, .. } = self;
-        let has_doubtful_owners =
-            self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for());
-        matches!(computation.known, None | Some((Runtime::Model, _)))
-            || !self.inputs.disguised.is_empty()
-            || computation.lacks_script
-            || computation.has_given_state
-            || (has_doubtful_owners && verdict != Verdict::Repeated)
-    }
-
-    fn may_be_invented(&self) -> bool {
-        self.signers.is_network_unpinned && !self.signers.is_vouched_for()
     }
 }
 
@@ -146,149 +82,6 @@ impl Wording<'_> {
         if limits.is_empty() { headline } else { format!("{headline}, BUT {limits}") }
     }
 
-    fn doubts(&self) -> Vec<String> {
-        let Summary { computation, inputs, results, unsigned, caveats, .. } = self.summary;
-        let mut doubts = self.doubts_about_owners();
-        doubts.extend(self.doubts_about_code());
-        let differing = inputs.differing.iter().map(|(path, cid)| match inputs.found.get(cid) {
-            Some(signed) => {
-                format!("{} (the job read {})", self.paths([path]), self.paths([signed]))
-            }
-            None => self.paths([path]),
-        });
-        let absent = computation.with_role(Role::Script).chain(computation.with_role(Role::Data));
-        let absent =
-            absent.filter(|input| !inputs.is_of_study && self.state(input) == NOT_COMPARED);
-        let how =
-            if inputs.has_given_paths { "not among these files" } else { "add --inputs PATH" };
-        let not_found = format!("These inputs were not compared ({how})");
-        let misnamed = computation
-            .misnamed
-            .iter()
-            .map(|(name, fitting)| format!("{} (had {})", self.quote(name), self.quote(fitting)));
-        let unsearched =
-            inputs.unsearched.iter().map(|(path, why)| format!("{} ({why})", self.paths([path])));
-        let lists = [
-            (
-                "These files have the names of inputs, but differ from what ran",
-                self.list(differing),
-            ),
-            (not_found.as_str(), self.names(absent.map(|input| &input.name))),
-            ("Several different inputs share each of these names", self.paths(&inputs.ambiguous)),
-            ("These tasks are not named after their data and values", self.list(misnamed)),
-            ("These paths could not be searched for inputs", self.list(unsearched)),
-            ("The job did not compute these files among the results", self.names(unsigned)),
-            ("Note", caveats.join("; ")),
-        ];
-        doubts.extend(lists.into_iter().filter_map(introduced));
-        if results.is_none() {
-            doubts.push(
-                "No result files were compared, so this says nothing about any file or \
-                 answer that you have. Check the whole folder of results."
-                    .into(),
-            );
-        }
-        doubts
-    }
-
-    fn doubts_about_owners(&self) -> Vec<String> {
-        let Summary { verdict, signers, .. } = self.summary;
-        let mut doubts = Vec::new();
-        if signers.has_open_dissent {
-            doubts.push(format!("{} got different results.", self.owners(&signers.dissenters)));
-        }
-        if !signers.colocated.is_empty() && *verdict < Verdict::Repeated {
-            doubts.push(format!(
-                "Machines of {} shared an address or subnet, so one person might control them.",
-                self.owners(&signers.colocated)
-            ));
-        }
-        if signers.has_unused_witnesses && *verdict < Verdict::Witnessed {
-            doubts.push("witnesses.polity adds no confirmation. It may be another run's.".into());
-        }
-        if self.summary.may_be_invented() {
-            let how = if IN_BROWSER { "enter it above" } else { "give it as --genesis HASH" };
-            doubts.push(format!(
-                "One person may have invented all these names. Ask a member whom you know, not \
-                 the author, for the network's hash, and {how}. A genesis file that came with \
-                 the results proves nothing."
-            ));
-        }
-        if let Some(tasks @ 1..) = signers.unvouched_tasks {
-            let tasks = plural(tasks, "task");
-            doubts.push(format!(
-                "Nothing proves that most owners whose keys you gave computed {tasks}."
-            ));
-        }
-        if *verdict == Verdict::Agreed && !signers.is_vouched_for() {
-            let cause = signers.doubt.map(|doubt| match doubt {
-                Doubt::OneOwner(owner) => {
-                    format!("{} has controlled this network alone", self.owner(&owner))
-                }
-                Doubt::Recovered => "Some members restarted this network without the others".into(),
-                Doubt::UnknownOwners => "The files do not show who runs this network".into(),
-            });
-            let how = if IN_BROWSER { "enter it above" } else { "add --owner KEY" };
-            doubts.extend(cause.map(|cause| {
-                format!(
-                    "{cause}, so owners may be invented. Ask each for its node's key, and {how}."
-                )
-            }));
-        }
-        if *verdict == Verdict::Agreed && signers.is_beyond_audits {
-            doubts.push("The job's limits are so high that random audits may not apply.".into());
-        }
-        doubts
-    }
-
-    fn doubts_about_code(&self) -> Vec<String> {
-        let Summary { computation, inputs, .. } = self.summary;
-        let scripts = computation.with_role(Role::Script).count();
-        let program = match (computation.known, scripts) {
-            (None, 0) => Some(
-                "Polity does not know this program, which could write any result. \
-                 Ask the author for its source.",
-            ),
-            (None, _) => Some(
-                "The author supplied an unknown interpreter, which could ignore the script, even \
-                 in a rerun. Ask for a run with Polity's interpreter.",
-            ),
-            _ if computation.lacks_script => Some(
-                "No script shows what ran: the interpreter took \
-                 its code from arguments, variables, standard input or packed functions.",
-            ),
-            (Some((Runtime::Model, _)), _) => Some(
-                "The author supplied the model, and could have changed it. Compare its files \
-                 with a copy that you made from its source.",
-            ),
-            (_, 2..) => Some("The tasks did not all run the same script."),
-            _ => None,
-        };
-        let mixed = "The tasks did not all have the same arguments, variables and seed.";
-        let skipped = inputs.skipped_cells.iter().map(usize::to_string);
-        let lists = [
-            ("These files are not plain text, and may hide code", self.paths(&inputs.disguised)),
-            ("These cells of the notebook did not run", self.list(skipped)),
-            (
-                "More code came with the job, and can change the results. Read it too",
-                self.inputs(Role::Code),
-            ),
-            (
-                "Several files claim these paths, so the script may not have read the one named below",
-                self.names(computation.contested_paths.iter()),
-            ),
-            (
-                "These variables change what the interpreter does",
-                self.names(computation.settings()),
-            ),
-        ];
-        let sentences = program.into_iter().chain(computation.is_mixed().then_some(mixed));
-        let resumed = "Tasks began from a state that the author supplied, and that can replace any \
-                       file. Compare it with the results of the job that computed it.";
-        let sentences = sentences.chain(computation.has_given_state.then_some(resumed));
-        sentences.map(String::from).chain(lists.into_iter().filter_map(introduced)).collect()
-    }
-
     fn facts(&self) -> Vec<(&'static str, String)> {
         let Summary { signers, computation, inputs, .. } = self.summary;
         let authors = self.list(
@@ -298,8 +91,8 @@ impl Wording<'_> {
                 .map(|author| format!("{} (key …{})", self.name_of(author), author.short())),
         );
         let mut tasks = plural(computation.tasks, "task");
-        if computation.later_segments > 0 {
-            let segments = plural(computation.tasks + computation.later_segments, "segment");
+        if self.summary.later_segments > 0 {
+            let segments = plural(computation.tasks + self.summary.later_segments, "segment");
             tasks = format!("{tasks} in {segments}");
         }
         let program = match computation.known {
@@ -317,6 +110,7 @@ impl Wording<'_> {
             ("You trust", self.summary.trust(self.summary.verdict)),
             ("Author", format!("{authors} ran {tasks} on {}", date(signers.recorded))),
             ("Script", script),
+            ("Modules", self.inputs(Role::Module)),
             ("Program", program),
             ("Model", self.model()),
             ("Prompt", self.prompts()),
@@ -324,11 +118,16 @@ impl Wording<'_> {
             ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
             ("Arguments", self.arguments()),
             ("Variables", self.variables()),
+            ("Tasks", self.rows().join("; ")),
+            ("Notes", self.notes()),
             ("Seed", self.seeds()),
             ("Results", self.results()),
             ("Checks", self.checks()),
             ("Unproven", "Polity never checks for fake data, wrong code or omitted runs.".into()),
         ];
+        if self.summary.has_other_page {
+            facts.push(("Page", OTHER_PAGE.into()));
+        }
         if self.is_detailed {
             for (node, owner) in &signers.nodes {
                 facts.push(("Owner", format!("{} {owner} with node {node}", self.owner(owner))));
@@ -361,7 +160,7 @@ impl Wording<'_> {
         let computation = &self.summary.computation;
         let arguments = computation.arguments.iter().filter(|args| !args.is_empty());
         let arguments = arguments
-            .map(|args| args.iter().map(|arg| self.quote(arg)).collect::<Vec<_>>().join(" "));
+            .map(|args| args.iter().map(|arg| self.quote(&arg.text)).collect::<Vec<_>>().join(" "));
         let arguments = self.list(arguments);
         let Some(names) = computation.variables.get("{}") else { return arguments };
         let names = self.names(names.iter().map(|(_, name)| name));
@@ -378,7 +177,7 @@ impl Wording<'_> {
     }
 
     /// The inputs with a role, and whether the reader has them.
-    fn inputs(&self, role: Role) -> String {
+    pub(super) fn inputs(&self, role: Role) -> String {
         let found = &self.summary.inputs.found;
         let mut inputs: Vec<_> = self.summary.computation.with_role(role).collect();
         inputs.sort_by_key(|input| input.name.contains(".polity"));
@@ -397,7 +196,7 @@ impl Wording<'_> {
         groups.collect::<Vec<_>>().join("; ")
     }
 
-    fn state(&self, input: &SignedInput) -> &'static str {
+    pub(super) fn state(&self, input: &SignedInput) -> &'static str {
         let local = &self.summary.inputs;
         let otherwise = if local.found.contains_key(&input.cid) { UNCHANGED } else { NOT_COMPARED };
         if local.edited.contains(input) { CHANGED } else { otherwise }
@@ -411,7 +210,7 @@ impl Wording<'_> {
         format!("{}, by its own description. Its files are {files}", fields.join(", "))
     }
 
-    fn place(&self, (name, path): &(String, Option<String>)) -> String {
+    pub(super) fn place(&self, (name, path): &(String, Option<String>)) -> String {
         match path {
             Some(path) => format!("{} is listed as {}", self.quote(name), self.quote(path)),
             None => format!("{} is not listed", self.quote(name)),
@@ -421,8 +220,10 @@ impl Wording<'_> {
     fn variables(&self) -> String {
         let mut all = Vec::new();
         for (name, values) in &self.summary.computation.variables {
-            let values = self.names(values.iter().map(|(_, value)| value));
-            all.extend((name != "{}").then(|| format!("{} = {values}", self.quote(name))));
+            if name != "{}" && !self.summary.computation.columns.contains(name) {
+                let values = self.names(values.iter().map(|(_, value)| value));
+                all.push(format!("{} = {values}", self.quote(name)));
+            }
         }
         if let Some(Value::Object(options)) = self.json_of("options.json") {
             // The signed program decides this, and not the model's own description.
@@ -439,6 +240,39 @@ impl Wording<'_> {
             }
         }
         all.join("; ")
+    }
+
+    /// Lists of values would not say which sample got which.
+    fn rows(&self) -> Vec<String> {
+        let computation = &self.summary.computation;
+        let mut rows = Vec::new();
+        if computation.columns.is_empty() {
+            return rows;
+        }
+        for row in &computation.first_rows {
+            let cells =
+                row.parameters.iter().filter(|(name, _)| computation.columns.contains(name));
+            let cells: Vec<_> =
+                cells.map(|(name, value)| format!("{name} = {}", self.quote(value))).collect();
+            rows.push(format!("{}: {}", self.quote(&row.name), cells.join(", ")));
+        }
+        if let more @ 1.. = computation.tasks - rows.len() {
+            rows.push(format!("the whole report lists {}", plural(more, "more task")));
+        }
+        rows
+    }
+
+    /// What the author was told, as far as it leaves the verdict alone.
+    fn notes(&self) -> String {
+        let Summary { notes, computation, later_segments, .. } = self.summary;
+        let unread =
+            notes.unread.iter().filter(|(_, count)| **count >= computation.tasks + later_segments);
+        let lists = [
+            ("No task read these variables", self.names(unread.map(|(name, _)| name))),
+            ("The script looked in vain for", self.names(&notes.missed)),
+            ("Tasks noted", self.names(&notes.harmless)),
+        ];
+        lists.into_iter().filter_map(introduced).collect::<Vec<_>>().join(" ")
     }
 
     fn json_of(&self, input: &str) -> Option<Value> {
@@ -473,7 +307,7 @@ impl Wording<'_> {
         }
         checks.extend(lists.into_iter().filter_map(introduced));
         if *verdict == Verdict::Witnessed {
-            checks.push(format!("The majority is that of the network on {}.", date(signers.as_of)));
+            checks.push(format!("The last block in these files is from {}.", date(signers.as_of)));
         } else if *verdict < Verdict::Witnessed && !signers.missing.is_subset(&signers.authors) {
             let missing = self.owners(&signers.missing);
             checks.push(format!("The author can ask {missing} with 'polity witness'."));
@@ -489,16 +323,16 @@ impl Wording<'_> {
     }
 
     fn unit(&self) -> &'static str {
-        if self.summary.computation.later_segments > 0 { "segment" } else { "task" }
+        if self.summary.later_segments > 0 { "segment" } else { "task" }
     }
 
-    fn owners(&self, owners: &BTreeSet<PublicKey>) -> String {
+    pub(super) fn owners(&self, owners: &BTreeSet<PublicKey>) -> String {
         let mut names: Vec<_> = owners.iter().map(|owner| self.owner(owner)).collect();
         names.sort();
         self.list(names)
     }
 
-    fn owner(&self, owner: &PublicKey) -> String {
+    pub(super) fn owner(&self, owner: &PublicKey) -> String {
         let is_author = self.summary.signers.authors.contains(owner);
         self.name_of(owner) + if is_author { " (the author)" } else { "" }
     }
@@ -507,15 +341,15 @@ impl Wording<'_> {
         self.summary.signers.names.get(owner).map_or_else(|| owner.short(), |name| self.quote(name))
     }
 
-    fn paths<'p>(&self, paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
-        self.list(paths.into_iter().map(|path| self.quote(&path.to_string_lossy())))
+    pub(super) fn paths<'p>(&self, paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
+        self.list(paths.into_iter().map(|path| self.quote(&name_in(&self.summary.base, path))))
     }
 
-    fn names<'n>(&self, names: impl IntoIterator<Item = &'n String>) -> String {
+    pub(super) fn names<'n>(&self, names: impl IntoIterator<Item = &'n String>) -> String {
         self.list(names.into_iter().map(|name| self.quote(name)))
     }
 
-    fn quote(&self, chosen: &str) -> String {
+    pub(super) fn quote(&self, chosen: &str) -> String {
         let whole = quoted(chosen);
         if self.is_detailed || whole.chars().count() <= MAX_CHARS {
             return whole;
@@ -525,7 +359,7 @@ impl Wording<'_> {
         quoted(&text::truncate_middle(chosen, kept))
     }
 
-    fn list(&self, items: impl IntoIterator<Item = String>) -> String {
+    pub(super) fn list(&self, items: impl IntoIterator<Item = String>) -> String {
         listed(items, self.is_detailed)
     }
 }
@@ -552,7 +386,7 @@ pub(in crate::verify) fn abridged(
 }
 
 /// A sentence, unless the list is empty.
-fn introduced((introduction, list): (&str, String)) -> Option<String> {
+pub(super) fn introduced((introduction, list): (&str, String)) -> Option<String> {
     (!list.is_empty()).then(|| format!("{introduction}: {list}."))
 }
 
@@ -561,7 +395,7 @@ fn is_default_seed(seed: &Digest) -> bool {
     [None, Some("")].into_iter().any(|text| api::defaults::seed(text) == *seed)
 }
 
-fn seed_text(seed: &Digest) -> String {
+pub(in crate::verify) fn seed_text(seed: &Digest) -> String {
     let is_from = |text: &str| api::defaults::seed(Some(text)) == *seed;
     if is_default_seed(seed) {
         return "the default".into();

@@ -1,5 +1,5 @@
-//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY [OWNER…]` does the
-//! checks of `polity verify --inputs .` and prints one JSON object. `OUTPUTS` and `NETWORK` may be
+//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY [epoch=N] [OWNER…]`
+//! does the checks of `polity verify --inputs .` and prints one JSON object. `OUTPUTS` and `NETWORK` may be
 //! empty, and `PLACE` may be a study. `web/verify/types.d.ts` describes the answers.
 //! `verifier RECEIPT` prints its job, and the path and CID of each result file, so that a page can
 //! fetch them.
@@ -19,6 +19,9 @@ use std::{
     env,
     path::{Path, PathBuf},
 };
+
+/// The page shows this many tasks of a step as a table. Its whole report has all.
+const TABLE_ROWS: usize = 500;
 
 fn main() {
     let argument = |index| env::args().nth(index).unwrap_or_default();
@@ -45,18 +48,23 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         pins.pins.iter_mut().for_each(|(_, by)| *by = named_by.into());
     }
     let outputs = Some(Path::new(outputs)).filter(|_| !outputs.is_empty());
-    let owners = env::args()
-        .skip(5)
-        .map(|key| key.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string())));
-    let review = Review {
+    let mut review = Review {
         inputs: vec![PathBuf::new()],
-        sources: Vec::new(),
-        owners: owners.collect::<Result<_, _>>()?,
         has_genesis_file: !network.is_empty() && network.parse::<NetworkId>().is_err(),
+        ..Review::default()
     };
+    for word in env::args().skip(5) {
+        if let Some(epoch) = word.strip_prefix("epoch=") {
+            review.min_epoch =
+                epoch.parse().map_err(|_| Failure::usage("The epoch must be a whole number."))?;
+        } else {
+            let key = word.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string()));
+            review.owners.insert(key?);
+        }
+    }
     if outputs.is_none() && Study::is_at(Path::new(place)) {
         let review = Review { inputs: Vec::new(), ..review };
-        return Ok(study_view(&Study::check(&[place.into()], &pins, &review, check_sum)?));
+        return study_view(&Study::check(&[place.into()], &pins, &review, check_sum)?);
     }
     if let Some(receipt) = QuestionCheck::find(Path::new(place)) {
         let checked = QuestionCheck::new(&receipt, outputs, &pins, check_sum)?;
@@ -70,7 +78,7 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         "exit": summary.map_or(checked.exit(), |summary| summary.exit).code(),
         "overview": summary.map(|summary| summary.overview(false)),
         "matchingInputs": summary.map(Summary::matching_inputs),
-        "wholeOverview": summary.map(|summary| summary.overview(true).text()),
+        "wholeOverview": summary.map(|summary| summary.overview(true).text() + &checked.description().text()),
         "isEvidence": matches!(checked, Checked::Evidence(_)),
         "comparedFiles": files().map(|files| files.signed).reduce(usize::saturating_add),
         "hasMissingFiles": files().flat_map(|files| &files.wrong).any(|(_, it)| *it == Difference::Missing),
@@ -107,8 +115,8 @@ fn question_view(checked: &QuestionCheck, review: &Review) -> Value {
     })
 }
 
-/// Unlike the JSON of the command, it leaves out the tasks, of which there may be millions.
-fn study_view(study: &Study) -> Value {
+/// Unlike the JSON of the command, it has only the first tasks, of which there may be millions.
+fn study_view(study: &Study) -> Result<Value, Failure> {
     let name = |path: &Path| match path.strip_prefix(&study.root).unwrap_or(path) {
         below if below.as_os_str().is_empty() => ".".to_string(),
         below => below.to_string_lossy().into_owned(),
@@ -126,6 +134,7 @@ fn study_view(study: &Study) -> Value {
             "overview": step.overview(false),
             "is_stale": step.is_stale,
             "task_count": step.tasks.len(),
+            "task_rows": step.description().table().take(TABLE_ROWS).collect::<Vec<_>>(),
             "signers": step.signers,
             "scripts": inputs(&[FileKind::Script]),
             "other_code": inputs(&[FileKind::Code, FileKind::Program]),
@@ -134,24 +143,26 @@ fn study_view(study: &Study) -> Value {
         })
     };
     let file = |file: &StudyFile| {
-        json!({
+        let code = file.notebook_code().map_err(|error| Failure::file(&file.path, &error))?;
+        Ok(json!({
+            "notebook_code": code,
             "path": file.path.to_string_lossy(),
             "name": name(&file.path),
             "cid": file.cid,
             "kind": file.kind,
             "state": file.state,
             "step": file.step,
-        })
+        }))
     };
-    json!({
+    Ok(json!({
         "exit": study.exit.code(),
         "overview": study.overview(false),
         "text": study.text(true),
         "steps": study.steps.iter().map(step).collect::<Value>(),
         "order": study.order,
-        "files": study.files.iter().map(file).collect::<Value>(),
+        "files": study.files.iter().map(file).collect::<Result<Value, Failure>>()?,
         "finals": study.finals,
         "copies": study.copies.iter().map(|(path, file)| (name(path), file)).collect::<Vec<_>>(),
         "unrelated": study.unrelated.iter().map(|path| name(path)).collect::<Value>(),
-    })
+    }))
 }

@@ -1,0 +1,359 @@
+//! Says what weakens a verdict: whatever is not one of the forms that the verifier understands.
+
+use super::{
+    Summary, Verdict,
+    programs::Runtime,
+    quoted,
+    roles::{Role, split_last},
+    signers::{Heavyweight, Majority},
+    wording::{NOT_COMPARED, Wording, introduced},
+};
+use crate::text::plural;
+use protocol::Doubt;
+use std::collections::BTreeSet;
+
+const IN_BROWSER: bool = cfg!(target_family = "wasm");
+pub(in crate::verify) const STORED_OUTPUTS: &str =
+    "These notebooks show stored outputs that nobody signed, so read the results instead";
+
+impl Role {
+    /// The doubt about inputs with this role, and the words for the first line if they can replace
+    /// the computation.
+    fn doubt(self) -> Option<(&'static str, Option<&'static str>)> {
+        Some(match self {
+            Self::Script | Self::Module | Self::Data | Self::Model => return None,
+            Self::Settings => ("These files change what the libraries do. Read them too", None),
+            Self::Pickle => (
+                "These files can run any code when the script loads them",
+                Some("data can run code"),
+            ),
+            Self::Package => (
+                "These packages came with the job, and can replace any library. Compare them with \
+                 their publishers' files",
+                Some("the author supplied packages"),
+            ),
+            Self::Shadow => (
+                "These files have the names of libraries or other modules, and can run in their place",
+                Some("libraries may be replaced"),
+            ),
+            Self::Compiled => (
+                "These files are not source code, and can run in place of the code that you read",
+                Some("unreadable code came with it"),
+            ),
+            Self::State => (
+                "Tasks began from a state that the author supplied, and that can replace any \
+                 file or value. Compare it with the results of the job that computed it",
+                Some("only from a saved state on"),
+            ),
+        })
+    }
+}
+
+impl Summary {
+    /// The doubts that belong in a headline.
+    pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
+        let mut limits = Vec::new();
+        if !self.inputs.differing.is_empty() {
+            limits.push("files differ from what ran");
+        }
+        limits.extend(self.replacements());
+        if self.may_be_invented() {
+            limits.push("anybody may have founded this network");
+        }
+        limits.into_iter()
+    }
+
+    /// What can replace the computation that a reader sees.
+    fn replacements(&self) -> Vec<&'static str> {
+        let computation = &self.computation;
+        let mut found = Vec::new();
+        match computation.known {
+            None if computation.has(Role::Script) => found.push("the script may not have run"),
+            None => found.push("the program is unknown"),
+            Some(_) if computation.lacks_script => found.push("no script shows what ran"),
+            Some(_) => {}
+        }
+        if !self.sources.disguised.is_empty() {
+            found.push("code may be hidden");
+        }
+        found.extend(self.roles().into_iter().filter_map(|role| role.doubt()?.1));
+        found
+    }
+
+    fn roles(&self) -> BTreeSet<Role> {
+        self.computation.inputs.iter().map(|input| input.role).collect()
+    }
+
+    /// The owner whose weight voids the promise of witnesses.
+    fn heavyweight(&self, verdict: Verdict) -> Option<Heavyweight> {
+        let relies_on_network = verdict == Verdict::Witnessed && !self.signers.is_vouched_for();
+        self.signers.heavyweight.filter(|_| relies_on_network)
+    }
+
+    /// Orders the steps of a study, so that the first says whom a reader has to trust.
+    pub(in crate::verify) fn strength(&self, verdict: Verdict) -> impl Ord {
+        (!self.rests_on_author(verdict), self.verdict, self.signers.majority)
+    }
+
+    /// Whom a reader has to trust for results with this verdict.
+    pub(in crate::verify) fn trust(&self, verdict: Verdict) -> String {
+        let signers = &self.signers;
+        let mut whom: String = match verdict {
+            Verdict::Failed | Verdict::AuthorOnly => {
+                return "the author alone, who could have made these results up.".into();
+            }
+            Verdict::Repeated => "this machine, and the author for the data.".into(),
+            _ if signers.is_vouched_for() => {
+                "the owners whose keys you gave: most of them computed each result.".into()
+            }
+            Verdict::Agreed => format!(
+                "that these owners are honest, and not the author under other names. The author \
+                 and {} could fake a result together.",
+                plural(signers.min_others.unwrap_or(1).max(1), "other owner")
+            ),
+            Verdict::Witnessed => {
+                "that fewer than a third of those who run this network lie.".into()
+            }
+        };
+        if let Some(Majority { epoch, seats, validators }) = signers.majority
+            && verdict == Verdict::Witnessed
+            && !signers.is_vouched_for()
+        {
+            whom += &format!(
+                " The owners of {seats} of its {validators} validators in epoch {epoch} computed each result"
+            );
+            whom += match signers.heavyweight {
+                Some(_) => ".",
+                None => ", so the author could not just pick friends.",
+            };
+        }
+        if verdict == Verdict::Agreed {
+            whom.push_str(" The author can block the network's random audits.");
+        }
+        if verdict < Verdict::Repeated && !signers.is_network_unpinned {
+            whom.push_str(" The network's hash must not come from the author.");
+        }
+        match self.rests_on_author(verdict) {
+            true => {
+                format!("the author until the doubts above are resolved. Then you trust {whom}")
+            }
+            false => whom,
+        }
+    }
+
+    fn rests_on_author(&self, verdict: Verdict) -> bool {
+        let Self { signers, computation, .. } = self;
+        let has_doubtful_owners =
+            self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for());
+        matches!(computation.known, Some((Runtime::Model, _)))
+            || !self.replacements().is_empty()
+            || self.heavyweight(verdict).is_some()
+            || (has_doubtful_owners && verdict != Verdict::Repeated)
+    }
+
+    fn may_be_invented(&self) -> bool {
+        self.signers.is_network_unpinned && !self.signers.is_vouched_for()
+    }
+}
+
+impl Wording<'_> {
+    pub(super) fn doubts(&self) -> Vec<String> {
+        let Summary { computation, inputs, results, unsigned, caveats, .. } = self.summary;
+        let mut doubts = self.doubts_about_owners();
+        doubts.extend(self.doubts_about_code());
+        doubts.extend(self.doubts_about_data());
+        let differing = inputs.differing.iter().map(|(path, cid)| match inputs.found.get(cid) {
+            Some(signed) => {
+                format!("{} (the job read {})", self.paths([path]), self.paths([signed]))
+            }
+            None => self.paths([path]),
+        });
+        let absent = computation
+            .inputs
+            .iter()
+            .filter(|input| input.role.is_source() || input.role == Role::Data);
+        let absent =
+            absent.filter(|input| !inputs.is_of_study && self.state(input) == NOT_COMPARED);
+        let how =
+            if inputs.has_given_paths { "not among these files" } else { "add --inputs PATH" };
+        let not_found = format!("These inputs were not compared ({how})");
+        let misnamed = computation
+            .misnamed
+            .iter()
+            .map(|(name, fitting)| format!("{} (had {})", self.quote(name), self.quote(fitting)));
+        let unsearched =
+            inputs.unsearched.iter().map(|(path, why)| format!("{} ({why})", self.paths([path])));
+        let lists = [
+            (
+                "These files have the names of inputs, but differ from what ran",
+                self.list(differing),
+            ),
+            (not_found.as_str(), self.names(absent.map(|input| &input.name))),
+            ("Several different inputs share each of these names", self.paths(&inputs.ambiguous)),
+            ("These tasks are not named after their data and values", self.list(misnamed)),
+            ("These paths could not be searched for inputs", self.list(unsearched)),
+            ("The job did not compute these files among the results", self.names(unsigned)),
+            ("Note", caveats.join("; ")),
+        ];
+        doubts.extend(lists.into_iter().filter_map(introduced));
+        if results.is_none() {
+            doubts.push(
+                "No result files were compared, so this says nothing about any file or \
+                 answer that you have. Check the whole folder of results."
+                    .into(),
+            );
+        }
+        doubts
+    }
+
+    fn doubts_about_owners(&self) -> Vec<String> {
+        let Summary { verdict, signers, .. } = self.summary;
+        let mut doubts = Vec::new();
+        if signers.has_open_dissent {
+            doubts.push(format!("{} got different results.", self.owners(&signers.dissenters)));
+        }
+        if !signers.colocated.is_empty() && *verdict < Verdict::Repeated {
+            doubts.push(format!(
+                "Machines of {} shared an address or subnet, so one person might control them.",
+                self.owners(&signers.colocated)
+            ));
+        }
+        if signers.has_unused_witnesses && *verdict < Verdict::Witnessed {
+            doubts.push("witnesses.polity adds no confirmation. It may be another run's.".into());
+        }
+        if self.summary.may_be_invented() {
+            let how = if IN_BROWSER { "enter it above" } else { "give it as --genesis HASH" };
+            doubts.push(format!(
+                "One person may have invented all these names. Ask a member whom you know, not \
+                 the author, for the network's hash, and {how}. A genesis file that came with \
+                 the results proves nothing."
+            ));
+        }
+        if let Some(tasks @ 1..) = signers.unvouched_tasks {
+            let tasks = plural(tasks, "task");
+            doubts.push(format!(
+                "Nothing proves that most owners whose keys you gave computed {tasks}."
+            ));
+        }
+        let how = if IN_BROWSER { "enter it above" } else { "add --owner KEY" };
+        if let Some(Heavyweight { owner, epoch, seats, validators }) =
+            self.summary.heavyweight(*verdict)
+        {
+            doubts.push(format!(
+                "{} had {seats} of {validators} validators in epoch {epoch}, which is a third or \
+                 more, and could pick friends for a majority. Ask each witness whom you trust for \
+                 its node's key, and {how}.",
+                self.owner(&owner)
+            ));
+        }
+        if let Some(epoch) = signers.missing_epoch.filter(|_| *verdict < Verdict::Repeated) {
+            doubts.push(format!(
+                "These files do not show the validators of epoch {epoch}, so no witness counts. \
+                 Ask the author to run 'polity witness' again."
+            ));
+        }
+        if *verdict == Verdict::Agreed && !signers.is_vouched_for() {
+            let cause = signers.doubt.map(|doubt| match doubt {
+                Doubt::OneOwner(owner) => {
+                    format!("{} has controlled this network alone", self.owner(&owner))
+                }
+                Doubt::Recovered => "Some members restarted this network without the others".into(),
+                Doubt::UnknownOwners => "The files do not show who runs this network".into(),
+            });
+            doubts.extend(cause.map(|cause| {
+                format!(
+                    "{cause}, so owners may be invented. Ask each for its node's key, and {how}."
+                )
+            }));
+        }
+        if *verdict == Verdict::Agreed && signers.is_beyond_audits {
+            doubts.push("The job's limits are so high that random audits may not apply.".into());
+        }
+        doubts
+    }
+
+    fn doubts_about_code(&self) -> Vec<String> {
+        let Summary { computation, inputs, sources, .. } = self.summary;
+        let scripts = computation.with_role(Role::Script).count();
+        let program = match (computation.known, scripts) {
+            (None, 0) => Some(
+                "Polity does not know this program, which could write any result. \
+                 Ask the author for its source.",
+            ),
+            (None, _) => Some(
+                "The author supplied an unknown interpreter, which could ignore the script, even \
+                 in a rerun. Ask for a run with Polity's interpreter.",
+            ),
+            _ if computation.lacks_script => Some(
+                "No script shows what ran: the interpreter took \
+                 its code from arguments, variables, standard input or packed functions.",
+            ),
+            (Some((Runtime::Model, _)), _) => Some(
+                "The author supplied the model, and could have changed it. Compare its files \
+                 with a copy that you made from its source.",
+            ),
+            (_, 2..) => Some("The tasks did not all run the same script."),
+            _ => None,
+        };
+        let mut doubts = Vec::from_iter(program.map(String::from));
+        if computation.is_mixed() {
+            doubts
+                .push("The tasks did not all have the same arguments, variables and seed.".into());
+        }
+        for role in self.summary.roles().into_iter().rev() {
+            if let Some((introduction, _)) = role.doubt() {
+                doubts.extend(introduced((introduction, self.inputs(role))));
+            }
+        }
+        let disguised =
+            sources.disguised.iter().map(|(path, why)| format!("{} ({why})", self.paths([path])));
+        let skipped = sources.skipped_cells.iter().map(usize::to_string);
+        let warnings = self.summary.notes.warnings.iter().map(|note| quoted(note));
+        let lists = [
+            ("These files may hide code", self.list(disguised)),
+            (
+                "The script does not import these modules, but a library may import them",
+                self.names(&sources.unimported),
+            ),
+            ("These cells of the notebook did not run", self.list(skipped)),
+            (
+                STORED_OUTPUTS,
+                self.paths(sources.with_outputs.iter().filter(|_| !inputs.is_of_study)),
+            ),
+            (
+                "These variables change what the interpreter does",
+                self.names(computation.settings()),
+            ),
+            ("Tasks warned their author", self.list(warnings)),
+        ];
+        doubts.extend(lists.into_iter().filter_map(introduced));
+        doubts
+    }
+
+    fn doubts_about_data(&self) -> Vec<String> {
+        let Summary { computation, notes, .. } = self.summary;
+        let data = computation.with_role(Role::Data);
+        let names: BTreeSet<_> = data.map(|input| split_last(&input.name).1).collect();
+        let missed = notes.missed.iter().filter(|path| names.contains(split_last(path).1));
+        let misplaced = computation.misplaced.iter().map(|place| self.place(place));
+        let lists = [
+            (
+                "Only some tasks got these inputs, so this is not one sweep",
+                self.names(&computation.uneven),
+            ),
+            (
+                "The script may have missed these files, or taken them for others",
+                self.list(misplaced),
+            ),
+            (
+                "The script did not find these files, although inputs have their names",
+                self.names(missed),
+            ),
+            (
+                "Several files claim these paths, so the script may not have read the one named below",
+                self.names(&computation.contested_paths),
+            ),
+        ];
+        lists.into_iter().filter_map(introduced).collect()
+    }
+}
