@@ -48,6 +48,21 @@ fn a_repeated_run_reuses_the_receipt() {
 }
 
 #[test]
+fn last_means_the_job_whose_results_a_run_has_reused() {
+    let world = world_with_results(&["a.csv", "b.csv"]);
+    world.write("other/c.csv", b"c.csv");
+    for line in [
+        "run @program.wasm --each @other/* -o @between",
+        "run @program.wasm --each @in/* -o @again",
+        "job get last -o @got",
+    ] {
+        assert_eq!(world.run_polity(line), Exit::Success, "{line}");
+    }
+    assert_eq!(orders(&world), 2);
+    assert_eq!(world.read("got/b.csv"), world.read("again/b.csv"));
+}
+
+#[test]
 fn only_unknown_tasks_are_ordered_and_every_receipt_is_checked() {
     let world = world_with_results(&["a.csv", "b.csv"]);
     world.write("in/c.csv", b"c.csv");

@@ -1,10 +1,16 @@
 //! Finds the job that the user means: by its id, the beginning or end of its id, or `last`.
 
-use crate::lookup::id_lookup::{ItemNames, find_id};
+use crate::{
+    lookup::id_lookup::{ItemNames, find_id},
+    terminal::out::Out,
+};
 use api::{Code, JobDetail, NodeApi};
 use client::{DataDir, failure::Failure, machine, witness};
-use protocol::{JobId, TaskIndex};
+use protocol::{JobId, TaskIndex, Time};
+use std::{fs, io};
 
+/// A file in the data directory, with the time and the job of the latest run.
+const LAST_RUN: &str = "last-run";
 const JOBS: ItemNames =
     ItemNames { singular: "job", plural: "jobs", list_command: "polity job list" };
 
@@ -27,7 +33,10 @@ pub(crate) async fn job(node: &impl NodeApi, data: &DataDir, text: &str) -> Resu
         let command = commands.first().map(|command| (true, command.issued, command.job));
         let witness_jobs = witness::recent_jobs(data)?;
         let own = jobs.iter().filter(|job| !witness_jobs.contains(&job.job));
-        let last = own.map(|job| job.recency(now)).chain(command).max();
+        let run = last_run(data)?
+            .filter(|(_, id)| own.clone().any(|job| job.job == *id))
+            .map(|(time, id)| (time <= now, time, id));
+        let last = own.map(|job| job.recency(now)).chain(command).chain(run).max();
         return last.map(|(_, _, job)| job).ok_or_else(|| {
             Failure::usage("your node has no jobs")
                 .with_code(api::Code::NotFound)
@@ -39,6 +48,26 @@ pub(crate) async fn job(node: &impl NodeApi, data: &DataDir, text: &str) -> Resu
         &JOBS,
         jobs.iter().map(|job| job.job).chain(commands.iter().map(|command| command.job)),
     )
+}
+
+/// Makes `last` mean the job of this run, which is an old one if the results were known.
+pub(crate) fn remember_run(job: JobId, data: &DataDir, out: Out) {
+    let record = format!("{} {job}", machine::now().0);
+    if let Err(error) = fs::write(data.root().join(LAST_RUN), record) {
+        out.print_message(format!("Cannot save this job as 'last': {error}. Use its id, {job}."));
+    }
+}
+
+/// No run waits for the disk to flush the record, so a damaged one counts as none.
+fn last_run(data: &DataDir) -> Result<Option<(Time, JobId)>, Failure> {
+    let path = data.root().join(LAST_RUN);
+    let record = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| Failure::file(&path, &error))?,
+    };
+    let record = String::from_utf8_lossy(&record);
+    let fields = record.split_once(' ');
+    Ok(fields.and_then(|(time, job)| Some((Time(time.parse().ok()?), job.parse().ok()?))))
 }
 
 /// Fetches a job with all its tasks, page by page.
