@@ -12,10 +12,15 @@ Polity sends this module with every script that imports it.
 
 from __future__ import annotations
 
+import contextlib
+import gc
 import hashlib
+import io
 import os
 import pickle
 import random
+import re
+import stat
 import sys
 import time
 from collections.abc import Iterable
@@ -33,6 +38,18 @@ _STARTED_NS = time.monotonic_ns()
 _SEARCH_DEPTH = 4
 # After this many items in a row without a generator, a list or dict counts as plain data.
 _LIST_GAP, _DICT_GAP = 10, 100
+# These tell apart the tasks of an array or of an MPI job, even if only a library reads them.
+_TASK_VARIABLES = (
+    "LSB_JOBINDEX",
+    "OMPI_COMM_WORLD_RANK",
+    "PBS_ARRAYID",
+    "PBS_ARRAY_INDEX",
+    "PMI_RANK",
+    "SGE_TASK_ID",
+    "SLURM_ARRAY_TASK_ID",
+    "SLURM_PROCID",
+)
+_NOT_STATE = ("in", "tmp", "dev", "usr", ".checkpoint")
 
 
 class Checkpoint(SimpleNamespace):
@@ -43,7 +60,7 @@ class Checkpoint(SimpleNamespace):
     and objects. A script has one such statement.
     """
 
-    __slots__ = ("_due_ns", "_generators", "_modules", "_path")
+    __slots__ = ("_due_ns", "_files", "_generators", "_modules", "_path")
     _was_entered = False
 
     def __enter__(self) -> Checkpoint:
@@ -56,6 +73,7 @@ class Checkpoint(SimpleNamespace):
         self._generators = _find_generators(variables)
         self._path = _file().absolute()
         self._due_ns = _STARTED_NS + _INTERVAL_NS
+        self._files = _TaskFiles() if _IN_TASK and _SEGMENT_FUEL else None
         if self._path.exists():
             self._load()
         return self
@@ -90,6 +108,8 @@ class Checkpoint(SimpleNamespace):
         with draft.open("wb") as file:
             pickler = Pickler(file) if names else pickle.Pickler(file)
             pickler.dump((vars(self), states, random.getstate(), of_numpy))
+            if self._files:
+                pickle.dump(self._files.changes(), file)
             file.flush()
             os.fsync(file.fileno())
         draft.replace(self._path)
@@ -106,6 +126,9 @@ class Checkpoint(SimpleNamespace):
 
         with self._path.open("rb") as file:
             values, states, of_random, of_numpy = Unpickler(file).load()
+            if self._files:
+                removed, written = pickle.load(file)
+                self._files.restore(removed, written, self._path.stat().st_mtime_ns)
         vars(self).clear()
         vars(self).update(values)
         for name, state in states.items():
@@ -121,26 +144,97 @@ class Checkpoint(SimpleNamespace):
             print(f"Resuming from {self._path.name}; delete it to start over.", file=sys.stderr)
 
 
+class _TaskFiles:
+    """What the `with` block does to files. A segment gets all inputs again, even deleted ones."""
+
+    def __init__(self) -> None:
+        self._at_start = _modification_times()
+        self._written: set[str] = set()
+
+    def changes(self) -> tuple[list[str], list[str]]:
+        """The paths that the block has removed, and those that it has written, in all segments."""
+        for item in gc.get_objects():
+            if type(item) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+                # A closed or detached file has nothing to write.
+                with contextlib.suppress(ValueError):
+                    item.flush()
+        now = _modification_times()
+        written = [it for it in now if it in self._written or now[it] != self._at_start.get(it)]
+        return sorted(self._at_start.keys() - now.keys()), sorted(written)
+
+    def restore(self, removed: list[str], written: list[str], restored_ns: int) -> None:
+        """`restored_ns` is the time of the files that come from the previous segment."""
+        for path in sorted(self._at_start.keys() & removed, reverse=True):
+            (os.rmdir if path.endswith("/") else os.unlink)(path)
+        self._written = set(written)
+        for path in written:
+            if path.endswith("/"):
+                Path(path).mkdir(parents=True, exist_ok=True)
+            elif self._at_start.get(path, restored_ns) != restored_ns:
+                print(
+                    f"polity: each segment writes {path[1:]} again above its Checkpoint, which can "
+                    "erase or repeat rows; start the file inside `with`, in the first step only",
+                    file=sys.stderr,
+                )
+
+
+def _modification_times() -> dict[str, int]:
+    """The task's files by their paths. A directory has a final slash, and the time 0."""
+    # An input also has an unlisted copy under its name.
+    names = {it.name for top in ("/", "/in") for it in _entries(top)}.difference(_NOT_STATE)
+    waiting = [f"/{name}" for name in names if os.access(f"/{name}", os.F_OK)]
+    found = {}
+    while waiting:
+        path = waiting.pop()
+        about = os.lstat(path)
+        if stat.S_ISDIR(about.st_mode):
+            found[f"{path}/"] = 0
+            waiting += [entry.path for entry in _entries(path)]
+        else:
+            found[path] = about.st_mtime_ns
+    return found
+
+
+def _entries(directory: str) -> list[os.DirEntry[str]]:
+    """The interpreter would take a call of `os.scandir` for a search by the script."""
+    return list(sys.modules["posix"].scandir(directory))
+
+
 def _file() -> Path:
-    """Natively the name depends on the script and its arguments, so other runs start afresh."""
+    """Natively the name depends on script, arguments and environment, so other runs start afresh.
+
+    Only variables that the code names count, because others change with every login.
+    """
     if _IN_TASK:
         return Path("/.checkpoint")
     script = Path(sys.argv[0])
     run = repr(sys.argv[1:]).encode() + (script.read_bytes() if script.is_file() else b"")
+    modules = [sys.modules[name] for name in _own_modules(set(sys.modules))]
+    files = [script, *(Path(getattr(module, "__file__", None) or "") for module in modules)]
+    code = "".join(file.read_text("latin-1") for file in files if file.is_file())
+    named = {*re.findall(r"""["'](\w+)(?=["'])""", code), *_TASK_VARIABLES}
+    # Shells set `_`, and scripts use it as a separator.
+    for name in sorted(named.intersection(os.environ) - {"_"}):
+        run += os.fsencode(f"\0{name}={os.environ[name]}")
     return Path(f".checkpoint-{hashlib.sha256(run).hexdigest()[:12]}")
 
 
-def _own_globals(modules: set[str]) -> dict[str, Any]:
-    """The variables of those modules and packages that lie beside the script."""
+def _own_modules(modules: set[str]) -> Iterable[str]:
+    """Those modules and packages that lie beside the script."""
     directory = Path(sys.argv[0]).resolve().parent
-    found: dict[str, Any] = {}
     for module in sorted(modules - {__name__}):
         own = module.partition(".")[0]
         if own in sys.stdlib_module_names:
             continue
         if (directory / f"{own}.py").is_file() or (directory / own).is_dir():
-            variables = getattr(sys.modules[module], "__dict__", {}).items()
-            found |= {f"{module}.{key}": it for key, it in variables if not key.startswith("__")}
+            yield module
+
+
+def _own_globals(modules: set[str]) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for module in _own_modules(modules):
+        variables = getattr(sys.modules[module], "__dict__", {}).items()
+        found |= {f"{module}.{key}": it for key, it in variables if not key.startswith("__")}
     return found
 
 

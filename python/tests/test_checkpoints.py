@@ -27,7 +27,8 @@ with Checkpoint(draws=[], same=new) as state:
         state.draws[-1] += [it.random() for it in (child, *model.chains["a"])]
         state.draws[-1] += [bits.random_raw(), draw()]
         state.save()
-        if "CRASH" in os.environ:
+        if os.path.exists("crash"):
+            os.remove("crash")
             raise KeyboardInterrupt
 print(state.draws)
 """
@@ -55,6 +56,37 @@ with Checkpoint(step=0) as state:
         state.step += 1
         state.save()
 """
+SEEDED = """
+import os
+from polity_checkpoint import Checkpoint
+
+with Checkpoint(seed=os.environ["SEED"], runs=0) as state:
+    state.runs += 1
+    print(state.seed, state.runs)
+    state.save()
+    raise SystemExit
+"""
+QUEUE = """
+import os
+from polity_checkpoint import Checkpoint
+
+rows = open("rows.csv", "w")
+log = open("log.txt", "a")
+open("settings.txt", "w").write("the same in every segment")
+with Checkpoint(total=0) as state:
+    while os.path.exists("queue"):
+        name, *others = sorted(os.listdir("queue"))
+        state.total += int(open(f"queue/{name}").read())
+        rows.write(name), log.write(name)
+        if name == "1":
+            os.remove("queue/1"), os.mkdir("done")
+        else:
+            os.rename(f"queue/{name}", f"done/{name}")
+        if not others:
+            os.rmdir("queue")
+        state.save()
+print(state.total)
+"""
 
 
 def natively(directory, *args, **variables):
@@ -69,11 +101,23 @@ def test_a_native_run_resumes_with_all_its_generators(tmp_path):
     (tmp_path / "draw.py").write_text(GENERATORS)
     unbroken = natively(tmp_path, "draw.py")
     assert unbroken.returncode == 0, unbroken.stderr
-    assert natively(tmp_path, "draw.py", CRASH="1").returncode != 0
+    (tmp_path / "crash").touch()
+    assert natively(tmp_path, "draw.py").returncode != 0
     resumed = natively(tmp_path, "draw.py")
     assert "Resuming" in resumed.stderr
     assert resumed.stdout == unbroken.stdout
     assert [path.name for path in tmp_path.iterdir()] == ["draw.py"]
+
+
+def test_native_runs_with_other_variables_have_their_own_checkpoints(tmp_path):
+    (tmp_path / "walk.py").write_text(SEEDED)
+    for variables, expected in [
+        ({"SEED": "1"}, "1 1\n"),
+        ({"SEED": "3"}, "3 1\n"),
+        ({"SEED": "1", "SLURM_ARRAY_TASK_ID": "7"}, "1 1\n"),
+        ({"SEED": "1", "SLURM_JOB_ID": "99"}, "1 2\n"),
+    ]:
+        assert natively(tmp_path, "walk.py", **variables).stdout == expected
 
 
 def test_generators_of_the_scripts_own_modules_are_saved(tmp_path):
@@ -123,3 +167,17 @@ def test_each_task_of_a_sweep_keeps_its_files_and_what_it_printed(node, tmp_path
     assert files == {"logs/steps.txt": "01", "steps.txt": "01", "given.txt": "-01"}
     assert (short.stdout, long.stdout) == ("0\n1\n", "0\n1\n2\n")
     assert (long.ok, long.files, long.why) == (False, {}, "its last segment ended at a checkpoint")
+
+
+def test_deleted_inputs_stay_deleted_and_a_rewritten_file_gets_a_note(node, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("add.py").write_text(QUEUE)
+    Path("queue").mkdir()
+    for number in "123":
+        Path("queue", number).write_text(number)
+    (result,) = polity.run("add.py", inputs="queue", segments=9, **OPTIONS).results()
+    assert result.check().stdout == "6\n"
+    assert sorted(result.files) == ["done/2", "done/3", "log.txt", "rows.csv", "settings.txt"]
+    assert result.files["log.txt"].text() == "123"
+    (note,) = set(result.notes)
+    assert "writes rows.csv again above its Checkpoint" in note

@@ -14,9 +14,16 @@ use std::{
 /// they have to keep every released version.
 pub const PYTHON_MODULE: &str = "polity_checkpoint.py";
 pub const PYTHON_SOURCE: &[u8] = include_bytes!("../../../python/polity_checkpoint.py");
+const RELEASED_SOURCE: &[u8] =
+    include_bytes!("../../../python/interpreter/released/7dd813f-checkpoint.py.txt");
+
+/// The version of the module that has this CID.
+pub(crate) fn python_source(cid: &Cid) -> Option<&'static [u8]> {
+    [PYTHON_SOURCE, RELEASED_SOURCE].into_iter().find(|source| *cid == Cid::of(Codec::Raw, source))
+}
 
 pub(crate) fn is_python_module(cid: &Cid) -> bool {
-    *cid == Cid::of(Codec::Raw, PYTHON_SOURCE)
+    python_source(cid).is_some()
 }
 
 /// The directory of all segments, below an output directory.

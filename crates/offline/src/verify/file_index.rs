@@ -93,8 +93,10 @@ impl FileIndex {
         if *cid == empty_cid() {
             return Ok(Bytes::new());
         }
-        if !self.files.contains_key(cid) && segments::is_python_module(cid) {
-            return Ok(Bytes::from_static(segments::PYTHON_SOURCE));
+        if !self.files.contains_key(cid)
+            && let Some(source) = segments::python_source(cid)
+        {
+            return Ok(Bytes::from_static(source));
         }
         let path = self.path(cid)?;
         let read = read_bounded(path, FILE_BYTES);
