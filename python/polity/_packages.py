@@ -21,7 +21,7 @@ Requirements = FilePath | Iterable[str]
 # `polity run --requirements` runs the same program, with the same cache.
 _FETCH = Path(__file__).with_name("_fetch_packages.py")
 # The sizes of the interpreters of earlier releases. A test compares them with those of the program.
-_EARLIER_SIZES = (181_206_129, 180_461_042)
+_EARLIER_SIZES = (189_413_572, 181_206_129, 180_461_042)
 
 
 def fetch(requirements: Requirements) -> list[Path]:

@@ -22,7 +22,8 @@ type Version = (&'static str, &'static str);
 const CURRENT: Version =
     ("python", include_str!("../../python/interpreter/python.cid").trim_ascii());
 /// The latest comes first.
-const RELEASED: [Version; 2] = [
+const RELEASED: [Version; 3] = [
+    ("python@7dd813f", include_str!("../../python/interpreter/released/7dd813f.cid").trim_ascii()),
     ("python@74de154", include_str!("../../python/interpreter/released/74de154.cid").trim_ascii()),
     ("python@f90a517", include_str!("../../python/interpreter/released/f90a517.cid").trim_ascii()),
 ];
@@ -52,7 +53,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
 }
 
 /// Builds the interpreters for the debug build of `polity`, unless the target directory has them for
-/// this engine: the current one, and that of version 0.2.1, whose receipts the tests rerun.
+/// this engine: the current one, and those of 0.3.0 and 0.2.1, whose receipts the tests rerun.
 pub(crate) fn install_if_outdated(project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
     debug_build::example(project, steps, "script")?;
     let (released, released_cid) = RELEASED[0];
@@ -63,7 +64,7 @@ pub(crate) fn install_if_outdated(project: &Project, steps: &mut Steps) -> anyho
             fs::rename(path(CURRENT.0), path(released)).context("the earlier interpreter")?;
         }
     }
-    for (version, cid) in [CURRENT, RELEASED[0]] {
+    for (version, cid) in [CURRENT, RELEASED[0], RELEASED[1]] {
         if !(program(project, version).is_file() && runs(project, steps, cid)) {
             let maker = debug_build::example(project, steps, "interpreter")?;
             install(project, steps, &maker, (version, cid))?;

@@ -2,9 +2,13 @@
 
 import errno
 import functools
+import os
 import re
 import traceback
 from typing import Any
+
+from . import directories, lookups
+from .working_directory import advice_for_above, leads_above
 
 _WRONG_GUESS = ". Site initialization is disabled"
 
@@ -46,9 +50,9 @@ _BY_TEXT = {
         "a task cannot start other programs or copy itself; use multiprocessing.Pool"
     ),
 }
-_ABOVE = (
-    "a task has nothing above its working directory; use a path without '..', "
-    "such as 'results' for '../results'"
+# The errors of pandas and `shutil`.
+_FAILED_WRITE = (
+    r"(?:Cannot save file into a non-existent directory|Directory does not exist): '?(.*?)['/]"
 )
 
 _init = traceback.TracebackException.__init__
@@ -63,12 +67,27 @@ def _advice(error: BaseException) -> str | None:
             return advice
     if isinstance(error, ModuleNotFoundError) and error.name:
         return _ABSENT_PACKAGES.get(error.name.partition(".")[0])
-    if isinstance(error, OSError):
-        if error.errno == errno.EROFS:
-            return "in/, dev/ and usr/ are read-only in a task; write to another directory"
-        if error.errno in (errno.EPERM, None) and re.search(r"""['"](\./)?\.\.[/'"]""", text):
-            return _ABOVE
-    return None
+    return _advice_for_path(error) if isinstance(error, OSError) else None
+
+
+def _advice_for_path(error: OSError) -> str | None:
+    if error.errno == errno.EROFS:
+        return "in/, dev/ and usr/ are read-only in a task; write to another directory"
+    # Some libraries name the path only in their text.
+    quoted = re.findall(r"""['"]([^'"]*)['"]""", str(error))
+    above = [path for path in quoted if leads_above(path)]
+    if above and error.errno in (errno.EPERM, errno.ENOTDIR, errno.ENOENT, None):
+        lookups.unexplained_above.clear()
+        return advice_for_above(above[0])
+    named = re.fullmatch(_FAILED_WRITE, str(error))
+    directory = named[1] if named else directories.target_directory(error)
+    if not directory or os.access(directory, os.F_OK):
+        return None
+    # `polity run` recognises this line by its beginning, and then suggests no input.
+    return (
+        f"the task has no directory {directory!r} to write to; "
+        f"create it in the script: os.makedirs({directory!r}, exist_ok=True)"
+    )
 
 
 def _without_guess(text: str, module: str) -> str:

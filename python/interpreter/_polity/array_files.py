@@ -8,7 +8,7 @@ import operator
 import os
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Literal
 
 import numpy
 
@@ -85,10 +85,10 @@ def _tofile(self: Any, /, file: Any, sep: str = "", format: str = "") -> None:  
 
 
 @contextlib.contextmanager
-def _unbuffered(file: Any, mode: str) -> Iterator[io.FileIO]:
+def _unbuffered(file: Any, mode: Literal["rb", "wb"]) -> Iterator[io.FileIO]:
     """Opens a path, or lends the descriptor of an open file at the position of that file."""
     if isinstance(file, str | bytes | os.PathLike):
-        with io.FileIO(os.fspath(file), mode) as raw:
+        with open(file, mode, buffering=0) as raw:  # noqa: PTH123
             yield raw
         return
     file.flush()

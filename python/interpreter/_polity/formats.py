@@ -17,7 +17,8 @@ def _supply_parquet_and_zstandard(pandas: Any) -> None:
         return zstd if is_needed else import_optional(name, *args, **options)
 
     pandas.io.common.import_optional_dependency = import_with_zstandard
-    pandas.io.parquet.PyArrowImpl = pandas.io.parquet.FastParquetImpl = parquet.Engine
+    pandas.io.parquet.PyArrowImpl = parquet.Engine
+    pandas.io.parquet.FastParquetImpl = parquet.FastparquetEngine
 
 
 @after_import("PIL.JpegImagePlugin")

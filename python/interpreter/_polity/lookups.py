@@ -12,7 +12,7 @@ from typing import Any
 from .builtin_functions import set_functions
 from .callers import called_by_script, is_script
 from .notes import list_names, note
-from .working_directory import is_earlier_engine, unlisted_names
+from .working_directory import advice_for_above, is_earlier_engine, leads_above, unlisted_names
 
 # The maximum number of paths and of patterns that are recorded and reported, and their length.
 _MAX_RECORDS, _MAX_REPORTED, _MAX_CHARS = 256, 16, 160
@@ -27,6 +27,8 @@ _patterns: set[str] = set()
 _top_patterns: set[str] = set()
 # The kinds of directory that the script has listed: "top", the working directory, and "other".
 _listed: set[str] = set()
+# Paths and patterns above the working directory, for which no traceback has given advice.
+unexplained_above: set[str] = set()
 
 
 def missed_paths() -> list[str]:
@@ -38,6 +40,12 @@ def missed_patterns() -> list[str]:
     """The patterns that matched nothing, and still do."""
     first = sorted(_patterns)[:_MAX_REPORTED]
     return [it for it in first if not any(_iglob(it, root_dir="/", recursive=True))]
+
+
+def explain_paths_above() -> None:
+    """Prints a note, because no input can appear at such a path."""
+    if paths := sorted(unexplained_above):
+        note(f"the script did not find {list_names(paths)}, because {advice_for_above(paths[0])}")
 
 
 def explain_listings() -> None:
@@ -95,6 +103,10 @@ def _watch_stat(function: Callable[..., Any]) -> Callable[..., Any]:
             if has_room and options.get("dir_fd") is None and _is_asked_by_script():
                 _record(_paths, _below_top(path))
             raise
+        except PermissionError:
+            if leads_above(path) and _is_asked_by_script():
+                _record(unexplained_above, os.fsdecode(path))
+            raise
 
     return stat
 
@@ -108,6 +120,10 @@ def _watch_listing(function: Callable[..., Any]) -> Callable[..., Any]:
             if path and _is_asked_by_script():
                 _record(_paths, _below_top(path))
             raise
+        except PermissionError:
+            if leads_above(path) and _is_asked_by_script():
+                _record(unexplained_above, os.fsdecode(path))
+            raise
         if len(_listed) < 2 and _is_asked_by_script():
             _listed.add("other" if _below_top(path or ".") else "top")
         return entries
@@ -117,6 +133,11 @@ def _watch_listing(function: Callable[..., Any]) -> Callable[..., Any]:
 
 def _watch_matches(matches: Any, directory: Any, pattern: Any) -> Iterator[Any]:
     """Passes on the matches of a pattern that starts in a directory."""
+    written = os.path.join(os.fsdecode(directory or ""), os.fsdecode(pattern))  # noqa: PTH118
+    if leads_above(written):
+        _record(unexplained_above, written)
+        yield from matches
+        return
     start = glob.escape(f"/{_below_top(directory or '.')}")
     whole = _below_top(os.path.join(start, os.fsdecode(pattern))) or ""  # noqa: PTH118
     if glob.has_magic(whole.partition("/")[0]):

@@ -39,6 +39,7 @@ def write() -> None:
     if not _arguments or _arguments[0].startswith("-"):
         return
     lookups.explain_listings()
+    lookups.explain_paths_above()
     unread = sorted(filter(_is_unread_parameter, _unread))[:_MAX_VARIABLES]
     parts = {
         "paths": lookups.missed_paths(),

@@ -28,6 +28,28 @@ def unlisted_names() -> set[str]:
     return {name for name in names if os.access(f"/{name}", os.F_OK)}
 
 
+def leads_above(path: Any) -> bool:
+    """Whether `..` takes a path out of the directory in which the script starts."""
+    if not isinstance(path, str | bytes | os.PathLike):
+        return False
+    whole = os.path.join(posix.getcwd(), os.fsdecode(path))  # noqa: PTH118
+    return os.path.normpath(whole.lstrip("/")).partition("/")[0] == ".."
+
+
+def advice_for_above(path: str) -> str:
+    """`__file__` is in the top directory, so `chdir` helps only relative paths."""
+    advice = (
+        "a task has nothing above its working directory; use a path without '..', "
+        "which os.path.abspath(PATH) returns, and give the job the directories that it reads"
+    )
+    if path.startswith("/"):
+        return advice
+    return (
+        f"{advice}. To keep all paths, start the job in the project's top directory, "
+        "add the script's directory DIR as an input too, and call os.chdir('DIR') first"
+    )
+
+
 def has_input_ctime(path: os.PathLike[str]) -> bool:
     """The engine for scripts updates the ctime of each result. Always false in earlier engines."""
     return (

@@ -10,6 +10,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
+import wheels
 
 import polity
 
@@ -148,7 +149,9 @@ def test_replaced_functions_can_be_stored_in_classes_and_pickles(run):
 
         class Tools:
             sleep, mkdir, cpu_count = time.sleep, os.mkdir, os.cpu_count
+            open = open
 
+        assert Tools().open(__file__).read() and pickle.loads(pickle.dumps(open)) is open
         print(Tools().sleep(0), Tools().mkdir("made"), Tools().cpu_count())
         print(pickle.loads(pickle.dumps(time.sleep)) is time.sleep, os.mkdir in os.supports_dir_fd)
     """)
@@ -197,6 +200,25 @@ def test_a_package_reads_its_data_files_from_its_wheel(run):
     assert result.stderr.splitlines()[-1].startswith("FileNotFoundError")
 
 
+def test_a_required_version_runs_or_stays_behind(run, tmp_path, monkeypatch, capsys):
+    for name in ("six", "toolz"):
+        wheels.write(tmp_path / "index", name, "0.1", source="__version__ = '0.1'")
+    for name, value in wheels.environment(tmp_path / "index").items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    script = """
+        import sys
+        loaded = {name.partition(".")[0] for name in sys.modules if name[0] != "_"}
+        print(*sorted(loaded - sys.stdlib_module_names - {"cython_runtime"}))
+        import importlib.metadata, six, toolz
+        print(toolz.__version__, six.__version__ == importlib.metadata.version("six"))
+    """
+    (result,) = run(script, requirements=["six==0.1", "toolz==0.1"])
+    # The first line has the packages of PRELOADED in fetch_packages.py.
+    assert result.check().stdout == "dateutil numpy pandas six\n0.1 True\n"
+    assert "six 1.17.0 (not 0.1)" in capsys.readouterr().err
+
+
 DEADLOCK = "cannot wait for each other in turns; fill queues first"
 # Statements, the exit code, and a part of the last line that each prints as an error.
 LIMITS = [
@@ -211,6 +233,13 @@ LIMITS = [
     ("import sklearn.datasets as d; d.load_sample_images()", 1, "lacks this example data"),
     ("os.makedirs('../results')", 1, "use a path without '..'"),
     ("pd.DataFrame().to_csv('../results/a.csv')", 1, "use a path without '..'"),
+    ("open(os.path.dirname(__file__) + '/../../a.csv')", 1, "os.path.abspath(PATH)"),
+    ("os.path.exists('../data')", 0, "did not find ../data, because"),
+    ("import glob; glob.glob('../data/*.csv')", 0, "did not find ../data/*.csv, because"),
+    ("open('res/a.csv', 'w')", 1, "os.makedirs('res', exist_ok=True)"),
+    ("pd.DataFrame().to_csv('res/a.csv')", 1, "os.makedirs('res', exist_ok=True)"),
+    ("os.mkdir('res/deep')", 1, "os.makedirs('res', exist_ok=True)"),
+    ("open('res/a.csv')", 1, "No such file or directory: 'res/a.csv'"),
     ("open('in/a.csv', 'w')", 1, "write to another directory"),
     ("subprocess.run(['ls'])", 1, "cannot start other programs; run them before the job"),
     ("os.system('ls')", 1, "cannot start other programs; run them before the job"),

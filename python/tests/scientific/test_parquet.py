@@ -162,6 +162,36 @@ def test_pyarrow_reads_the_files_of_a_task_as_its_own(run):
     assert list(table["key"]) == list("abcdabcd")
 
 
+def test_files_and_options_of_fastparquet_lose_nothing_silently(run):
+    # fastparquet stores durations as times of day, with pandas' metadata.
+    frame = pd.DataFrame({"span": pd.to_timedelta(["50h", None, "-1s"]).as_unit("ns")})
+    times = pa.table({"span": pa.array([50 * 3600 * 10**6, None, -(10**6)], pa.time64("us"))})
+    pq.write_table(times, "data/times")
+    pq.write_table(times.replace_schema_metadata(pa.table(frame).schema.metadata), "data/spans")
+    script = """
+        print(described(pd.read_parquet("data/spans")))
+        keyed = pd.DataFrame({"key": ["01", "1"], "value": [1, 2]})
+        keyed.to_parquet("keyed", partition_cols=["key"], engine="fastparquet")
+        for attempt in (
+            lambda: pd.read_parquet("data/times"),
+            lambda: pd.read_parquet("keyed"),
+            lambda: keyed.to_parquet("more", append=True),
+        ):
+            try:
+                attempt()
+            except (ValueError, NotImplementedError) as error:
+                print(error)
+    """
+    (result,) = run(script, inputs=["data"])
+    spans, times, keys, append = result.check().stdout.splitlines()
+    assert spans == str(described(frame))
+    assert "not all within one day" in times
+    assert "key=01 and key=1 would both get the key 1" in keys
+    assert "pd.concat" in append
+    (note,) = result.notes
+    assert "adds rows to existing partitions" in note
+
+
 def test_zstandard_and_jpeg_agree_with_other_programs(run):
     with pa.CompressedOutputStream("data/table.csv.zst", "zstd") as file:
         file.write(b"x\n" + b"1\n" * 100_000)

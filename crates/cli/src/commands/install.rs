@@ -31,8 +31,15 @@ Examples:
   polity install python@74de154    for receipts of that earlier release
   polity install models@0.2.1      the same for models";
 
-const LANGUAGES: [&str; 6] =
-    ["python", "javascript", "models", "python@74de154", "python@f90a517", "models@0.2.1"];
+const LANGUAGES: [&str; 7] = [
+    "python",
+    "javascript",
+    "models",
+    "python@7dd813f",
+    "python@74de154",
+    "python@f90a517",
+    "models@0.2.1",
+];
 
 /// `polity install`
 #[derive(Debug, clap::Args)]

@@ -37,7 +37,7 @@ impl EngineNeed {
     pub fn of(program: Cid, head: &[u8]) -> Self {
         let name = KERNEL_MODULE.as_bytes();
         let prefers_kernels = interpreter::prefers_kernels(program);
-        if interpreter::is_current(program) {
+        if interpreter::prefers_script_engine(program) {
             Self::PrefersScriptEngine { prefers_kernels }
         } else if prefers_kernels {
             Self::PrefersKernels
@@ -114,6 +114,13 @@ fn imports(module: &[u8]) -> Option<&[u8]> {
 mod tests {
     use super::*;
     use objects::Codec;
+
+    #[test]
+    fn the_last_released_interpreter_keeps_its_engine() {
+        let program = interpreter::EARLIER_PYTHONS[0].0.cid.parse().unwrap();
+        let expected = EngineNeed::PrefersScriptEngine { prefers_kernels: true };
+        assert_eq!(EngineNeed::of(program, &[]), expected);
+    }
 
     #[test]
     fn only_an_import_of_the_kernels_needs_them() {

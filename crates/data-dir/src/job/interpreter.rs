@@ -36,6 +36,13 @@ pub const JAVASCRIPT: Version = Version {
 pub const EARLIER_PYTHONS: &[(Version, u64)] = &[
     (
         Version {
+            name: "python@7dd813f",
+            cid: include_str!("../../../../python/interpreter/released/7dd813f.cid").trim_ascii(),
+        },
+        189_413_572,
+    ),
+    (
+        Version {
             name: "python@74de154",
             cid: include_str!("../../../../python/interpreter/released/74de154.cid").trim_ascii(),
         },
@@ -64,7 +71,12 @@ pub fn published_name(program: Cid) -> Option<&'static str> {
 
 /// Whether this is an interpreter whose numpy uses the kernels where the engine has them.
 pub fn prefers_kernels(program: Cid) -> bool {
-    matches!(published_name(program), Some("python" | "python@74de154"))
+    matches!(published_name(program), Some("python" | "python@7dd813f" | "python@74de154"))
+}
+
+/// Whether this is an interpreter that knows the engine for scripts.
+pub(super) fn prefers_script_engine(program: Cid) -> bool {
+    is_current(program) || published_name(program) == Some("python@7dd813f")
 }
 
 /// Whether this is an interpreter in its version for new jobs.

@@ -7,6 +7,7 @@ from typing import Any
 
 from pandas.io.parquet import BaseImpl
 
+from ..notes import note
 from . import reading, writing
 
 # Options of pyarrow that change no value.
@@ -24,6 +25,13 @@ _TUNING = {
     "use_threads",
     "write_batch_size",
     "write_statistics",
+}
+# What to do instead of the options without which rows would be lost or doubled.
+_WORKAROUNDS = {
+    "append": "read the earlier rows, join both frames with pd.concat, and write the whole file. "
+    "With partition_cols, every call adds its rows without this option",
+    "existing_data_behavior": "every call adds its rows; to replace a partition, delete it first",
+    "basename_template": "every call adds its rows; to replace a partition, delete it first",
 }
 
 
@@ -49,11 +57,25 @@ class Engine(BaseImpl):  # type: ignore[misc]
         known = {name: options.pop(name) for name in writing.Options._fields if name in options}
         if options.get("version") == "2.6":
             del options["version"]
+        if options.get("append") is False and not known.get("partition_cols"):
+            del options["append"]
         _refuse(options)
         writing.write(df, path, compression, writing.Options(**known))
+
+
+class FastparquetEngine(Engine):
+    """The same engine, for a script that expects the results of fastparquet."""
+
+    def __init__(self) -> None:
+        note(
+            "engine='fastparquet' gives the results of pyarrow here: dtypes can differ, and "
+            "writing with partition_cols adds rows to existing partitions; to replace them, "
+            "delete the directory first"
+        )
 
 
 def _refuse(options: dict[str, Any]) -> None:
     for name, value in options.items():
         if value is not None and name not in _TUNING:
-            raise NotImplementedError(f"the Parquet option '{name}' is not supported; leave it out")
+            advice = _WORKAROUNDS.get(name, "leave it out if the result does not depend on it")
+            raise NotImplementedError(f"the Parquet option '{name}' is not supported; {advice}")

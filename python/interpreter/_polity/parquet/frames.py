@@ -40,6 +40,7 @@ def to_frame(
     entries = {entry.get("field_name", entry["name"]): entry for entry in stored.get("columns", [])}
     for column in columns:
         _restore_zone(column, entries.get(column.name, {}))
+        _restore_duration(column, entries.get(column.name, {}))
 
     levels = []
     for level in stored.get("index_columns", []):
@@ -91,6 +92,24 @@ def _restore_zone(column: Column, entry: dict[str, Any]) -> None:
         if zone and [zone] != column.arguments[1:]:
             column.values = pd.array(to_pandas.array(column)).as_unit("ns").to_numpy()
             column.kind = f'Timestamp(ns, "{zone}")'
+
+
+def _restore_duration(column: Column, entry: dict[str, Any]) -> None:
+    """fastparquet stores durations as times of day, and names their type in pandas' metadata."""
+    found = re.fullmatch(r"timedelta64\[([mun]?s)\]", entry.get("numpy_type") or "")
+    if found and column.family == "Time64":
+        column.kind = f"Duration({column.arguments[0]})"
+        column.values = column.values.view(column.storage)
+        durations = pd.array(to_pandas.array(column))
+        try:
+            column.values = durations.as_unit(found[1], round_ok=False).to_numpy()
+        except ValueError as error:
+            # Some versions store seconds as if they were microseconds.
+            raise ValueError(
+                f"the durations in '{column.name}' do not fit their type {found[0]}; "
+                "write the file again with pyarrow"
+            ) from error
+        column.kind = f"Duration({found[1]})"
 
 
 def _extension_dtype(column: Column, entry: dict[str, Any], is_nullable: bool) -> Any:

@@ -113,8 +113,15 @@ def _partitions(keys: list[Keys], first: File) -> dict[str, Column]:
     for name in dict.fromkeys(name for own in keys for name in own if name not in first.positions):
         known = [own for own in keys if own.get(name) is not None]
         are_integers = all(_int32(own[name]) is not None for own in known)
+        texts: dict[int | None, str] = {}
         for own in known if are_integers else ():
-            own[name] = _int32(own[name])
+            text = own[name]
+            own[name] = _int32(text)
+            if (other := texts.setdefault(own[name], text)) != text:
+                raise ValueError(
+                    f"the partitions {name}={other} and {name}={text} would both get the key "
+                    f"{own[name]}; read each directory by itself, or begin the keys with a letter"
+                )
         categories = Column("", "Int32" if are_integers else "Utf8")
         partitions[name] = Column(name, "Dictionary", [categories]).empty_like()
         partitions[name].codes_of([own[name] for own in known])

@@ -126,6 +126,11 @@ def _objects(column: Column, rows: Any, in_record: bool) -> Iterable[Any]:
         return list(dates.tolist())
     if family in ("Time32", "Time64"):
         moments = values.astype(f"M8[{column.arguments[0]}]")
+        if (moments.astype("M8[D]") != np.datetime64(0, "D")).any():
+            raise ValueError(
+                f"the times of day in '{column.name}' are not all within one day; "
+                "if they are durations, store them as integers or write them with pyarrow"
+            )
         if (moments != moments.astype("M8[us]")).any():
             raise ValueError(f"times of day with nanoseconds in '{column.name}' are not supported")
         return (moment.time() for moment in moments.astype("M8[us]").tolist())

@@ -35,7 +35,12 @@ type Changes = &'static [&'static [Change]];
 
 const CHANGES: Changes = &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW];
 /// The interpreters of releases. Receipts name their CIDs, so their archives never change.
-const RELEASED: [(&str, Changes, &[u8]); 2] = [
+const RELEASED: [(&str, Changes, &[u8]); 3] = [
+    (
+        "python@7dd813f",
+        &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW],
+        include_bytes!("../../../../../python/interpreter/released/7dd813f.tar.gz"),
+    ),
     (
         "python@74de154",
         &[integers::DEFAULT_TYPE, integers::SCALAR_OVERFLOW],
@@ -137,7 +142,7 @@ mod tests {
     fn the_cid_of_the_interpreter_belongs_to_these_texts() {
         assert_eq!(
             digest(Some(include_bytes!("../../../../../python/interpreter/python.cid")), "python"),
-            "xq6w4v4gormxtvtwbgfwvun6r7krla3rnhil3qric2sktlzgbfua",
+            "3hv3bakgojs5deweexspp2jpr3koatc7niofhgslkmgxrhrrlcsa",
             "run 'cargo xtask python', write the new CID into python/interpreter/python.cid, \
              and this digest here"
         );
@@ -145,6 +150,11 @@ mod tests {
 
     #[test]
     fn the_texts_of_the_released_interpreters_never_change() {
+        let cid = include_bytes!("../../../../../python/interpreter/released/7dd813f.cid");
+        assert_eq!(
+            digest(Some(cid), "python@7dd813f"),
+            "xq6w4v4gormxtvtwbgfwvun6r7krla3rnhil3qric2sktlzgbfua"
+        );
         let cid = include_bytes!("../../../../../python/interpreter/released/74de154.cid");
         assert_eq!(
             digest(Some(cid), "python@74de154"),

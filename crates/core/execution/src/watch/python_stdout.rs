@@ -91,7 +91,7 @@ mod tests {
     fn the_address_of_stdout_is_that_of_the_current_interpreter() {
         assert_eq!(
             include_str!("../../../../../python/interpreter/python.cid").trim(),
-            "bafybeihk6r2uyx7n7thptwaefboznrev4zsuyemjkqfscgupyq2zrs5uhi",
+            "bafybeifo65uhfviyzqfnl6urzjqtmensnp5pz4mw7bcmfsdtr5k2lpkwea",
             "run a script that prints id(sys.stdout), then update STDOUT and this CID"
         );
     }
