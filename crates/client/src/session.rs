@@ -9,6 +9,7 @@ use crate::{
         duplicate_order::{self, RecentOrders},
         follow::{EndReason, FollowedJob, Observer, WaitOptions, events_after_cut, follow},
         job_progress::Wait,
+        kept,
         manifest::Manifest,
         order::{Home, JobOptions, Plan, verification},
         private::unsalted,
@@ -189,6 +190,10 @@ impl<N: NodeApi> Session<N> {
         observer: &mut dyn Observer,
     ) -> Result<FinishedJob, Failure> {
         let manifest = Manifest { run: plan.run(), tasks: plan.table.len(), known: Vec::new() };
+        let network = self.home.genesis.network();
+        if let Some(copy) = kept::before_run(&self.node, network, dir, &manifest.run, &[]).await? {
+            observer.message(&copy.message());
+        }
         let results = ResultsDir::open(dir.into(), manifest, plan.limits.output_bytes)?;
         let followed = match self.find_or_submit(order, plan, options, observer).await {
             Ok(followed) => followed,

@@ -15,7 +15,7 @@ mod tasks;
 
 pub use data_dir::job::{engine, task_report};
 pub use offline::{content, joined, layout, manifest};
-pub use output::{fetch, results};
+pub use output::{fetch, kept, results};
 pub use parameters::{grid, param_warnings};
 pub use progress::{compilation, downloads, follow, job_progress, names, receipt, runs};
 pub(crate) use reuse::{duplicate_order, stored_run, used_limits};

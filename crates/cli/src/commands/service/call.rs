@@ -6,6 +6,7 @@ use api::NodeApi;
 use client::{
     exit::Exit,
     failure::Failure,
+    job::kept,
     service::{self, HttpCall},
     text, whole_file,
 };
@@ -133,6 +134,9 @@ pub(super) async fn run(args: Args, node: &Node, context: &Context<'_>) -> Resul
                 service::call_verified(node.clone(), &get(node, &name).await?, request, verify)
                     .await?;
             let path = receipt.unwrap_or_else(|| free_path(&name));
+            if let Some(copy) = kept::files(disk::parent_dir(&path), path.file_name().as_slice())? {
+                out.print_message(copy.message());
+            }
             whole_file::replace(&path, &bytes, 0o644)
                 .map_err(|error| Failure::file(&path, &error))?;
             take(&response.body)?;

@@ -3,6 +3,7 @@
 mod changed_results;
 mod dir_lock;
 pub mod fetch;
+pub mod kept;
 mod replacement;
 pub mod results;
 mod written_files;

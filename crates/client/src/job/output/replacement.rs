@@ -11,7 +11,10 @@ use super::{
 };
 use crate::{
     failure::Failure,
-    job::manifest::{self, Manifest},
+    job::{
+        layout::RECEIPT,
+        manifest::{self, Manifest},
+    },
     machine, text,
     verify::{self, NetworkPins},
 };
@@ -95,8 +98,7 @@ impl EarlierRun {
                     ),
                 ));
             }
-            let _lock = DirLock::acquire(&new)?;
-            DirContent::of(&new)?.remove(&new).map_err(failed)?;
+            OtherRun { dir: new.clone() }.remove()?;
         }
         fs::create_dir_all(&new).map_err(failed)?;
         let permissions = self.dir.metadata().map_err(failed)?.permissions();
@@ -130,6 +132,33 @@ impl EarlierRun {
             }
         });
         Ok(Replacement::Done { job, removed })
+    }
+}
+
+/// A run in `out.new`, which stays behind when the user returns to the run in `out`.
+#[derive(Debug)]
+pub struct OtherRun {
+    pub dir: PathBuf,
+}
+
+impl OtherRun {
+    pub fn beside(requested: &Path) -> Result<Option<Self>, Failure> {
+        let dir = new_dir_of(requested)?;
+        Ok(manifest::path(&dir).exists().then_some(Self { dir }))
+    }
+
+    /// Whether it ended without a successful task, and has no files of the user.
+    pub fn has_only_failures(&self) -> Result<bool, Failure> {
+        Ok(self.dir.join(RECEIPT).exists()
+            && !has_success(&self.dir)?
+            && DirContent::of(&self.dir)?.users.is_empty())
+    }
+
+    /// Removes the files that commands wrote.
+    pub fn remove(&self) -> Result<(), Failure> {
+        let _lock = DirLock::acquire(&self.dir)?;
+        let content = DirContent::of(&self.dir)?;
+        content.remove(&self.dir).map_err(|error| Failure::file(&self.dir, &error))
     }
 }
 
@@ -177,7 +206,7 @@ fn check(requested: &Path, dir: &Path) -> Result<DirContent, Failure> {
 }
 
 /// The directory that `path` leads to, by a name that can be given to another one.
-fn without_link(path: &Path) -> Result<PathBuf, Failure> {
+pub(super) fn without_link(path: &Path) -> Result<PathBuf, Failure> {
     // A slash at the end would hide a link.
     let plain: PathBuf = path.components().collect();
     match plain.is_symlink() || plain.file_name().is_none() {

@@ -1,6 +1,9 @@
 //! Writes the results of a run into its output directory.
 
-pub use super::{replacement::Replacement, written_files::remove_foreign_witnesses};
+pub use super::{
+    replacement::{OtherRun, Replacement},
+    written_files::remove_foreign_witnesses,
+};
 pub use crate::job::layout::job_in;
 
 use super::{
@@ -495,7 +498,7 @@ impl ResultsDir {
     }
 }
 
-fn has_run(dir: &Path, run: &Digest) -> bool {
+pub(super) fn has_run(dir: &Path, run: &Digest) -> bool {
     matches!(Manifest::read(dir), Ok(Some(manifest)) if manifest.run == *run)
 }
 

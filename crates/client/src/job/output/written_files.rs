@@ -169,9 +169,10 @@ pub(super) fn has_receipt(dir: &Path) -> bool {
 }
 
 /// The same run in another network replaces the receipts, so their witnesses have to go too.
+/// [`super::kept::before_run`] keeps a copy of both.
 pub fn remove_foreign_witnesses(dir: &Path, network: NetworkId) -> Result<(), Failure> {
     let path = dir.join(Witnesses::FILE_NAME);
-    if read_witnesses(&path).is_none_or(|theirs| theirs.members.genesis.network() == network)
+    if !has_foreign_witnesses(dir, network)
         || verify::check_abridged(dir, None, &NetworkPins::default())?
             .intact_files()
             .contains(&path)
@@ -179,6 +180,17 @@ pub fn remove_foreign_witnesses(dir: &Path, network: NetworkId) -> Result<(), Fa
         return Ok(());
     }
     check_unless_missing(fs::remove_file(&path), &path)
+}
+
+pub(super) fn has_foreign_witnesses(dir: &Path, network: NetworkId) -> bool {
+    read_witnesses(&dir.join(Witnesses::FILE_NAME))
+        .is_some_and(|theirs| theirs.members.genesis.network() != network)
+}
+
+/// Whether `dir` has all witnesses that `earlier` has.
+pub(super) fn has_witnesses_of(dir: &Path, earlier: &Path) -> bool {
+    let read = |dir: &Path| Some(read_witnesses(&dir.join(Witnesses::FILE_NAME))?.encode());
+    read(earlier).is_none_or(|theirs| read(dir) == Some(theirs))
 }
 
 /// Copies the witnesses of an earlier run that also computed tasks of the new one.
@@ -213,6 +225,13 @@ pub(super) fn has_no_files(dir: &Path) -> bool {
     let is_empty =
         |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| has_no_files(&entry.path()));
     !dir.is_symlink() && fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_empty))
+}
+
+/// The paths of all files below `dir`, sorted.
+pub(super) fn paths_in(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let mut paths: Vec<_> = list(dir)?.0.into_iter().map(|(below, _)| below).collect();
+    paths.sort();
+    Ok(paths)
 }
 
 /// All files and directories at and below `dir`. Links are not followed.

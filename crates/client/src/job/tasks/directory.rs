@@ -1,7 +1,7 @@
 //! Lists the files in a directory that a program finds as a whole.
 
 use super::files::invalid_name;
-use crate::{failure::Failure, text};
+use crate::{failure::Failure, job::kept::KEPT_DIR, text};
 use protocol::limits;
 use std::{
     fs,
@@ -13,7 +13,7 @@ const DEPTH: usize = 32;
 
 /// Whether `--input` takes this entry of a directory. A test run or a commit must not change the job.
 pub(super) fn is_input(name: &str) -> bool {
-    name != "__pycache__" && name != ".git"
+    !["__pycache__", ".git", KEPT_DIR].contains(&name)
 }
 
 /// All files at and below `directory`, sorted, with their paths from its parent: `lib/a/b.py`.

@@ -8,7 +8,11 @@ use api::{
     request::{call, list::RunRound},
 };
 use bytes::Bytes;
-use client::{Failure, job::layout::RECEIPT, text};
+use client::{
+    Failure,
+    job::{kept, layout::RECEIPT},
+    text,
+};
 use identity::Digest;
 use objects::{Cid, Codec};
 use protocol::datasets::training::{FitSettings, Learner, Round};
@@ -128,6 +132,12 @@ impl<'a> Rounds<'a> {
         content: impl FnOnce() -> String,
     ) -> Result<(), Failure> {
         let Some(dir) = &self.args.output else { return Ok(()) };
+        // The sites may have spent their budgets on the earlier fit.
+        if self.saved_rounds == 0
+            && let Some(copy) = kept::files(dir, &[name, RECEIPT])?
+        {
+            self.say(&copy.message());
+        }
         self.args.save(name, content)?;
         let (model, receipt) = std::mem::take(&mut self.last);
         self.recorder.add(model, receipt);
