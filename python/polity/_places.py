@@ -32,6 +32,7 @@ def given_paths(inputs: Iterable[FilePath], shared: Mapping[str, Path]) -> dict[
         if is_plain and len(os.fsencode(path)) <= _PATH_BYTES:
             paths[name] = str(path)
     _warn_of_lost_path(paths)
+    _warn_of_split(shared, paths)
     return {name: path for name, path in paths.items() if path.split("/")[0] not in _READ_ONLY}
 
 
@@ -49,6 +50,34 @@ def _warn_of_lost_path(paths: Mapping[str, str]) -> None:
             stacklevel=1,
         )
         return
+
+
+def _warn_of_split(shared: Mapping[str, Path], paths: Mapping[str, str]) -> None:
+    """Warns if inputs from one directory, or results of one step, arrive at different places."""
+    # The files and directories that the user named, here and in the task.
+    places = {}
+    for name, file in shared.items():
+        if not isinstance(file, _buckets.StoredFile):
+            end = -name.count("/") or None
+            places[Path(*file.parts[:end])] = Path(*paths.get(name, name).split("/")[:end])
+    first: dict[Path, tuple[tuple[str, ...] | None, Path]] = {}
+    for given, place in places.items():
+        real = given.parent.resolve() / given.name
+        steps = (it for it in (real, *real.parents) if os.access(it / ".polity/run", os.F_OK))
+        source = next(steps, real.parent)
+        below = real.relative_to(source).parts
+        above = place.parts[: -len(below) or None]
+        prefix = above if above + below == place.parts else None
+        first_prefix, first_place = first.setdefault(source, (prefix, place))
+        if prefix != first_prefix:
+            warnings.warn(
+                f"Inputs from {source} arrive at different places, such as {first_place} and "
+                f"{place}, so a script that searches one place misses some. Give them all by "
+                "relative paths without '..', or name their directory",
+                RuntimeWarning,
+                stacklevel=1,
+            )
+            return
 
 
 def of(paths: Mapping[str, str | None]) -> dict[str, str | None]:

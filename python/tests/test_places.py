@@ -48,6 +48,17 @@ def test_a_path_that_a_task_cannot_have_is_named(files):
         assert places("in") == {}
 
 
+def test_inputs_of_one_directory_or_step_at_different_places_cause_a_warning(files):
+    files("raw/a", "raw/b", "raw/sub/c")
+    for other in ("raw/b", "raw/sub"):
+        with pytest.warns(RuntimeWarning, match="arrive at different places"):
+            places("raw/a", Path(other).absolute())
+    files("raw/.polity/run")
+    shared = {"a": Path("raw/a"), "c": Path("raw/sub/c").absolute()}
+    with pytest.warns(RuntimeWarning, match="such as raw/a and c, so"):
+        _places.given_paths(shared.values(), shared)
+
+
 def test_only_a_valid_report_at_the_end_is_taken_out():
     line = f"[polity report] {json.dumps({'paths': ['a']})}\n"
     for before in ("", "warning\n", "\r 50%"):

@@ -55,7 +55,8 @@ pub(crate) fn plan_of(
     }
     if let Some(script) = script {
         let warnings = script.javascript_warnings(&inputs, &tasks.args.0)?;
-        let warnings = warnings.into_iter().chain(inputs.path_warning());
+        let warnings =
+            warnings.into_iter().chain(inputs.path_warning()).chain(inputs.split_warning());
         for note in script.withheld_notes(&inputs).into_iter().chain(warnings) {
             out.print_message(note);
         }

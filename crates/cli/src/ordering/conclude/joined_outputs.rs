@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 use std::{
     borrow::Cow,
     collections::{BTreeSet, HashMap, HashSet},
+    path::Path,
 };
 
 /// The maximum number of task names in one line.
@@ -84,7 +85,7 @@ pub(super) fn join(
         .collect();
     for one in run.collect {
         let one = &one.clone().at(|file| run.results.current_path(file));
-        let CollectSummary { joined, without, other_header, previous } =
+        let CollectSummary { joined, without, other_header, bare_headers, previous } =
             one.join(&tasks, run.results, run.header, &written)?;
         let count = text::format_number(joined as u64);
         let of = text::plural(tasks.len(), "task");
@@ -106,6 +107,12 @@ pub(super) fn join(
             "Collected {} from {count} of {of}{others}",
             text::escape(&one.to_arg())
         ));
+        if let Some(warning) = header_warning(other_header.len(), bare_headers) {
+            out.print_message(warning);
+        }
+        if let Some(warning) = name_warning(one, &done).filter(|_| joined > 0) {
+            out.print_message(warning);
+        }
         if let (Some(file), Some(previous)) = (one.file(), &previous) {
             // The file may be a link, and the earlier content is beside its target.
             let beside = previous.file_name().map(|name| file.with_file_name(name));
@@ -138,6 +145,38 @@ pub(super) fn join(
         }));
     }
     Ok((all.into(), all_there))
+}
+
+/// Warns if the lines that `--collect-header` took for headers may be data.
+fn header_warning(differing: usize, bare: usize) -> Option<String> {
+    let sign = match (differing, bare) {
+        (0, 0) => return None,
+        (0, _) => format!("{} wrote nothing else", text::plural(bare, "task")),
+        _ => format!("{} began with a different line", text::plural(differing, "task")),
+    };
+    Some(format!(
+        "Warning: --collect-header drops every repeat of the first line, but {sign}. If that line \
+         is data, rows are missing: repeat the command without --collect-header."
+    ))
+}
+
+/// Warns if a table has the name of one output of the tasks, but joins another.
+fn name_warning(collect: &Collect, done: &HashMap<String, TaskResult>) -> Option<String> {
+    let file = collect.file()?;
+    let has_name = |path: &str| Path::new(path).file_name() == file.file_name();
+    if collect.output().is_some_and(has_name) {
+        return None;
+    }
+    let outputs = done.values().flat_map(|done| &done.outcome.outputs);
+    let other = outputs.map(|output| &output.path).filter(|path| has_name(path)).min()?;
+    Some(format!(
+        "Warning: {} joins {}, not the tasks' own {}. Give the table another name, or write: \
+         --collect {}",
+        text::path(file),
+        text::escape(collect.output().unwrap_or("the printed output")),
+        text::escape(other),
+        text::shell_quote(&format!("{}={other}", file.display().to_string().replace('=', "==")))
+    ))
 }
 
 /// Prints why nothing was joined, and what the user may have meant.

@@ -50,6 +50,8 @@ pub(crate) struct CollectSummary {
     pub(crate) without: Vec<String>,
     /// Tasks whose first line differs from the common header. Their first line was kept.
     pub(crate) other_header: Vec<String>,
+    /// The number of outputs that consist of the header alone.
+    pub(crate) bare_headers: usize,
     /// Where the file's earlier content is now, if that was the user's.
     pub(crate) previous: Option<PathBuf>,
 }
@@ -254,6 +256,7 @@ impl Collect {
                 collected.other_header.push(spec.name.clone());
             }
         }
+        collected.bare_headers = joined.bare_headers;
         Ok(collected)
     }
 }

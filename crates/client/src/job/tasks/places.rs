@@ -2,10 +2,10 @@
 //! gave. The names of the inputs stay as they are, because the seeds depend on them.
 
 use super::inputs::Inputs;
-use crate::text;
+use crate::{job::manifest, text};
 use protocol::InputPlace;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Component, Path, PathBuf},
 };
 
@@ -51,6 +51,42 @@ impl Inputs {
                  in both places, rename {}",
                 text::escape(first)
             ))
+        })
+    }
+
+    /// Warns if inputs from one directory, or results of one step, arrive at different places. A
+    /// script that searches one of these places would silently miss the others.
+    pub fn split_warning(&self) -> Option<String> {
+        let own = self.tasks.iter().take(1).filter(|_| !self.each).flat_map(|task| &task.inputs);
+        let mut seen = BTreeSet::new();
+        let mut first_of_source = BTreeMap::new();
+        own.chain(&self.common).find_map(|(name, at)| {
+            // The file or directory that the user named, here and in the task.
+            let depth = name.matches('/').count();
+            let given = self.contents[*at].path()?.ancestors().nth(depth)?;
+            let place = Path::new(self.path_of(name)?).ancestors().nth(depth)?;
+            if !seen.insert(given) {
+                return None;
+            }
+            let parent = disk::parent_dir(given).canonicalize().ok()?;
+            let real = parent.join(given.file_name()?);
+            let step = real.ancestors().find(|dir| manifest::path(dir).is_file());
+            let source = step.unwrap_or(&parent);
+            let below = real.strip_prefix(source).ok()?;
+            let prefix =
+                place.ancestors().nth(below.iter().count()).filter(|_| place.ends_with(below));
+            let (first_prefix, first_place) =
+                *first_of_source.entry(source.to_path_buf()).or_insert((prefix, place));
+            (prefix != first_prefix).then(|| {
+                format!(
+                    "Warning: inputs from {} arrive at different places, such as {} and {}, so a \
+                     script that searches one place misses some. Give them all by relative paths \
+                     without '..', or name their directory.",
+                    text::path(source),
+                    text::path(first_place),
+                    text::path(place)
+                )
+            })
         })
     }
 
@@ -140,6 +176,33 @@ mod tests {
     fn directories_of_one_name_keep_their_files_apart() {
         let given = inputs(&["a/data/x", "b/data/sub/y", "data/z"], &["a/data", "b/data", "data"]);
         assert_eq!(places(&given), ["data/sub b/data/sub", "data/x a/data/x"]);
+    }
+
+    #[test]
+    fn inputs_of_one_directory_or_step_at_different_places_cause_a_warning() {
+        let dir =
+            dir_with(&["raw/a", "raw/b", "fits/.polity/run", "fits/1/x", "fits/2/y", "c", "d"]);
+        // A slash marks the paths that the user wrote in full.
+        let warning = |written: [&str; 2]| {
+            let read = written.map(|path| dir.path().join(path.trim_start_matches('/')));
+            let mut inputs = single(&read).unwrap();
+            let given = read.iter().map(PathBuf::as_path).zip(written.map(Path::new));
+            inputs.record_paths(&given.collect());
+            inputs.split_warning()
+        };
+        assert!(warning(["raw/a", "/raw/b"]).unwrap().contains("such as raw/a and b, so"));
+        for split in [["fits/1/x", "/fits/2/y"], ["fits/1", "/fits/2"], ["raw/a", "raw/../raw/b"]] {
+            assert!(warning(split).is_some(), "{split:?}");
+        }
+        for alike in [
+            ["raw/a", "raw/b"],
+            ["/raw/a", "/raw/b"],
+            ["fits/1", "fits/2/y"],
+            ["c", "/d"],
+            ["raw/a", "/c"],
+        ] {
+            assert_eq!(warning(alike), None, "{alike:?}");
+        }
     }
 
     #[test]
