@@ -116,7 +116,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             Exit::Refused,
             "this job is private, and shares its files with no other job",
         )
-        .next("repeat its command: polity run … --private"));
+        .next("repeat its 'polity run' command, with --private"));
     }
     if ordered.kind.accepts_tasks() {
         let message = "this job is a standing order, whose tasks were added one by one";

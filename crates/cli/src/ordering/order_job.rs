@@ -27,6 +27,7 @@ use client::{
         caps, eligibility,
         follow::WaitOptions,
         job_progress::Wait,
+        kept,
         known::KnownResults,
         order::{self, Plan},
         results::{self, ResultsDir},
@@ -140,7 +141,7 @@ pub(crate) async fn order_with_dir(
     remember_sources(&draft.request().plan, &origin.files, data, out);
     let (mut run, remaining) = draft.decide(&mut out).await?;
     program_names::send(program_name, &session.node, data).await;
-    let results = open_results(&mut run, &result_options, &name_base, out)?;
+    let results = open_results(&session, &mut run, &result_options, &name_base, out).await?;
     let followed = match remaining.start(&session, results.as_ref(), &mut out).await {
         Ok(followed) => followed,
         Err(failure) => {
@@ -148,6 +149,7 @@ pub(crate) async fn order_with_dir(
             return Err(failure);
         }
     };
+    select::remember_run(run.job, data, out);
     let mut results = match results {
         Some(results) if !(result_options.detach && run.waits) => results,
         results => return Ok((detach_from(run.job, results, data, out)?, None)),
@@ -204,7 +206,8 @@ fn remember_sources(plan: &Plan, files: &[PathBuf], data: &DataDir, out: Out) {
 
 /// Opens the output directory. Returns `None` if `--detach` leaves that to the later `polity job
 /// get`.
-fn open_results(
+async fn open_results(
+    session: &Session<impl NodeApi>,
     run: &mut Run,
     options: &ResultOptions,
     name_base: &str,
@@ -217,7 +220,14 @@ fn open_results(
     }
     let dir = options.output.clone().unwrap_or_else(|| run.default_dir(name_base));
     run.keep_receipts_in(&dir);
-    let results = ResultsDir::open_or_replace(dir, run.manifest(), run.limits.output_bytes)?;
+    let manifest = run.manifest();
+    let network = session.home.genesis.network();
+    let jobs: Vec<_> = run.known.parts.iter().map(|part| part.job).chain([run.job]).collect();
+    if let Some(copy) = kept::before_run(&session.node, network, &dir, &manifest.run, &jobs).await?
+    {
+        out.print_message(copy.message());
+    }
+    let results = ResultsDir::open_or_replace(dir, manifest, run.limits.output_bytes)?;
     announce(&results, out);
     run.write_known_receipts(&results)?;
     Ok(Some(results))

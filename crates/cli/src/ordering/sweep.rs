@@ -37,11 +37,16 @@ pub(crate) async fn order_and_wait(
 ) -> Result<Exit, Failure> {
     let RunOptions { program, tasks, execution, result_options, .. } = options;
     let has_script_per_file = Interpreter::of(&program).is_some() && !tasks.each.is_empty();
+    let is_result = |path: &str| {
+        result_options.output.as_ref().is_some_and(|dir| Path::new(path).starts_with(dir))
+    };
     let origin = RunOrigin {
         files: source_files(&program, &plan),
         script_dir: program.parent().unwrap_or(Path::new("")).into(),
         has_requirements: tasks.requirements.is_some(),
         drops_file_name: has_script_per_file && RunOrigin::omit_file_name(&tasks.args.0),
+        omits_stdin: tasks.input.iter().all(|path| path != Path::new("-")),
+        args: tasks.args.0.into_iter().filter(|arg| !is_result(arg.text())).collect(),
     };
     let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
     let name_base = stem(&program);

@@ -31,6 +31,12 @@ fn results(world: &World) -> (Vec<String>, bool) {
     (names, world.path("out.new").exists())
 }
 
+/// The copies of replaced results, as arguments.
+fn kept(world: &World) -> Vec<String> {
+    let entries = fs::read_dir(world.path(".polity-kept")).into_iter().flatten();
+    entries.map(|entry| entry.unwrap().path().to_str().unwrap().into()).collect()
+}
+
 fn names<const N: usize>(names: [&str; N]) -> Vec<String> {
     names.map(String::from).into()
 }
@@ -46,6 +52,44 @@ fn complete_results_replace_those_of_an_earlier_run() {
     let back = format!("job get {} -o @out-before", job.trim());
     assert_eq!(world.run_polity(&back), Exit::Success, "the node still has the earlier ones");
     assert!(world.path("out-before/a.csv").exists());
+    assert_eq!(kept(&world), names([]));
+}
+
+#[test]
+fn results_that_the_node_cannot_restore_are_kept() {
+    for (input, options) in
+        [("a.csv", ""), ("b.csv", ""), ("a.csv", "--detach"), ("b.csv", "--detach")]
+    {
+        let author = World::new();
+        assert_eq!(author.sweep(&["a.csv"]), Exit::Success);
+        let receipt = fs::read(author.path("out/receipt.polity")).unwrap();
+        let colleague = World::new();
+        fs::rename(author.path("out"), colleague.path("out")).unwrap();
+        colleague.write(&format!("in/{input}"), input.as_bytes());
+        for line in [&format!("{RUN} {options}"), "job get last -o @out", RUN] {
+            assert_eq!(colleague.run_polity(line), Exit::Success, "{line}");
+        }
+        let [copy] = kept(&colleague).try_into().unwrap();
+        assert_eq!(fs::read(format!("{copy}/receipt.polity")).unwrap(), receipt);
+        assert!(fs::exists(format!("{copy}/a.csv")).unwrap());
+        assert_eq!(colleague.run_polity(&format!("verify {copy}")), Exit::Success);
+    }
+}
+
+#[test]
+fn an_undone_mistake_leaves_no_failed_run_unless_the_user_added_to_it() {
+    for has_notes in [false, true] {
+        let world = World::new();
+        assert_eq!(world.sweep(&["a.csv"]), Exit::Success);
+        change(&world, "a.csv", "exit3.csv");
+        assert_eq!(world.run_polity(RUN), Exit::Program(3));
+        if has_notes {
+            world.write("out.new/notes", b"mine");
+        }
+        change(&world, "exit3.csv", "a.csv");
+        assert_eq!(world.run_polity(RUN), Exit::Success);
+        assert_eq!(results(&world), (names(["a.csv"]), has_notes));
+    }
 }
 
 #[test]
@@ -173,6 +217,7 @@ fn the_same_run_keeps_only_the_witnesses_of_its_network() {
         world.write("out/witnesses.polity", &Witnesses { members, receipts: Vec::new() }.encode());
         assert_eq!(world.run_polity(RUN), Exit::Success);
         assert_eq!(world.path("out/witnesses.polity").exists(), !is_foreign);
+        assert_eq!(kept(&world).len(), usize::from(is_foreign));
         assert_eq!(world.run_polity("verify @out"), Exit::Success);
     }
 }
@@ -194,6 +239,8 @@ fn witnesses_stay_while_they_confirm_a_task() {
     assert!(stay(), "all results are known");
     world.write("in/c.csv", b"c.csv");
     assert!(stay(), "one task is new");
+    assert_eq!(kept(&world), names([]));
     change(&world, "b.csv", "d.csv");
     assert!(!stay());
+    assert!(fs::exists(format!("{}/witnesses.polity", kept(&world)[0])).unwrap());
 }

@@ -28,10 +28,12 @@ const ENDED: usize = 20;
 const PRINTED_BYTES: u64 = 64 << 10;
 
 /// Lists the failed tasks, and says what may help. Returns the advice that came from their errors.
+/// With `has_advice` from elsewhere, it does not guess.
 pub(super) async fn print(
     node: &impl NodeApi,
     followed_result: &FollowResult,
     run: &RunContext<'_>,
+    has_advice: bool,
     out: Out,
 ) -> Option<String> {
     let id = followed_result.job?;
@@ -79,7 +81,7 @@ pub(super) async fn print(
     // A program in Rust reports an error with a trap. No advice helps one that hit a limit.
     let has_error = failed.iter().any(|(_, end)| matches!(end, End::Exit(_) | End::Trap(_)));
     let printed = printed.map(|(_, printed)| printed).unwrap_or_default();
-    let advice = has_error.then(|| run.origin.advice(&printed)).flatten();
+    let advice = has_error.then(|| run.origin.advice(&printed, !has_advice)).flatten();
     if let Some(advice) = &advice {
         out.print_message(advice);
     }

@@ -42,7 +42,7 @@ use client::{
 };
 use futures::{FutureExt, future::try_join};
 use identity::PublicKey;
-use protocol::{Genesis, Report, TaskIndex};
+use protocol::{Distinct, Genesis, Report, TaskIndex};
 use serde_json::{Value, json};
 use std::{
     borrow::Cow,
@@ -99,6 +99,7 @@ pub(crate) async fn conclude<N: NodeApi>(
         let tasks = followed.as_ref().map_or(0, |job| job.table.len());
         let sealed = followed.as_ref().is_some_and(|job| job.sealed);
         let mut display = ProgressDisplay::new(out, run.data, tasks, sealed);
+        display.has_one_machine = genesis.params.distinct == Distinct::Nodes;
         let job = followed.as_ref().map(|followed| followed.job);
         let result = {
             let printing = live.follow(node, job.filter(|_| prints_output), display.bar(), out);
@@ -119,7 +120,7 @@ pub(crate) async fn conclude<N: NodeApi>(
     let mut conclusion =
         store_receipt(node, genesis, &run, followed_result, wait_options, out).await?;
     if conclusion.is_complete() {
-        replaced_results::replace(&conclusion.followed_result, &mut run, out)?;
+        replaced_results::replace(node, &conclusion.followed_result, &mut run, out).await?;
         remove_foreign_witnesses(run.results.dir(), genesis.network())?;
         let receipt = conclusion.receipt.is_some();
         conclusion.receipt = receipt.then(|| run.results.dir().join(layout::RECEIPT));
@@ -160,9 +161,17 @@ pub(crate) async fn conclude<N: NodeApi>(
     for line in contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data) {
         out.print_message(line);
     }
+    // Advice belongs below the error that it is about.
+    let has_failed = !failed_tasks::failed(&conclusion.followed_result).is_empty();
+    if prints_output && has_failed {
+        print_single_output(&run, &live, out)?;
+    }
     let mut advice = notes::print(&conclusion.followed_result, &run, !prints_output, out);
     if conclusion.followed_result.why == EndReason::Done {
-        let printed = failed_tasks::print(node, &conclusion.followed_result, &run, out).await;
+        advice.extend(run.origin.stdin_note());
+        let has_advice = !advice.is_empty();
+        let printed =
+            failed_tasks::print(node, &conclusion.followed_result, &run, has_advice, out).await;
         advice.retain(|line| Some(line) != printed.as_ref());
     }
     advice.iter().for_each(|line| out.print_message(line));
@@ -197,7 +206,7 @@ pub(crate) async fn conclude<N: NodeApi>(
             summary.value["witnesses"] = json!(witnesses);
         }
         out.lazy_data(summary, String::new)?;
-    } else if prints_output {
+    } else if prints_output && !has_failed {
         print_single_output(&run, &live, out)?;
     }
     Ok((conclusion.exit, has_results))
@@ -401,8 +410,10 @@ fn print_ending(conclusion: &Conclusion, run: &RunContext<'_>, out: Out) {
         0 => "no task has a result; the receipt is".into(),
         _ => format!("{of} final{failed}; results and receipt are"),
     };
-    let verify = with_path("verify", run.results.dir());
-    out.print_message(format!("{what} in {dir}\nCheck with:\n  {verify}"));
+    out.print_message(format!("{what} in {dir}"));
+    if failed.is_empty() && settled == all {
+        out.print_message(format!("Check with:\n  {}", with_path("verify", run.results.dir())));
+    }
 }
 
 /// A task in the summary.

@@ -2,7 +2,7 @@
 
 use super::run_context::RunContext;
 use crate::{
-    ordering::job::{task_notes::TaskNotes, task_reports::TaskReports},
+    ordering::job::{missing_input, task_notes::TaskNotes, task_reports::TaskReports},
     terminal::out::Out,
 };
 use client::{
@@ -52,7 +52,11 @@ pub(super) fn print(
     for (_, name, tasks) in texts {
         let path = run.results.dir().join(layout::printed_path("stderr", &name));
         let read = whole_file::read_end(&path, REPORT_BYTES as u64).and_then(|end| {
-            reports.add(TaskReport::split(&end).1, tasks);
+            let (printed, mut report) = TaskReport::split(&end);
+            if missing_input::is_failed_write(&String::from_utf8_lossy(printed)) {
+                report.paths.clear();
+            }
+            reports.add(report, tasks);
             match with_notes {
                 true => notes.add(BufReader::new(File::open(&path)?), &name, tasks),
                 false => Ok(()),

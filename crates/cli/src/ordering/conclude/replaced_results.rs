@@ -6,12 +6,14 @@ use crate::terminal::{
     advice::{command_line, path_arg},
     out::Out,
 };
+use api::NodeApi;
 use client::{
     failure::Failure,
     job::{
         follow::FollowResult,
         job_progress::Stage,
-        results::{Replacement, ResultsDir},
+        kept,
+        results::{OtherRun, Replacement, ResultsDir},
     },
     text,
 };
@@ -31,13 +33,17 @@ pub(crate) fn announce(results: &ResultsDir, out: Out) {
 
 /// Replaces the earlier results, if there are any. They stay if tasks succeeded then and none did
 /// now: the new program probably has a mistake. All results and receipts of the run are on disk.
-pub(super) fn replace(
+pub(super) async fn replace(
+    node: &impl NodeApi,
     followed_result: &FollowResult,
     run: &mut RunContext<'_>,
     out: Out,
 ) -> Result<(), Failure> {
     let earlier = text::path(run.results.requested_dir());
     if run.results.dir() == run.results.requested_dir() {
+        if let Err(failure) = clear_other_run(node, run.results.dir(), out).await {
+            out.print_message(format!("Another run stays beside {earlier}: {failure}"));
+        }
         return Ok(());
     }
     let progress = &followed_result.job_progress;
@@ -52,9 +58,13 @@ pub(super) fn replace(
         return Ok(());
     }
     let new = text::path(run.results.dir());
+    let copy = kept::before_removal(node, run.results.requested_dir(), run.results.dir()).await?;
+    if let Some(copy) = &copy {
+        out.print_message(copy.message());
+    }
     match run.results.replace_earlier()? {
         Some(Replacement::Done { job, removed }) => {
-            let back = job.map(|job| {
+            let back = job.filter(|_| copy.is_none()).map(|job| {
                 let words = format!("job get {} -o", text::short_id(job));
                 let before = format!("{}-before", earlier.trim_end_matches('/'));
                 command_line(run.data, &words, &[path_arg(Path::new(&before))])
@@ -73,5 +83,24 @@ pub(super) fn replace(
         }
         None => {}
     }
+    Ok(())
+}
+
+/// The user has returned to the run in `dir`, so `polity verify .` would call the other one stale.
+async fn clear_other_run(node: &impl NodeApi, dir: &Path, out: Out) -> Result<(), Failure> {
+    let Some(other) = OtherRun::beside(dir)? else { return Ok(()) };
+    let shown = text::path(&other.dir);
+    if !other.has_only_failures()? {
+        out.print_message(format!(
+            "{shown} has another run, which 'polity verify .' checks too. Delete that directory \
+             if you no longer need it."
+        ));
+        return Ok(());
+    }
+    if let Some(copy) = kept::before_removal(node, &other.dir, dir).await? {
+        out.print_message(copy.message());
+    }
+    other.remove()?;
+    out.print_message(format!("Removed {shown}, which had only a failed run."));
     Ok(())
 }

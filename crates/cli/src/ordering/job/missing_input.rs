@@ -13,7 +13,40 @@ pub(crate) fn advice(printed: &str, script_dir: &Path) -> Option<String> {
     advice_for(printed.lines().rev().find_map(missing_path)?, script_dir)
 }
 
-/// The same advice for a path that a program did not find.
+/// Whether the interpreter has said that a script could not write a file. An earlier result of
+/// that name must not become an input.
+pub(crate) fn is_failed_write(printed: &str) -> bool {
+    printed.contains("polity: the task has no directory ")
+}
+
+/// Advice for an argument, or the value after its `=`, that names a file which is not among `sent`.
+pub(super) fn argument_advice(arg: &str, sent: &[PathBuf]) -> Option<String> {
+    let values = [Some(arg), arg.split_once('=').map(|(_, value)| value)];
+    let path = values.into_iter().flatten().map(Path::new).find(|path| has_content(path))?;
+    let real = path.canonicalize().ok()?;
+    if sent.iter().any(|file| file.canonicalize().is_ok_and(|file| file.starts_with(&real))) {
+        return None;
+    }
+    let change = match path.components().all(|part| part == Component::CurDir || is_plain(part)) {
+        true => String::new(),
+        false if path.is_file() => {
+            format!("pass '{}' instead, and ", text::path(path.file_name()?.as_ref()))
+        }
+        false => return None,
+    };
+    Some(format!(
+        "--arg names {}, which was not sent. If the program reads it, {change}add: --input {}",
+        text::path(path),
+        shell_path(path)
+    ))
+}
+
+/// `--input` refuses an empty directory.
+fn has_content(path: &Path) -> bool {
+    path.is_file() || path.read_dir().is_ok_and(|mut entries| entries.next().is_some())
+}
+
+/// As [`advice`], for a path that a program did not find.
 pub(super) fn advice_for(path: &str, script_dir: &Path) -> Option<String> {
     let why = format!("{} is on this machine, but the program did not get it.", text::escape(path));
     let dirs = || [script_dir, Path::new("")].into_iter();
@@ -21,13 +54,13 @@ pub(super) fn advice_for(path: &str, script_dir: &Path) -> Option<String> {
     let below = path.strip_prefix("/in/").or_else(|| path.strip_prefix('/')).unwrap_or(path);
     let below = Path::new(below.trim_start_matches("./"));
     if below.components().all(is_plain)
-        && let Some(dir) = dirs().find(|dir| dir.join(below).exists())
+        && let Some(dir) = dirs().find(|dir| has_content(&dir.join(below)))
     {
         // In every engine, a directory keeps its tree.
         let first = dir.join(below.components().next()?);
         return Some(format!("{why} Add: --input {}", shell_path(&first)));
     }
-    let file = Path::new(path).canonicalize().ok()?;
+    let file = Path::new(path).canonicalize().ok().filter(|file| has_content(file))?;
     // A program of somebody else can print any name, even that of a secret.
     let is_near = |dir: &Path| {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };

@@ -59,6 +59,8 @@ pub(crate) struct ProgressDisplay<'a> {
     refusing: BTreeSet<PublicKey>,
     /// Tasks that were reported because a node had no result.
     without_result: BTreeSet<TaskIndex>,
+    /// Whether all nodes run on this machine, so that their names tell the user nothing.
+    pub(crate) has_one_machine: bool,
 }
 
 impl<'a> ProgressDisplay<'a> {
@@ -92,6 +94,7 @@ impl<'a> ProgressDisplay<'a> {
             lost: BTreeSet::new(),
             refusing: BTreeSet::new(),
             without_result: BTreeSet::new(),
+            has_one_machine: false,
         }
     }
 
@@ -190,7 +193,9 @@ impl Observer for ProgressDisplay<'_> {
             {
                 let task = name(task);
                 let node = node.short();
-                self.remark(format!("{task}: no result from node …{node}"));
+                if !self.has_one_machine || table.len() > 1 {
+                    self.remark(format!("{task}: no result from node …{node}"));
+                }
             }
             JobEvent::Skipped { task, node, reason: SkipReason::Lost }
                 if self.lost.insert(*node) =>
@@ -215,7 +220,9 @@ impl Observer for ProgressDisplay<'_> {
             {
                 self.remark(format!("node …{} declines tasks of this job", node.short()));
             }
-            // The task has had its line, and the end of the run gives the cause.
+            // The end of the run gives the cause.
+            JobEvent::Unsettled { task, why: NotAgreed::Expired }
+                if table.len() == 1 || self.without_result.contains(task) => {}
             JobEvent::Unsettled { task, why: NotAgreed::NoCandidates | NotAgreed::Poison }
                 if self.without_result.contains(task) => {}
             JobEvent::Unsettled { task, why } => {

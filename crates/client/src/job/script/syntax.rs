@@ -77,9 +77,14 @@ fn run<'a>(code: &str, args: impl Iterator<Item = &'a Path>, stdin: Stdio) -> Re
     if ran.status.code() != Some(1) || found.is_empty() {
         return Ok(());
     }
-    let next = match found.contains("'utf-8' codec") || found.contains("Non-UTF-8") {
-        true => "save the file as UTF-8",
-        false => "correct the line or, if it uses new syntax, put a newer 'python3' on your PATH",
+    let next = if found.contains("'utf-8' codec") || found.contains("Non-UTF-8") {
+        "save the file as UTF-8"
+    } else if found.contains("<>") {
+        "correct the line; tasks run Python 3, which writes != for the <> of Python 2"
+    } else if found.contains("Missing parentheses in call") {
+        "correct the line; it is Python 2, and tasks run Python 3"
+    } else {
+        "correct the line or, if it uses new syntax, put a newer 'python3' on your PATH"
     };
     Err(Failure::usage(found.trim()).next(format!("nothing was sent; {next}")))
 }
@@ -130,6 +135,10 @@ mod tests {
         ] {
             let next = check_source(source.as_bytes()).unwrap_err().next.unwrap();
             assert!(next.contains("correct the line"), "{source}: {next}");
+        }
+        for source in ["if 1 <> 2: pass", "print 'a'"] {
+            let next = check_source(source.as_bytes()).unwrap_err().next.unwrap();
+            assert!(next.contains("Python 2") && !next.contains("newer"), "{source}: {next}");
         }
         assert!(check_source(b"print('\xe9')").unwrap_err().next.unwrap().ends_with("as UTF-8"));
     }

@@ -140,7 +140,12 @@ fn files_in(path: &Path, earlier: &mut EarlierResults) -> Result<Vec<(String, Pa
     let files = earlier.files_in(path)?;
     if files.is_empty() {
         let message = format!("{}: this directory has no files", text::path(path));
-        return Err(Failure::usage(message).next("programs see only files, not empty directories"));
+        return Err(Failure::usage(message).next(format!(
+            "programs see only files, not empty directories; leave it out, and if the program \
+             writes there, let it create the directory, in Python with: os.makedirs({:?}, \
+             exist_ok=True)",
+            path.to_string_lossy()
+        )));
     }
     Ok(files)
 }

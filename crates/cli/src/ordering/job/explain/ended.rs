@@ -125,8 +125,11 @@ impl JobFacts<'_> {
             NotAgreed::Expired => {
                 let expired =
                     Explanation::new(format!("It expired at {}.", text::format_time(expires)));
-                let explanation = explanation.and(Some(expired)).and(self.replicas_at_end(task));
-                explanation.or_next("submit it again with more time: polity run … --timeout 1d")
+                // On one machine, the nodes have only stopped the task because the job expired.
+                let has_other_machines = self.status.distinct != protocol::Distinct::Nodes;
+                let replicas = self.replicas_at_end(task).filter(|_| has_other_machines);
+                let explanation = explanation.and(Some(expired)).and(replicas);
+                explanation.or_next("repeat your 'polity run' command with a longer --timeout")
             }
             NotAgreed::Cancelled => explanation,
             NotAgreed::Unfinished => explanation.and(Some(self.unfinished(task, ended >= expires))),

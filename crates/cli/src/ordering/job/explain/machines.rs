@@ -28,7 +28,7 @@ impl JobFacts<'_> {
                 text::short_id(own),
                 text::plural(others.len(), "other node"),
             ))
-            .next("submit it again with this version: polity run …"),
+            .next("submit it again with this version: repeat your 'polity run' command"),
         )
     }
 
@@ -41,8 +41,19 @@ impl JobFacts<'_> {
             .any(|engine| engine.fingerprint == self.detail.order.payload.engine)
     }
 
-    /// If the clock of this machine is wrong.
+    /// If the clock of this machine is wrong, or was ahead when the job was ordered.
     pub(super) fn clock_problem(&self) -> Option<Explanation> {
+        let issued = self.detail.order.payload.issued;
+        // The ledger of a single owner takes an order of any date.
+        let has_others = self.nodes.iter().any(|node| node.owner != self.status.owner);
+        if has_others && issued.since_ms(self.now().max(self.status.head_time)) > DRIFT_MS {
+            let explanation = Explanation::new(format!(
+                "The job was ordered while a clock was ahead. The ledger accepts none of its \
+                 results before {}.",
+                text::format_time(issued)
+            ));
+            return Some(explanation.next("once the job has ended, run the same command again"));
+        }
         if self.is_over() {
             return None;
         }

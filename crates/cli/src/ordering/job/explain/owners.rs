@@ -210,7 +210,7 @@ impl JobFacts<'_> {
                 let option = limit_options::raised_wall(&self.detail.order.payload.limits)?;
                 let command = match self.is_over() && !self.detail.order.payload.kind.is_private() {
                     true => format!("polity rerun {} --failed {option}", self.id()),
-                    false => format!("polity run … {option}"),
+                    false => format!("repeat your 'polity run' command with {option}"),
                 };
                 format!("{ENDLESS_LOOP_ADVICE}; then allow more time: {command}")
             }
@@ -218,10 +218,10 @@ impl JobFacts<'_> {
                 "make the program use less memory, or run it on a larger machine".into()
             }
             NoResult::MissingObject if !self.detail.missing.is_empty() => {
-                "submit it again with all its files: polity run …".into()
+                "submit it again with all its files: repeat your 'polity run' command".into()
             }
             NoResult::BadProgram => {
-                "compile it for wasm32-wasip1 or wasm32-wasip2, then run: polity run …".into()
+                "compile it for wasm32-wasip1 or wasm32-wasip2, then repeat your 'polity run' command".into()
             }
             NoResult::HostFailure => {
                 "look for the problem on that machine with: polity doctor".into()
@@ -261,7 +261,7 @@ impl JobFacts<'_> {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         Some(
             Explanation::new(format!("This node no longer has {}{more}.", what(*first)))
-                .next("submit it again with all its files: polity run …"),
+                .next("submit it again with all its files: repeat your 'polity run' command"),
         )
     }
 

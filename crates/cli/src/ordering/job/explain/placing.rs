@@ -309,12 +309,12 @@ pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<Str
         | Ineligible::Gpus
         | Ineligible::Disk
         | Ineligible::Far => {
-            "lower the requirements: polity job cancel, then polity run … again".into()
+            "lower the requirements: polity job cancel, then repeat your 'polity run' command".into()
         }
         Ineligible::Owner | Ineligible::Node | Ineligible::Class => {
-            "allow more owners: polity job cancel, then polity run … --owner NAME".into()
+            "allow more owners: polity job cancel, then repeat your 'polity run' command with --owner NAME".into()
         }
-        Ineligible::NotDrawn => "submit it again: polity run …".into(),
+        Ineligible::NotDrawn => "submit it again: repeat your 'polity run' command".into(),
         Ineligible::Silent => "look for the problem on their machines with: polity doctor".into(),
         Ineligible::Skipped { .. } => {
             "see what they answered with: polity job describe --tasks".into()

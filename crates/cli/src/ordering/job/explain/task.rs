@@ -101,7 +101,7 @@ impl JobFacts<'_> {
         (!late.is_empty() && !parties.is_empty()).then(|| {
             let list = self.list(&late);
             Explanation::new(format!("These nodes joined too late to be chosen for it: {list}."))
-                .next("submit it again: polity run …")
+                .next("submit it again: repeat your 'polity run' command")
         })
     }
 
@@ -195,7 +195,9 @@ impl JobFacts<'_> {
         explanation.next(match limit_options::raised(end, &self.detail.order.payload.limits) {
             Some(option) => {
                 let command = match self.detail.order.payload.kind.is_private() {
-                    true => format!("raise the limit: polity run … {option}"),
+                    true => {
+                        format!("raise the limit: repeat your 'polity run' command with {option}")
+                    }
                     false => format!("raise the limit: polity rerun {id} --failed {option}"),
                 };
                 match end {
