@@ -95,7 +95,11 @@ def _trees(directories: list[Path], policy: InputPolicy) -> dict[Path, dict[str,
     for directory, kept in zip(trees, map(set, selected), strict=True):
         trees[directory] = {name: file for name, file in trees[directory].items() if file in kept}
         if not trees[directory]:
-            raise UsageError(f"the directory {directory} has no files")
+            raise UsageError(
+                f"the directory {directory} has no files",
+                "leave it out; if the script writes there, let it call "
+                f"os.makedirs({str(directory)!r}, exist_ok=True)",
+            )
     return trees
 
 

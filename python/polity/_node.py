@@ -32,6 +32,8 @@ _PIECE_BYTES = 256 << 10
 # The node waits for a job's outputs through up to 16 outages of five minutes each.
 _FILE_TIMEOUT_SECONDS = 16 * 300 + _TIMEOUT_SECONDS
 _IDLE_CONNECTIONS = 8
+# Begins the line with which a command says where the results are that it replaced.
+KEPT_COPY = "Kept a copy of "
 
 
 def program() -> str:
@@ -58,11 +60,15 @@ def command(*args: str, stdin: str | None = None) -> subprocess.CompletedProcess
     """Runs the program `polity` to its end."""
     path = program()
     try:
-        return subprocess.run(
+        done = subprocess.run(
             [path, *args], input=stdin, capture_output=True, text=True, errors="replace"
         )
     except OSError as error:
         raise UsageError(f"{path} cannot be run: {error.strerror}", "check $POLITY") from error
+    for line in done.stderr.splitlines():
+        if line.startswith(KEPT_COPY):
+            sys.stderr.write(f"{line}\n")
+    return done
 
 
 def report(name: str, *args: str, stdin: str | None = None) -> Any:

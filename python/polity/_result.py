@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import filecmp
+import itertools
 import os
+import warnings
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path, PurePosixPath
@@ -81,6 +84,7 @@ class File:
         partial = path.with_name(f".{path.name}.partial")
         with partial.open("wb") as file:
             self._node.copy(f"{self._node.files_path}/{self.cid}", file)
+        _keep_signed_file(path, partial)
         return partial.replace(path)
 
     def __repr__(self) -> str:
@@ -149,6 +153,9 @@ class Result:
     def _remarks(self) -> tuple[list[str], Report]:
         """The notes and the report, without the rest of stderr, which can be large."""
         printed, report = split("".join(self._printed("stderr", first=-1)))
+        # After a failed write, an earlier result must not be offered as an input.
+        if "polity: the task has no directory " in printed:
+            report.pop("paths", None)
         return notes_in(printed), report
 
     def _printed(self, stream: str, first: int = 0) -> list[str]:
@@ -203,6 +210,18 @@ def has_failed_alone(result: Result) -> bool:
     """Whether a task's failure leaves its job able to run others."""
     disputed = (_REASONS[name] for name in ("dissent", "undecided", "refuted"))
     return result._outcome is not None or may_need_more_time(result) or result.why in disputed
+
+
+def _keep_signed_file(path: Path, new: Path) -> None:
+    """Renames a file in a directory of results, before different content takes its place."""
+    marks = ("receipt.polity", ".polity/run")
+    if not path.is_file() or not any((up / it).exists() for up in path.parents for it in marks):
+        return
+    if not filecmp.cmp(path, new, shallow=False):
+        endings = itertools.chain([".before"], (f".before-{n}" for n in itertools.count(2)))
+        kept = path.rename(next(it for end in endings if not (it := Path(f"{path}{end}")).exists()))
+        message = f"{path} belonged to another run, and is now {kept}"
+        warnings.warn(message, RuntimeWarning, stacklevel=3)
 
 
 def _content(node: Node, cid: str) -> bytes:

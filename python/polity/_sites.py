@@ -13,7 +13,7 @@ from numbers import Real
 from typing import Any
 
 from ._errors import PolityError, TaskError, UsageError, VerificationError
-from ._node import program
+from ._node import KEPT_COPY, program
 
 FilePath = str | os.PathLike[str]
 # Owners, by name or key.
@@ -79,7 +79,8 @@ def ask(*args: str, progress: bool = False) -> tuple[Any, PolityError | None]:
             try:
                 for line in process.stderr or ():
                     last_line = line.decode(errors="replace")
-                    if progress and not last_line.startswith('{"error":'):
+                    is_shown = progress or last_line.startswith(KEPT_COPY)
+                    if is_shown and not last_line.startswith('{"error":'):
                         sys.stderr.write(last_line)
             except BaseException:
                 # A notebook's interrupt reaches only this process.

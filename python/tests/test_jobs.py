@@ -37,6 +37,22 @@ def test_files_are_saved_under_their_paths(finished, tmp_path):
     assert len(list(tmp_path.glob("*/*"))) == 4
 
 
+def test_saving_keeps_the_files_of_another_run(finished, tmp_path, capsys):
+    out = finished.save(tmp_path / "out")
+    first = finished.results()[0]
+    path = first.save(out)[0]
+    path.write_text("theirs")
+    with pytest.warns(RuntimeWarning, match="belonged to another run"):
+        first.save(out)
+    assert [it.read_text() for it in out.rglob("*.before*")] == ["theirs"]
+    (out / ".polity/job").unlink()
+    (out / "receipt.polity").write_text("theirs")
+    finished.save(out)
+    (copy,) = tmp_path.glob(".polity-kept/*")
+    assert (copy / "receipt.polity").read_text() == "theirs"
+    assert str(copy) in capsys.readouterr().err
+
+
 def test_the_tables_of_all_tasks_become_one(finished):
     pytest.importorskip("pandas")
     with pytest.raises(polity.TaskError, match=r"JFK-2013-W01\.csv wrote"):
