@@ -35,7 +35,9 @@ impl Capabilities {
         let accounts = AccountService::start(context, config.accounts.clone(), config.price, tasks);
         let flows = Arc::new(Flows::new(context.clone(), engine));
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
-        let catalog = CatalogReplica::start(context.clone(), config.catalog, tasks).await?;
+        let catalog =
+            CatalogReplica::start(context.clone(), config.catalog, peer_info.clone(), tasks)
+                .await?;
         let trust = TrustService::new(context.clone(), catalog.clone(), config.trust.clone());
         let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
         let rotation = KeyRotation::new(context.clone(), catalog.clone());

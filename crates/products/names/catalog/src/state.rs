@@ -7,11 +7,11 @@ use crate::{
     merkle::MerkleSet,
     term::{Field, Term},
 };
-use identity::{Digest, PublicKey};
+use identity::{Digest, NetworkId, PublicKey, SecretKey};
 use protocol::{
     DAY_MS, Time,
     catalog::{
-        CLOCK_DRIFT_MS, DELETION_KEPT_MS, Name, RecordNumber, VersionChoice,
+        CLOCK_DRIFT_MS, DELETION_KEPT_MS, Name, Record, RecordNumber, VersionChoice,
         sync::{Prefix, VectorClock},
     },
     proofs::CatalogPath,
@@ -159,6 +159,33 @@ impl Catalog {
         let late: Vec<_> = late.map(|record| record.id).collect();
         late.iter().for_each(|id| self.forget(id));
         !late.is_empty()
+    }
+
+    /// Drops the records from the future, which other replicas refuse, and returns whether it had
+    /// any. `me` signs its winners among them again; other writers do that for theirs.
+    ///
+    /// `now` must be right, because to a slow clock valid records look like these.
+    pub fn redate(&mut self, me: &SecretKey, network: NetworkId, now: Time) -> bool {
+        let is_ahead = |number: RecordNumber| number.time() > now.after_ms(CLOCK_DRIFT_MS);
+        if !self.sync_state.clock.0.values().copied().any(is_ahead) {
+            return false;
+        }
+        for number in self.sync_state.clock.0.values_mut().filter(|number| is_ahead(**number)) {
+            *number = RecordNumber::at(now);
+        }
+        let mut ahead: Vec<_> =
+            self.records(None).filter(|record| is_ahead(record.number)).cloned().collect();
+        ahead.sort_by(|one, other| one.rank().cmp(&other.rank()));
+        for old in &ahead {
+            let is_winner = self.records_of(&old.key).last().is_some_and(|last| last.id == old.id);
+            self.forget(&old.id);
+            if is_winner && old.writer == me.public() {
+                let number = self.next_number(&old.writer, &old.key, now);
+                let record = CheckedRecord::sign(Record { number, ..old.decode() }, network, me);
+                self.merge(record.expect("a lower number keeps a record valid"));
+            }
+        }
+        !ahead.is_empty()
     }
 
     /// Adds a record to a key and removes others, and keeps the index in step.

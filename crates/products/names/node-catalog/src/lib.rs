@@ -27,7 +27,10 @@ use catalog::{Catalog, CheckedRecord, Config, KV_NAMES, Refusal};
 use futures::FutureExt;
 use identity::PublicKey;
 use journal::RecordJournal;
-use node_core::{Capability, NodeContext, Routes, TaskSet, errors::internal, home::Home};
+use node_core::{
+    Capability, NodeContext, Routes, TaskSet, errors::internal, home::Home,
+    peer_info_cache::PeerInfoCache,
+};
 use objects::Cid;
 use peers::Peers;
 use resolver::NameResolver;
@@ -47,6 +50,7 @@ pub struct CatalogReplicaState {
     /// A writer holds this until the change is durable and merged.
     journal: Arc<tokio::sync::Mutex<RecordJournal>>,
     peers: Peers,
+    peer_info: PeerInfoCache,
     to_publish: mpsc::Sender<Bytes>,
     /// Signals that gossip has lost a record of this node.
     unpublished: Notify,
@@ -101,6 +105,7 @@ impl CatalogReplica {
     pub async fn start(
         context: NodeContext,
         config: Config,
+        peer_info: PeerInfoCache,
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
         let (dir, now) = (context.data.root().join("catalog"), context.home.clock.now());
@@ -111,6 +116,7 @@ impl CatalogReplica {
             catalog: Mutex::new(catalog),
             journal: Arc::new(journal.into()),
             peers: Peers::default(),
+            peer_info,
             to_publish,
             unpublished: Notify::new(),
             repaired: Notify::new(),

@@ -8,7 +8,11 @@ use concurrency::StallGuard;
 use futures::{StreamExt, stream};
 use identity::{PublicKey, canonical};
 use protocol::{
-    catalog::sync::{MESSAGE_BYTES, SyncReply, SyncRequest},
+    Time,
+    catalog::{
+        CLOCK_DRIFT_MS,
+        sync::{MESSAGE_BYTES, SyncReply, SyncRequest},
+    },
     port::{Protocol, Stream, Streams, read_frame, write_frame},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -247,10 +251,26 @@ impl CatalogReplica {
         }
     }
 
+    /// The time, if the last block and the clock of a peer agree with it. The block alone is not
+    /// enough, because the ledger of a single owner follows a slow clock back.
+    fn confirmed_time(&self) -> Option<Time> {
+        let now = self.home().clock.now();
+        let is_near = |time_ms: u64| time_ms.abs_diff(now.0) <= CLOCK_DRIFT_MS / 2;
+        let peers = self.context.objects.streams.neighbours();
+        let has_peer = peers
+            .iter()
+            .filter(|peer| self.home().chain.admits(peer))
+            .filter_map(|peer| self.peer_info.of(peer))
+            .any(|info| is_near(info.about.at.0.saturating_add_signed(info.about.ahead_ms)));
+        (has_peer && is_near(self.home().chain.ledger().tip().time.0)).then_some(now)
+    }
+
     /// Drops these records, expired deletions, and what removed nodes wrote after their removal.
+    /// Corrects the dates that a fast clock has written.
     async fn clean_up(&self, ids: &[identity::Digest]) -> Result<(), ApiError> {
         let mut journal = self.journal.clone().lock_owned().await;
         let ledger = self.home().chain.ledger();
+        let confirmed_time = self.confirmed_time();
         let (sync_state, rewritten) = {
             let mut catalog = self.lock();
             ids.iter().for_each(|id| catalog.forget(id));
@@ -259,6 +279,15 @@ impl CatalogReplica {
             for (node, _) in ledger.roster().removed_nodes() {
                 let until = ledger.catalog_writer(node).map(|(_, until)| until);
                 has_dropped |= catalog.forget_after(*node, until.unwrap_or_default());
+            }
+            if let Some(now) = confirmed_time
+                && catalog.redate(&self.home().key, ledger.network(), now)
+            {
+                tracing::info!("corrected the records that were written while a clock was ahead");
+                has_dropped = true;
+                self.unpublished.notify_one();
+                self.keys_changed.send_replace(());
+                self.trust_changed.send_replace(());
             }
             let rewrites = has_dropped || journal.is_wasteful(catalog.record_count());
             let all = rewrites.then(|| catalog.records(None).cloned().collect::<Vec<_>>());

@@ -81,6 +81,8 @@ impl CatalogReplica {
         let record =
             CheckedRecord::sign(record, ledger.network(), &self.home().key).map_err(refused)?;
         let writer = ledger.catalog_writer(&me);
+        // The number follows that of the name's last record, which may be ahead of this clock.
+        let now = now.max(number.time());
         catalog.admits(&record, writer, |a, b| ledger.share_quotas(a, b), now).map_err(refused)?;
         Ok(record)
     }

@@ -101,6 +101,28 @@ fn records_from_the_future_and_of_strangers_are_refused() {
 }
 
 #[test]
+fn records_of_fast_clocks_get_the_right_date_from_their_writers() {
+    let earlier = [record(2, "set", 1, tagged("old")), record(2, "deleted", 2, tagged("old"))];
+    let ahead = [
+        record(1, "set", DAY_MS, tagged("new")),
+        record(1, "deleted", DAY_MS + 1, None),
+        record(1, "both", DAY_MS + 2, tagged("lost")),
+        record(2, "both", DAY_MS + 3, tagged("won")),
+    ];
+    let mut peer = catalog_of(&earlier);
+    for (by, now) in [(2, Time(10)), (1, Time(20))] {
+        let mut catalog = catalog_of(earlier.iter().chain(&ahead));
+        assert!(catalog.redate(&writer(by), NETWORK, now));
+        assert!(!catalog.redate(&writer(by), NETWORK, now));
+        crate::repair::reconcile(&mut catalog, &mut peer, now);
+        assert_eq!(catalog.root(), peer.root());
+    }
+    let tags = ["set", "deleted", "both"].map(|name| tag_of(&peer, name));
+    assert_eq!(tags, [Some("new".into()), None, Some("won".into())]);
+    assert!(peer.records(None).all(|record| record.number.time() <= Time(20)));
+}
+
+#[test]
 fn what_a_node_wrote_after_its_removal_is_dropped() {
     let mut catalog = catalog_of(&[
         record(2, "a", 1, tagged("kept")),

@@ -30,7 +30,7 @@ use api::{
 use client::{
     DataDir, Failure,
     content::{blocks::Take, maintenance, send},
-    machine,
+    machine, text,
 };
 use concurrency::try_blocking;
 use disks::Guard;
@@ -259,7 +259,11 @@ fn earliest_version(last: Option<&EntryInfo>) -> Result<Time, Failure> {
             "the last snapshot, {}, is dated in the future",
             last.reference
         ))
-        .next("set the clock, or delete that snapshot")),
+        .next(format!(
+            "if this clock is behind, set it; otherwise choose another name, or delete that \
+             snapshot: polity snapshot remove {}",
+            text::shell_quote(&last.reference)
+        ))),
     }
 }
 
