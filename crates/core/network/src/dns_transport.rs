@@ -1,5 +1,8 @@
 //! Resolves the names in addresses with the settings that the system has at each dial. A laptop
 //! may start offline, and gets other name servers in every network.
+//!
+//! The system's resolver also knows names from Avahi and other modules of `nsswitch.conf`. A lookup
+//! there holds a thread and cannot be cancelled, so it serves only what DNS does not.
 
 use crate::transport::Muxed;
 use concurrency::{blocking, lock};
@@ -12,18 +15,51 @@ use libp2p::{
 };
 use std::{
     io,
+    net::ToSocketAddrs,
     pin::Pin,
     sync::{Arc, Mutex},
     task::{Context, Poll},
 };
+use tokio::sync::Semaphore;
+
+/// Lookups that run in the system's resolver at the same time.
+const MAX_LOOKUPS: usize = 16;
+/// Addresses of one name that are dialled.
+const MAX_ADDRESSES: usize = 16;
 
 /// Wraps a transport that dials IP addresses. Clones share it.
 #[derive(Clone)]
-pub(crate) struct DnsTransport(Arc<Mutex<Boxed<Muxed>>>);
+pub(crate) struct DnsTransport {
+    by_ip: Arc<Mutex<Boxed<Muxed>>>,
+    lookups: Arc<Semaphore>,
+}
 
 impl DnsTransport {
     pub(crate) fn new(by_ip: Boxed<Muxed>) -> Self {
-        Self(Arc::new(Mutex::new(by_ip)))
+        Self { by_ip: Arc::new(Mutex::new(by_ip)), lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)) }
+    }
+
+    async fn dial_by_name(self, to: Multiaddr, options: DialOpts) -> io::Result<Muxed> {
+        let this = self.clone();
+        let mut by_name = blocking(|| this.with_resolver()).await?;
+        let dialling = by_name.dial(to.clone(), options).map_err(io::Error::other)?;
+        let mut failure = match dialling.await {
+            Err(error) if is_unresolved(&error) => io::Error::other(error),
+            dialled => return dialled.map_err(io::Error::other),
+        };
+        let permit = self.lookups.clone().acquire_owned().await.map_err(io::Error::other)?;
+        let lookup = blocking(move || {
+            let _permit = permit;
+            ask_system(&to)
+        });
+        for address in lookup.await?? {
+            let dialling = lock(&self.by_ip).dial(address, options).map_err(io::Error::other)?;
+            match dialling.await {
+                Ok(muxed) => return Ok(muxed),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
 
     /// Reads `resolv.conf` and `hosts`. The result dials through `self`, without names.
@@ -48,11 +84,11 @@ impl Transport for DnsTransport {
         id: ListenerId,
         at: Multiaddr,
     ) -> Result<(), TransportError<io::Error>> {
-        lock(&self.0).listen_on(id, at)
+        lock(&self.by_ip).listen_on(id, at)
     }
 
     fn remove_listener(&mut self, id: ListenerId) -> bool {
-        lock(&self.0).remove_listener(id)
+        lock(&self.by_ip).remove_listener(id)
     }
 
     fn dial(
@@ -62,21 +98,39 @@ impl Transport for DnsTransport {
     ) -> Result<Self::Dial, TransportError<io::Error>> {
         use Protocol::{Dns, Dns4, Dns6, Dnsaddr};
         if !to.iter().any(|part| matches!(part, Dns(_) | Dns4(_) | Dns6(_) | Dnsaddr(_))) {
-            return lock(&self.0).dial(to, options);
+            return lock(&self.by_ip).dial(to, options);
         }
-        let this = self.clone();
-        let dial = async move {
-            let mut by_name = blocking(|| this.with_resolver()).await?;
-            let dialling = by_name.dial(to, options).map_err(io::Error::other)?;
-            dialling.await.map_err(io::Error::other)
-        };
-        Ok(dial.boxed())
+        Ok(self.clone().dial_by_name(to, options).boxed())
     }
 
     fn poll(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
-        Transport::poll(Pin::new(&mut *lock(&self.0)), cx)
+        Transport::poll(Pin::new(&mut *lock(&self.by_ip)), cx)
     }
+}
+
+fn is_unresolved(error: &dns::Error<io::Error>) -> bool {
+    match error {
+        dns::Error::ResolveError(_) => true,
+        dns::Error::Dial(errors) => errors.iter().all(is_unresolved),
+        _ => false,
+    }
+}
+
+/// Replaces the host name at the start of an address with each of its IP addresses. Blocks.
+fn ask_system(address: &Multiaddr) -> io::Result<Vec<Multiaddr>> {
+    let (name, wants_ipv4) = match address.iter().next() {
+        Some(Protocol::Dns(name)) => (name, None),
+        Some(Protocol::Dns4(name)) => (name, Some(true)),
+        Some(Protocol::Dns6(name)) => (name, Some(false)),
+        _ => return Ok(Vec::new()),
+    };
+    let found = (&*name, 0_u16).to_socket_addrs()?;
+    Ok(found
+        .filter(|found| wants_ipv4.is_none_or(|wanted| found.is_ipv4() == wanted))
+        .filter_map(|found| address.replace(0, |_| Some(found.ip().into())))
+        .take(MAX_ADDRESSES)
+        .collect())
 }
