@@ -25,6 +25,7 @@ pub(crate) const SERVERS: &[Package] = &[
     ("busybox-static", "type busybox && ! ldd /bin/busybox"),
     ("ca-certificates", "test -d /etc/ssl/certs"),
     ("curl", "type curl"),
+    ("faketime", "type faketime"),
     ("git", "type git"),
     ("hledger", "type hledger"),
     ("litecoind", "type litecoind && type litecoin-cli"),

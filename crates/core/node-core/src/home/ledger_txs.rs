@@ -14,6 +14,8 @@ use work::Input;
 /// tries.
 const LATE_TRIES: u32 = 20;
 const LATE_MS: u64 = 3_000;
+/// How long a job may wait for the time at which a fast clock has dated its order.
+const MAX_EARLY_MS: u64 = 60_000;
 
 impl Home {
     /// Submits agreements to the validators. If no validator takes them now, `work` repeats this
@@ -31,6 +33,7 @@ impl Home {
         let tx = Tx::Agree(agreements);
         if let (Some(refusal), Tx::Agree(agreements)) = (self.refusal_of(&tx), &tx) {
             let digest = agreements.unsigned_digest();
+            let is_cancelled = self.cancel_if_postdated(job, &refusal).await?;
             match refusal {
                 Refusal::Final { .. } => {
                     tracing::debug!(%job, %digest, "the agreement is on the ledger already");
@@ -56,7 +59,7 @@ impl Home {
                     self.record_error(job, Step::Publish, refusal);
                     return Ok(());
                 }
-                _ if !refusal.is_temporary() => {
+                _ if is_cancelled || !refusal.is_temporary() => {
                     tracing::warn!(%job, %digest, %refusal, "the ledger would refuse these results");
                     let reason = refusal.to_string();
                     self.submit_input(Input::RefusedByLedger { job, tx: digest, reason }).await?;
@@ -81,10 +84,32 @@ impl Home {
         order: Box<Signed<Job>>,
     ) -> Result<(), HomeError> {
         let job = order.payload.id();
-        if self.chain.ledger().order_height(&job).is_none() {
-            self.submit_tx_for_job(job, Step::Order, Tx::Order(order)).await;
+        if self.chain.ledger().order_height(&job).is_none()
+            && let Some(refusal) = self.submit_tx_for_job(job, Step::Order, Tx::Order(order)).await
+        {
+            self.cancel_if_postdated(job, &refusal).await?;
         }
         Ok(())
+    }
+
+    /// Cancels a job that was ordered while the clock was ahead, and returns whether it did. The
+    /// ledger takes nothing of it before the order's date, which may be a year away.
+    async fn cancel_if_postdated(&self, job: JobId, refusal: &Refusal) -> Result<bool, HomeError> {
+        let Refusal::Early { issued, time } = refusal else { return Ok(false) };
+        let now = self.clock.now();
+        // Without a recent block, this clock may be the wrong one.
+        let max_age_ms = self.chain.ledger().params().heartbeat_ms.saturating_add(MAX_EARLY_MS);
+        if time.0.abs_diff(now.0) > max_age_ms || issued.since_ms(now.max(*time)) <= MAX_EARLY_MS {
+            return Ok(false);
+        }
+        // The steps of a flow have been passed on, so they must reach the ledger, however late.
+        let (may_end, _) = self
+            .cluster
+            .read_local(|work| work.job(&job).is_some_and(|record| !record.is_of_flow()));
+        if may_end {
+            self.submit_input(Input::Cancel { job }).await?;
+        }
+        Ok(may_end)
     }
 
     /// Files a dispute, or tells `work` that the ledger will never take one.
@@ -100,8 +125,12 @@ impl Home {
             Some(Refusal::NothingNew | Refusal::Undecided { .. }) => {
                 self.submit_ruling(job, task).await?;
             }
-            Some(refusal) if self.may_be_accepted_later(&refusal) => {}
             Some(refusal) => {
+                if self.may_be_accepted_later(&refusal)
+                    && !self.cancel_if_postdated(order, &refusal).await?
+                {
+                    return Ok(());
+                }
                 let reason = refusal.to_string();
                 tracing::warn!(%job, %task, reason,
                     "the ledger refuses the dispute about this task");
