@@ -134,3 +134,28 @@ fn a_restore_names_unused_patterns_and_the_modes_that_it_keeps() {
     }
     assert!(dir.join("some/old").exists());
 }
+
+#[test]
+fn a_forced_restore_keeps_only_the_hard_links_of_the_snapshot() {
+    let mut network = one_node();
+    let dir = network.path("");
+    shell(&dir, "mkdir t; cd t; echo x | tee a b c; ln c d; chmod 600 a; chmod 644 b c");
+    network.polity(0, &["snapshot", "create", "t", "t"]).ok();
+    let saved = shell(&dir, "stat -c %n:%a:%h t/*");
+    for (change, written) in [
+        ("true", 0),
+        ("ln -f t/a t/b", 2),
+        ("ln -f t/c t/b; rm t/d", 3),
+        ("cp -al t copy; chmod 400 copy/*", 4),
+    ] {
+        shell(&dir, change);
+        let restore = ["snapshot", "restore", "t", "-o", "t", "--force", "--json"];
+        assert_eq!(
+            network.polity(0, &restore).ok().json()["restored"]["files"],
+            written,
+            "{change}"
+        );
+        assert_eq!(shell(&dir, "stat -c %n:%a:%h t/*"), saved, "{change}");
+    }
+    assert_eq!(shell(&dir, "stat -c %a copy/* | uniq").trim(), "400");
+}

@@ -74,7 +74,7 @@ pub async fn restore(
             }
             _ => select(&snapshot.items, &only)?,
         };
-        let target = Target::new(&options, snapshot.cid);
+        let target = Target::new(&options, &snapshot);
         let (directories, report) = Default::default();
         let mut restorer = Restorer { snapshot: &snapshot, target: &target, directories, report };
         restorer.restore(&items, &progress)?;

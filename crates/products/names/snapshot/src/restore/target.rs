@@ -13,6 +13,7 @@ use rustix::{
     io::Errno,
 };
 use std::{
+    collections::{HashMap, HashSet},
     ffi::OsStr,
     fs::{self, DirBuilder, Metadata, Permissions},
     io,
@@ -31,7 +32,14 @@ pub(super) struct Target<'a> {
     pub(super) options: &'a RestoreOptions,
     pub(super) metadata: MetadataWriter,
     snapshot: Cid,
+    /// Empty without `force`.
+    saved_links: SavedLinks,
 }
+
+/// A device and the number of an inode on it.
+type Inode = (u64, u64);
+/// For an inode of the snapshot and one of the target, how many names they have in common.
+type SavedLinks = HashMap<(Inode, Inode), u64>;
 
 /// What is at the path of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +61,39 @@ pub(super) enum Directory {
 }
 
 impl<'a> Target<'a> {
-    pub(super) fn new(options: &'a RestoreOptions, snapshot: Cid) -> Self {
-        Self { options, metadata: MetadataWriter::new(options.trusted), snapshot }
+    pub(super) fn new(options: &'a RestoreOptions, snapshot: &Snapshot) -> Self {
+        let metadata = MetadataWriter::new(options.trusted);
+        let mut target =
+            Self { options, metadata, snapshot: snapshot.cid, saved_links: HashMap::new() };
+        if options.force {
+            target.saved_links = target.count_saved_links(&snapshot.items);
+        }
+        target
+    }
+
+    /// A name that cannot be examined, or lies behind a symbolic link, does not count.
+    fn count_saved_links(&self, items: &[Item]) -> SavedLinks {
+        let mut counts = SavedLinks::new();
+        let mut directories = HashSet::from([&b""[..]]);
+        for item in items.iter().filter(|item| item.is_directory() || saved_inode(item).is_some()) {
+            if !directories.contains(item.parent()) {
+                continue;
+            }
+            let Ok(present) = fs::symlink_metadata(self.path(item)) else { continue };
+            if let Some(saved) = saved_inode(item) {
+                *counts.entry((saved, (present.dev(), present.ino()))).or_default() += 1;
+            } else if present.is_dir() {
+                directories.insert(&item.path[..]);
+            }
+        }
+        counts
+    }
+
+    /// Whether an item has hard links that the snapshot lacks. A new mode would change them too.
+    fn has_other_links(&self, item: &Item, present: &Metadata) -> bool {
+        let inode = (present.dev(), present.ino());
+        let saved = saved_inode(item).and_then(|saved| self.saved_links.get(&(saved, inode)));
+        !present.is_dir() && present.nlink() > saved.copied().unwrap_or(1)
     }
 
     pub(super) fn path(&self, item: &Item) -> PathBuf {
@@ -96,6 +135,9 @@ impl<'a> Target<'a> {
         let Some(present) = disk::if_present(fs::symlink_metadata(&path))? else {
             return Ok(Present::Nothing);
         };
+        if self.options.force && self.has_other_links(item, &present) {
+            return Ok(Present::Other);
+        }
         if let Some(first) = first.filter(|_| self.options.force) {
             let first = disk::if_present(fs::symlink_metadata(self.path(first)))?;
             if first.is_none_or(|it| (it.dev(), it.ino()) != (present.dev(), present.ino())) {
@@ -204,6 +246,10 @@ impl<'a> Target<'a> {
     pub(super) fn set_mode(&self, item: &Item, mode: u32) -> io::Result<()> {
         fs::set_permissions(self.path(item), Permissions::from_mode(mode))
     }
+}
+
+fn saved_inode(item: &Item) -> Option<Inode> {
+    item.file()?.linked
 }
 
 /// Prepares a directory that exists for what is restored into it.
