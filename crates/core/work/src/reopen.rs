@@ -57,7 +57,9 @@ impl Work {
         let record = self.jobs.get(&job)?;
         let charged = Some(self.count_executors(record, &record.executors(task)));
         let attempts = TaskAttempts { candidate_order, charged, ..TaskAttempts::default() };
-        self.jobs.get_mut(&job)?.restore_replicas(task, attempts)
+        let attempts = record.revealed_attempts(task, attempts)?;
+        self.jobs.get_mut(&job)?.restore_replicas(task, attempts);
+        Some(())
     }
 }
 
@@ -67,8 +69,13 @@ impl JobRecord {
         self.withdrawn.get(&task).copied().unwrap_or(0)
     }
 
-    fn restore_replicas(&mut self, task: TaskIndex, mut attempts: TaskAttempts) -> Option<()> {
-        let Settlement { agreed, commits, reveals, redrawn, .. } = self.agreed.remove(&task)?;
+    /// The replicas of a withdrawn task as they were at its agreement, without their sets.
+    fn revealed_attempts(
+        &self,
+        task: TaskIndex,
+        mut attempts: TaskAttempts,
+    ) -> Option<TaskAttempts> {
+        let Settlement { agreed, commits, reveals, redrawn, .. } = self.agreed.get(&task)?;
         let row = self.tasks.get(task)?;
         let TaskState::Agreed { outcome, executors } = &row.state else { return None };
         attempts.reopened = Some(agreed.outcome);
@@ -77,32 +84,39 @@ impl JobRecord {
         attempts.replicas = vec![Replica::default(); row.assigned.len()];
         attempts.redrawn = self.redrawn();
         // An executor that the latest draw did not choose counts again once its turn comes.
-        let is_drawn = redrawn == attempts.redrawn && !agreed.decided;
+        let is_drawn = *redrawn == attempts.redrawn && !agreed.decided;
         if is_drawn {
             attempts.first = agreed.first.and_then(|node| self.candidate(&node));
             for skip in &agreed.skipped {
                 attempts.skips.insert(self.candidate(&skip.node)?, skip.reason);
             }
         }
-        for number in commits {
+        for &number in commits {
             for leaf in self.commits.get(number).leaves.iter().filter(|leaf| leaf.task == task) {
                 attempts.replica_mut(leaf.attempt).commit = Some((number, leaf.hidden));
             }
         }
-        for number in reveals {
+        for &number in reveals {
             for leaf in self.reveals.get(number).leaves.iter().filter(|leaf| leaf.task == task) {
                 let replica = attempts.replica_mut(leaf.attempt);
                 replica.reveal = Some((number, *leaf));
                 replica.live = is_drawn;
             }
         }
-        self.tasks.get_mut(task)?.state = TaskState::Open(Box::new(attempts));
+        Some(attempts)
+    }
+
+    /// Opens a task with its [`Self::revealed_attempts`].
+    fn restore_replicas(&mut self, task: TaskIndex, attempts: TaskAttempts) {
+        let agreed = self.agreed.remove(&task).expect("the attempts come from it").agreed;
+        let row = self.tasks.get_mut(task).expect("an agreed task has a row");
+        row.state = TaskState::Open(Box::new(attempts));
         self.progress.agreed -= 1;
         self.progress.running += 1;
         for (number, shown) in (0..).zip(agreed.sets) {
             let members = self.members(task, &shown, &mut BTreeSet::new());
             let digest = set_digest(&self.statement_id(task), task, &members);
-            let (attempts, _) = self.attempts_mut(task)?;
+            let (attempts, _) = self.attempts_mut(task).expect("the task is open");
             attempts.sets.push(CommitmentSet { digest, attempts: shown });
             for replica in &mut attempts.replicas {
                 if replica.reveal.is_some_and(|(_, reveal)| reveal.set == digest) {
@@ -110,6 +124,5 @@ impl JobRecord {
                 }
             }
         }
-        Some(())
     }
 }
