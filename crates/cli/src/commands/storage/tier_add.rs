@@ -2,7 +2,10 @@
 
 use super::tier::{self, Which};
 use crate::{context::Context, local_node::connect};
-use api::tiers::{TierChange, TierKeyText};
+use api::{
+    Code,
+    tiers::{TierChange, TierKeyText},
+};
 use client::{exit::Exit, failure::Failure, machine, text, text_file, whole_file};
 use data_encoding::HEXLOWER;
 use protocol::{flow::S3Address, port::ArchiveAddress};
@@ -102,8 +105,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             "Wrote a new key to {shown}. Copy it to another machine: nobody can read the tier without it."
         ));
         }
-        // It could be taken for the right key. After any other failure, the tier may be tied to it.
-        Err(failure) if !had_key && failure.message.contains("with another key") => {
+        // The tier exists with another key, for which the new one could be mistaken. After any
+        // other failure, the tier may be tied to the new key.
+        Err(failure) if !had_key && failure.code == Some(Code::Duplicate) => {
             std::fs::remove_file(&path).map_err(|error| Failure::file(&path, &error))?;
         }
         Err(_) if !had_key => {

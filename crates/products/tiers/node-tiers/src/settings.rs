@@ -176,9 +176,9 @@ pub(crate) fn tier_error(tier: Tier, error: &ArchiveError) -> ApiError {
     let code = match error {
         ArchiveError::Full(_) => Code::DiskFull,
         // `Code::Unavailable` would tell clients that the node itself does not answer.
-        ArchiveError::Unavailable(_) | ArchiveError::Refused(_) | ArchiveError::WrongKey => {
-            Code::Refused
-        }
+        ArchiveError::Unavailable(_) | ArchiveError::Refused(_) => Code::Refused,
+        // A tier with another key exists there. After this code, `tier add` deletes its new key.
+        ArchiveError::WrongKey => Code::Duplicate,
         ArchiveError::Missing(_) | ArchiveError::Damaged(_) => Code::ObjectUnavailable,
     };
     let cause = error.to_string();
