@@ -150,9 +150,7 @@ pub fn self_test() -> anyhow::Result<Digest> {
 pub(crate) fn test_engine(engine: &Engine) -> anyhow::Result<()> {
     let is_limited = getrlimit(Resource::As).current.is_some();
     engine.self_test().map_err(|error| match &error {
-        execution::Error::KnownAnswer { found, .. }
-            if is_limited && found.starts_with("no result") =>
-        {
+        execution::Error::NoAnswer { .. } if is_limited => {
             anyhow!("the address space is limited; try again after: ulimit -v unlimited")
         }
         _ => error.into(),

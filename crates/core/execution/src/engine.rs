@@ -136,7 +136,7 @@ impl Engine {
     /// run tasks, because validators would refute its results. Blocks for some milliseconds.
     ///
     /// # Errors
-    /// [`Error::KnownAnswer`], which names the program.
+    /// [`Error::KnownAnswer`] or [`Error::NoAnswer`], which name the program.
     pub fn self_test(&self) -> Result<(), Error> {
         let interface = self.interface;
         known_answers::check(interface, |bytes, request| {

@@ -100,6 +100,11 @@ pub enum Error {
     /// Wasmtime does not start on this machine, or cannot compile a valid program.
     #[error("wasmtime fails on this machine: {0}")]
     Engine(String),
+    #[error(
+        "the known-answer program '{program}' could not run ({reason:?}); check this machine's \
+         memory and limits with: polity doctor"
+    )]
+    NoAnswer { program: &'static str, reason: protocol::NoResult },
     /// A known-answer program gave a wrong result.
     #[error(
         "the known-answer program '{program}' gave {found} instead of {expected}: this machine \

@@ -52,13 +52,18 @@ known_answers! {
 /// Runs every program with `run` and compares the results.
 ///
 /// # Errors
-/// [`Error::KnownAnswer`], or an error of `run`.
+/// [`Error::KnownAnswer`], [`Error::NoAnswer`], or an error of `run`.
 pub(crate) fn check(
     interface: GuestInterface,
     mut run: impl FnMut(&'static [u8], RunRequest) -> Result<RunResult, Error>,
 ) -> Result<(), Error> {
     for known in KNOWN_ANSWERS {
-        let found = summary(&run(known.program, request(known.program))?);
+        let found = match run(known.program, request(known.program))? {
+            RunResult::NoResult(reason) => {
+                return Err(Error::NoAnswer { program: known.name, reason });
+            }
+            done @ RunResult::Done(_) => summary(&done),
+        };
         let expected = known.answer(interface);
         if found != expected {
             let expected = expected.to_owned();
@@ -150,10 +155,14 @@ mod tests {
         assert!(matches!(engine.measure(Some(&dir.path().join("no"))), Err(Error::Disk(..))));
     }
 
-    #[test]
-    fn a_wrong_answer_is_reported_with_its_program() {
+    #[tokio::test]
+    async fn a_missing_or_wrong_answer_is_reported_with_its_program() {
         let error = check(GuestInterface::V4, |_, _| Ok(RunResult::NoResult(NoResult::WallTime)))
             .expect_err("no answer");
+        assert!(matches!(error, Error::NoAnswer { program: "float", .. }), "{error}");
+        let engine = Engine::new(&Config::default(), None).unwrap();
+        let mut other = Some(engine.run(super::request(super::program("integer"))).await);
+        let error = check(GuestInterface::V4, |_, _| Ok(other.take().unwrap())).unwrap_err();
         assert!(matches!(error, Error::KnownAnswer { program: "float", .. }), "{error}");
     }
 }
