@@ -135,17 +135,45 @@ async fn read_deltas(node: &dyn NodeApi, shared: &SharedJob) -> Result<(), ApiEr
 
 fn answer(file: &AnswerFile, job: JobId) -> Result<Answer, HttpError> {
     match file.read()? {
-        Some(Answer::Failed { error }) if error.contains("the model's context") => {
-            Err(HttpError::too_long(error))
-        }
-        Some(Answer::Failed { error }) => {
-            Err(HttpError::invalid(format!("{}: {error}", file.item)))
-        }
+        Some(Answer::Failed { error }) => Err(match ModelFailure::parse(&error) {
+            ModelFailure::PromptTooLong => HttpError::too_long(error),
+            ModelFailure::Other => HttpError::invalid(format!("{}: {error}", file.item)),
+        }),
         Some(answer) => Ok(answer),
         // Clients would retry after a server error, and the task would fail in the same way.
         None => Err(HttpError::new(
             StatusCode::UNPROCESSABLE_ENTITY,
             format!("the task failed; see why with: polity job logs {}", text::short_id(job)),
         )),
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum ModelFailure {
+    PromptTooLong,
+    Other,
+}
+
+impl ModelFailure {
+    /// The model programs report only a text, which their CIDs fix. Other failures can quote a
+    /// prompt or a template, so the text must match from its start.
+    fn parse(error: &str) -> Self {
+        let rest = error.strip_prefix("the prompt has ").unwrap_or_default();
+        match rest.split_once(" tokens, but the model's context holds only ") {
+            Some((tokens, _)) if tokens.parse::<u64>().is_ok() => Self::PromptTooLong,
+            _ => Self::Other,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_that_only_mentions_the_context_is_not_a_long_prompt() {
+        let long = "the prompt has 9 tokens, but the model's context holds only 8 together with";
+        assert_eq!(ModelFailure::parse(long), ModelFailure::PromptTooLong);
+        assert_eq!(ModelFailure::parse(&format!("unknown role: {long}")), ModelFailure::Other);
     }
 }
