@@ -147,9 +147,30 @@ fn wrong_and_copied_outcomes_are_refuted_by_a_verdict() {
     let dir = dir.path();
     program(dir);
     inputs(dir, 30);
-    let nodes = start_with_liars(dir, demonstration(), &[(4, "wrong-result"), (5, "copied")]);
+    let params = Params { rules: protocol::RULES, ..demonstration() };
+    let nodes = start_with_liars(dir, params, &[(4, "wrong-result"), (5, "copied")]);
     sweep_until_sanctioned(dir, &nodes[0], "2of3", &[4, 5]);
     check_evidence(dir, &nodes[0], &[4, 5]);
+    check_sanction_is_explained(&nodes[0], &nodes[3]);
+}
+
+fn check_sanction_is_explained(home: &Node, liar: &Node) {
+    let info = until("the sanction", || {
+        sanctions(liar).into_iter().find(|info| info.sanction.owner == owner(4))
+    });
+    let end = client::text::format_time(info.sanction.until);
+    for (node, name) in [(home, "owner 4"), (liar, "owner 4 (you)")] {
+        let status = node.polity(&["status"]).ok().out;
+        assert!(status.contains(&format!("{name} gets no tasks until {end}")), "{status}");
+    }
+    let status = liar.polity(&["status", "--json"]).ok().json();
+    assert_eq!(status["sanctions"][0], serde_json::to_value(info).unwrap());
+
+    let advice = || home.polity(&["trust", "describe", "owner 4"]).ok().err;
+    until("the quarantine", || advice().contains(&format!("lasts until {end}")).then_some(()));
+    assert!(!advice().contains("unblock"));
+    home.polity(&["trust", "block", "owner 4"]).ok();
+    assert!(advice().contains("To work with it from then on: "));
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use crate::{
     context::Context,
+    diagnosis::{ledger_watch, sanctions},
     local_node::background::{self, VERSION},
     terminal::out,
 };
-use api::{Code, JobState, NodeApi, Status};
+use api::{Code, JobState, NodeApi, SanctionInfo, Status};
 use client::{
     data::{DataDir, DirOrigin, NodeRun, Process},
     exit::Exit,
@@ -37,12 +38,15 @@ pub(super) struct Args {}
 
 /// The unit of `st_blocks` (`stat(3)`).
 const BLOCK_BYTES: u64 = 512;
+const MAX_SHOWN_SANCTIONS: usize = 3;
 
 pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.data()?;
     let node = client::connect::running(&data)?;
     let run = background::running(&data)?.map(|(_, run)| run);
-    let status = node.status().await?;
+    let status = ledger_watch::status_in_time(&node).await?;
+    let mut sanctions = sanctions::in_force(&node).await?;
+    sanctions.sort_by_key(|info| info.sanction.owner != status.owner);
     let stall = Stall::of_ledger(&node, &status).await?;
     // Only a validator has to reach a quorum itself.
     let is_stalled = status.ledger_is_stalled()
@@ -68,6 +72,7 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         "network": status.network,
         "network_name": status.network_name,
         "exclusion": status.exclusion,
+        "sanctions": sanctions,
         "height": status.height,
         "head_age_ms": status.head_age_ms(),
         "ledger_stands": is_stalled,
@@ -76,8 +81,17 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
         "receipts": receipts,
         "disk_bytes": disk_bytes,
     });
-    let shown =
-        StatusText { data: &data, run, up, status: &status, stall, running, receipts, disk_bytes };
+    let shown = StatusText {
+        data: &data,
+        run,
+        up,
+        status: &status,
+        stall,
+        sanctions,
+        running,
+        receipts,
+        disk_bytes,
+    };
     context.out.data(&whole, || context.advice(&shown.text()))?;
     if status.version != VERSION {
         context.out.print_message(format!("This command has a different version: {VERSION}."));
@@ -101,6 +115,8 @@ struct StatusText<'a> {
     up: Option<Duration>,
     status: &'a Status,
     stall: Option<Stall>,
+    /// Those of this node's owner come first.
+    sanctions: Vec<SanctionInfo>,
     /// The number of running jobs, or why it is unknown.
     running: Result<usize, String>,
     receipts: String,
@@ -109,7 +125,7 @@ struct StatusText<'a> {
 
 impl StatusText<'_> {
     fn text(&self) -> String {
-        let Self { data, run, up, status, stall, running, receipts, disk_bytes } = self;
+        let Self { data, run, up, status, stall, sanctions, running, receipts, disk_bytes } = self;
         let unknown = || "unknown".to_string();
         let jobs = match running {
             Ok(running) => format!("{running} running"),
@@ -123,7 +139,7 @@ impl StatusText<'_> {
         if let Some(exclusion) = status.exclusion {
             network.push_str(&format!("\n{};\n{}", exclusion.reason(), exclusion.advice()));
         }
-        out::fields(&[
+        let mut fields = vec![
             ("node", format!("{}\n{}", origin_text(data), status.node)),
             ("data", data.root().display().to_string()),
             ("pid", run.as_ref().map_or_else(unknown, |run| run.process.pid.to_string())),
@@ -134,7 +150,15 @@ impl StatusText<'_> {
             ("jobs", jobs),
             ("receipts", receipts.clone()),
             ("disk", text::format_size(*disk_bytes)),
-        ])
+        ];
+        if !sanctions.is_empty() {
+            let describe = |info: &SanctionInfo| {
+                sanctions::describe(info, info.sanction.owner == status.owner) + "\n"
+            };
+            let shown: String = sanctions.iter().take(MAX_SHOWN_SANCTIONS).map(describe).collect();
+            fields.push(("sanction", shown + "see all with: polity ledger sanctions"));
+        }
+        out::fields(&fields)
     }
 }
 

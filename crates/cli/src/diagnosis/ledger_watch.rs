@@ -1,14 +1,29 @@
-//! Tells the user when the ledger stalls while a command runs, whichever request it waits for.
+//! Tells the user when the ledger or the node stalls during a command, whichever request waits.
 
 use crate::terminal::{advice, out::Out};
-use api::{Code, NodeApi};
-use client::{connect, data::DataDir, failure::Failure, stall::Stall};
+use api::{Code, NodeApi, Status};
+use client::{connect, data::DataDir, exit::Exit, failure::Failure, stall::Stall};
 use std::{convert::Infallible, thread, time::Duration};
-use tokio::{sync::oneshot, time::sleep};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 
 /// A command that ends sooner causes no request.
 const FIRST_CHECK: Duration = Duration::from_millis(2_500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const SILENT_NODE: &str = "the node did not answer within 10 s; it may be paused or overloaded";
+const SILENT_NODE_ADVICE: &str = "read its log, and restart it if it stays silent";
+
+/// The node's status. A frozen process still accepts connections, so this needs a timeout.
+pub(crate) async fn status_in_time(node: &impl NodeApi) -> Result<Status, Failure> {
+    let Ok(status) = timeout(ANSWER_TIMEOUT, node.status()).await else {
+        let failure = Failure::new(Exit::NoNode, SILENT_NODE).with_code(Code::Unreachable);
+        return Err(failure.next(SILENT_NODE_ADVICE));
+    };
+    Ok(status?)
+}
 
 /// Runs `command`, while another thread watches the ledger of the node in `data`.
 pub(crate) fn during<T>(
@@ -36,14 +51,21 @@ pub(crate) fn during<T>(
 }
 
 /// Reports each new cause once. It never starts a node, and leaves it to the command to report one
-/// that does not answer.
+/// that is not running.
 async fn watch(data: &DataDir, out: Out) {
     let mut reported = None;
+    let mut is_silence_reported = false;
     sleep(FIRST_CHECK).await;
     loop {
         if let Ok(node) = connect::running(data) {
             let asking = async { Stall::of_ledger(&node, &node.status().await?).await };
-            match asking.await {
+            let Ok(answer) = timeout(ANSWER_TIMEOUT, asking).await else {
+                if !std::mem::replace(&mut is_silence_reported, true) {
+                    out.interject(&format!("{SILENT_NODE}; {SILENT_NODE_ADVICE}"));
+                }
+                continue;
+            };
+            match answer {
                 Ok(Some(stall)) if reported != Some(stall) => {
                     out.interject(&advice::for_data_dir(data, &stall.to_string()));
                     reported = Some(stall);

@@ -91,6 +91,24 @@ fn commands_that_wait_for_a_stalled_ledger_say_so_and_status_shows_it() {
 }
 
 #[test]
+fn status_gives_up_on_a_frozen_node_and_other_commands_name_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = up_all(dir.path(), &found(dir.path(), 1, 1, fast_blocks()));
+    nodes[0].ready(1);
+    signal(nodes[0].pid(), Signal::STOP);
+    let mut list = nodes[0].command(&["job", "list"]);
+    let mut list = list.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let status = nodes[0].polity(&["status"]);
+    let note = BufReader::new(list.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    signal(nodes[0].pid(), Signal::CONT);
+    assert!(list.wait().unwrap().success());
+    assert_eq!(status.code, Some(122));
+    for message in [status.err, note] {
+        assert!(message.contains("the node did not answer within 10 s"), "{message}");
+    }
+}
+
+#[test]
 fn an_open_dispute_tells_the_number_of_rulings_and_the_deadline() {
     let dir = tempfile::tempdir().unwrap();
     let homes = found(dir.path(), 4, 4, Params { demonstration: true, ..fast_blocks() });

@@ -1,6 +1,6 @@
 //! `polity trust set`, `block` and `unblock`
 
-use super::{load, print_warnings, subject, unblock_advice};
+use super::{exclusion_advice, load, print_warnings, subject};
 use crate::{context::Context, diagnosis::trust};
 use api::{
     NodeApi, TrustChange, TrustInfo,
@@ -68,7 +68,7 @@ pub(super) async fn set(args: SetArgs, context: &Context<'_>) -> Result<Exit, Fa
         && let Some(excluded) = info.owner(&owner).filter(|it| it.status.level.is_excluded())
     {
         message += &format!("\nIt stays {}. ", excluded.status.level);
-        message += &context.advice(&unblock_advice(&owner));
+        message += &context.advice(&exclusion_advice(&node, &owner, &excluded.status).await?);
     } else if let (Subject::Owner(owner), Some(Grade::DISTRUSTED)) = (subject, grade) {
         message += "\nIt can still be drawn for your tasks. To prevent that: ";
         message += &context.advice(&format!("polity trust block {}", owner.short()));

@@ -6,7 +6,9 @@ mod report;
 mod subject;
 
 use crate::{
-    context::Context, diagnosis::trust::service_reputation, local_node::connect,
+    context::Context,
+    diagnosis::{sanctions, trust::service_reputation},
+    local_node::connect,
     lookup::service_lookup::Node,
 };
 use api::{
@@ -16,9 +18,12 @@ use api::{
         list::{GetOwnerTrust, GetServiceTrust, GetTrust},
     },
 };
-use client::{exit::Exit, failure::Failure};
+use client::{exit::Exit, failure::Failure, text};
 use identity::PublicKey;
-use protocol::trust::Subject;
+use protocol::{
+    Right,
+    trust::{LevelReason, LevelStatus, Subject},
+};
 use std::sync::Arc;
 
 const AFTER: &str = "\
@@ -102,7 +107,7 @@ async fn describe(args: DescribeArgs, context: &Context<'_>) -> Result<Exit, Fai
     let assessment = call(&*node, GetOwnerTrust { owner }).await?;
     context.out.data(&assessment, || report::describe(&info, &assessment))?;
     if assessment.status.level.is_excluded() {
-        context.out.print_advice(unblock_advice(&owner));
+        context.out.print_advice(exclusion_advice(&node, &owner, &assessment.status).await?);
     }
     if assessment.strikes > 0 {
         context
@@ -112,8 +117,30 @@ async fn describe(args: DescribeArgs, context: &Context<'_>) -> Result<Exit, Fai
     Ok(Exit::Success)
 }
 
-fn unblock_advice(owner: &PublicKey) -> String {
-    format!("To work with it again: polity trust unblock {}", owner.short())
+/// How a quarantine or a ban ends. `unblock` lifts neither a sanction nor a failed boot check.
+async fn exclusion_advice(
+    node: &Node,
+    owner: &PublicKey,
+    status: &LevelStatus,
+) -> Result<String, Failure> {
+    if let LevelReason::Boot { node, .. } = &status.reason {
+        return Ok(format!("If you trust what it booted: polity trust boot pin {}", node.short()));
+    }
+    let unblock = format!("polity trust unblock {}", owner.short());
+    let mut sanctions = sanctions::in_force(&**node).await?.into_iter().map(|info| info.sanction);
+    let Some(sanction) =
+        sanctions.find(|sanction| sanction.owner == *owner && sanction.right == Right::Execute)
+    else {
+        return Ok(format!("To work with it again: {unblock}"));
+    };
+    let until = text::format_time(sanction.until);
+    let afterwards = match status.until.is_some_and(|end| end <= sanction.until) {
+        true => "The quarantine then ends by itself.".into(),
+        false => format!("To work with it from then on: {unblock}"),
+    };
+    Ok(format!(
+        "The ledger's sanction lasts until {until}, and no command shortens it. {afterwards}"
+    ))
 }
 
 fn print_warnings(info: &TrustInfo, context: &Context<'_>) {
