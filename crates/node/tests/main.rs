@@ -30,6 +30,7 @@ mod nat;
 mod new_addresses;
 mod newcomer;
 mod private_jobs;
+mod publishing;
 mod refusals;
 mod released;
 mod returning_validators;

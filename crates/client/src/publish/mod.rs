@@ -8,6 +8,7 @@ mod disclosure;
 mod plan;
 mod readme;
 mod ro_crate;
+mod stored_outputs;
 mod tro;
 mod writer;
 

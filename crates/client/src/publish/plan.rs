@@ -1,6 +1,6 @@
 //! Finds the steps and files that a publication needs, and gives each file its path.
 
-use super::{PublishOptions, disclosure};
+use super::{PublishOptions, disclosure, stored_outputs};
 use crate::{
     Exit, Failure,
     job::{
@@ -35,6 +35,8 @@ pub struct PublishPlan {
     pub files: BTreeMap<String, PlannedFile>,
     /// What the author should know before agreeing.
     pub notes: Vec<String>,
+    /// What the verifier doubts before any witness is asked, each with its steps.
+    pub doubts: BTreeMap<String, Vec<String>>,
     #[serde(skip)]
     pub(super) genesis: Genesis,
     #[serde(skip)]
@@ -48,7 +50,8 @@ pub struct PlannedStep {
     pub commands: BTreeSet<String>,
     #[serde(skip)]
     pub dir: PathBuf,
-    /// The tasks that the named results depend on, and that lack witnesses.
+    /// The tasks that the named results depend on, and that lack witnesses. If there are any, also
+    /// the witnessed tasks, which new receipts put under the majority of today's validators.
     #[serde(skip)]
     pub unwitnessed: BTreeSet<(JobId, TaskIndex)>,
     #[serde(skip)]
@@ -68,6 +71,9 @@ pub struct PlannedFile {
     pub(super) source: Option<PathBuf>,
     #[serde(skip)]
     pub(super) stamp: Option<FileStamp>,
+    /// For a notebook with stored outputs: the copy without them.
+    #[serde(skip)]
+    pub(super) stripped: Option<Vec<u8>>,
     /// Known once the file is written.
     #[serde(skip)]
     pub(super) sha256: Option<String>,
@@ -97,13 +103,21 @@ impl PublishPlan {
         let trace = study.trace(&named);
         let steps = with_sources(&study, &trace);
         let failures = steps.iter().flat_map(|at| &study.steps[*at].failures);
-        refuse_failures("these results do not verify", failures)?;
+        refuse_failures("these results do not verify", failures).map_err(|failure| {
+            match lacks_inputs(&study, &steps) {
+                true => {
+                    failure.next("name missing files with --inputs PATH, or repeat these steps")
+                }
+                false => failure,
+            }
+        })?;
         let genesis = steps.iter().find_map(|at| study.steps[*at].genesis());
         let mut plan = Self {
             results: Vec::new(),
             steps: Vec::new(),
             files: BTreeMap::new(),
             notes: Vec::new(),
+            doubts: BTreeMap::new(),
             genesis: genesis.expect("a step that verifies has a receipt").clone(),
             root,
         };
@@ -127,6 +141,7 @@ impl PublishPlan {
             plan.add_interpreters(steps.iter().filter_map(|at| interpreter_of(&study.steps[*at])))?;
         }
         options.attach.iter().try_for_each(|path| plan.attach(path))?;
+        plan.strip_notebooks(&study, &steps)?;
         disclosure::decide(&mut plan, &study, &steps, options)?;
         Ok(plan)
     }
@@ -163,8 +178,8 @@ impl PublishPlan {
             manifest::path(dir),
             CollectRecord::path_in(dir),
         ];
-        let known = Manifest::read(dir)?.into_iter().flat_map(|manifest| manifest.known);
-        records.extend(known.map(|known| layout::known_receipt(dir, &known.job)));
+        let known = Manifest::read(dir)?.map(|manifest| manifest.known).unwrap_or_default();
+        records.extend(known.iter().map(|known| layout::known_receipt(dir, &known.job)));
         for record in records.iter().filter(|record| record.is_file()) {
             self.add_in_place(record, FileRole::Receipt, None)?;
         }
@@ -174,14 +189,28 @@ impl PublishPlan {
                 self.add_in_place(&source, FileRole::Checkpoint, Some(file.cid))?;
             }
         }
-        let tasks = traced.into_iter().flatten().map(|at| &step.tasks[*at]);
-        let unwitnessed = tasks.filter(|task| task.verdict < Verdict::Witnessed);
+        let mut tasks: Vec<_> = traced.into_iter().flatten().map(|at| &step.tasks[*at]).collect();
+        tasks.retain(|task| task.verdict < Verdict::Witnessed);
+        if !tasks.is_empty() {
+            tasks.extend(step.tasks.iter().filter(|task| task.verdict >= Verdict::Witnessed));
+        }
+        let path = self.path_of(dir)?;
+        for doubt in step.overview(false).doubts {
+            self.doubts.entry(doubt).or_default().push(path.clone());
+        }
+        if !known.is_empty() && shows_other_runs(step) {
+            self.notes.push(format!(
+                "The step {} reused results of another run, so its receipts show other tasks or \
+                 names. For a receipt of its own, repeat its 'polity run' with --fresh.",
+                text::escape(&path)
+            ));
+        }
         let local_inputs = self.add_inputs(study, step)?;
         self.steps.push(PlannedStep {
-            path: self.path_of(dir)?,
+            path,
             commands: commands_of(step),
             dir: dir.clone(),
-            unwitnessed: unwitnessed.filter_map(|task| Some((task.job?, task.index))).collect(),
+            unwitnessed: tasks.iter().filter_map(|task| Some((task.job?, task.index))).collect(),
             local_inputs,
         });
         Ok(())
@@ -214,6 +243,24 @@ impl PublishPlan {
             self.files.entry(path).or_insert(planned);
         }
         Ok(local)
+    }
+
+    /// A notebook that a step read or wrote as a whole file is signed with its outputs.
+    fn strip_notebooks(&mut self, study: &Study, steps: &BTreeSet<usize>) -> Result<(), Failure> {
+        for (_, file) in self.files.iter_mut().filter(|(path, _)| path.ends_with(".ipynb")) {
+            let (Some(source), Some(signed)) = (&file.source, file.cid) else { continue };
+            let found = Content::File(source.clone()).compute_cids();
+            let cid = found.map_err(|error| Failure::file(source, &error))?.root.cid;
+            let mut inputs = steps.iter().flat_map(|at| &study.steps[*at].inputs);
+            if cid != signed
+                && inputs.all(|input| input.cid != cid)
+                && let Some(bytes) = stored_outputs::strip(source)?
+            {
+                file.size_bytes = Some(bytes.len() as u64);
+                file.stripped = Some(bytes);
+            }
+        }
+        Ok(())
     }
 
     fn add_interpreters(&mut self, programs: impl Iterator<Item = Cid>) -> Result<(), Failure> {
@@ -284,6 +331,7 @@ impl PlannedFile {
             withheld: None,
             source,
             stamp,
+            stripped: None,
             sha256: None,
         })
     }
@@ -324,9 +372,9 @@ impl FileRole {
 /// The study below `root`, and the files in it that the user named.
 fn find_results(root: &Path, options: &PublishOptions) -> Result<(Study, Vec<usize>), Failure> {
     let inputs = options.inputs.iter().map(|path| resolve(path)).collect::<Result<_, _>>()?;
-    let review = Review { inputs, ..Review::default() };
-    let check = |pins: NetworkPins| {
-        let study = Study::check(&[root.into()], &pins, &review, options.check_sum)?;
+    let mut review = Review { inputs, ..Review::default() };
+    let check = |pins: NetworkPins, review: &Review| {
+        let study = Study::check(&[root.into()], &pins, review, options.check_sum)?;
         let mut named = Vec::new();
         for given in &options.results {
             let path = resolve(given)?;
@@ -348,15 +396,35 @@ fn find_results(root: &Path, options: &PublishOptions) -> Result<(Study, Vec<usi
         }
         Ok((study, named))
     };
-    let (study, named) = check(NetworkPins { pins: Vec::new(), refuse_others: false })?;
+    let (study, named) = check(NetworkPins::default(), &review)?;
     let first = named.first().ok_or_else(|| Failure::usage("name the results to publish"))?;
-    match study.files[*first].step.and_then(|at| study.steps[at].network) {
-        // Trial runs in another network may outnumber the steps of these results.
-        Some(network) if study.network != Some(network) => {
-            check(NetworkPins { refuse_others: false, ..NetworkPins::one(network, "the result") })
-        }
-        _ => Ok((study, named)),
+    // The verifier follows a link to a directory only if it is named.
+    if lacks_inputs(&study, &with_sources(&study, &study.trace(&named))) {
+        let links = study.unrelated.iter().filter(|path| path.is_symlink() && path.is_dir());
+        review.inputs.extend(links.cloned());
     }
+    // Reviewers pin the network. Trial runs in another one may outnumber the steps of these results.
+    let network = study.files[*first].step.and_then(|at| study.steps[at].network);
+    let pins = Vec::from_iter(network.map(|network| (network, "the result".to_owned())));
+    drop(study);
+    check(NetworkPins { pins, refuse_others: false }, &review)
+}
+
+/// Whether a step that does not verify has an input that was not found.
+fn lacks_inputs(study: &Study, steps: &BTreeSet<usize>) -> bool {
+    let failed = steps.iter().map(|at| &study.steps[*at]).filter(|step| !step.failures.is_empty());
+    let mut files = failed.flat_map(|step| &step.inputs).map(|input| &study.files[input.file]);
+    files.any(|file| file.step.is_none() && file.state == FileState::Missing)
+}
+
+/// Whether the receipts have names of tasks that this step lacks.
+fn shows_other_runs(step: &Step) -> bool {
+    let own: BTreeSet<_> = step.tasks.iter().map(|task| task.name.as_str()).collect();
+    let mut receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());
+    receipts.any(|valid| {
+        let tables = valid.receipt.body.tables();
+        tables.tasks().filter_map(|task| tables.name(task)).any(|name| !own.contains(&*name))
+    })
 }
 
 /// Steps are published whole, so their other tasks need their sources too.

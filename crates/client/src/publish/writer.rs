@@ -44,6 +44,14 @@ pub async fn write<N: BlockSource>(
         }
         let target = dir.join(STUDY_DIR).join(path);
         fs::create_dir_all(disk::parent_dir(&target)).map_err(failed)?;
+        if let Some(bytes) = &file.stripped {
+            fs::write(&target, bytes).map_err(failed)?;
+            let mut hasher = Sha256::new();
+            hasher.update(bytes);
+            file.sha256 = Some(HEXLOWER.encode(&hasher.finish()));
+            on_copied(bytes.len() as u64);
+            continue;
+        }
         if file.source.is_some() {
             copy_and_hash(file, Some(File::create_new(&target).map_err(failed)?), on_copied)
                 .await?;

@@ -18,7 +18,9 @@ const RECEIPTS: &str = "\
 const GUESSES: &str = "\
     A hash confirms a guess, so it gives away a short or predictable file. Results, printed text \
     and checkpoints may repeat withheld data.";
-const NOTEBOOKS: &str = "Notebooks are included whole, with their text and saved outputs.";
+const NOTEBOOKS: &str = "\
+    Notebooks are included with their text. Their stored outputs are removed, unless a notebook is \
+    also data, a result or an attachment.";
 
 pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {
     let steps = text::plural(plan.steps.len(), "step");
@@ -47,7 +49,17 @@ pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {
             listing += &format!("  {}: {}\n", text::escape(&step.path), text::escape(command));
         }
     }
+    if !plan.doubts.is_empty() {
+        listing += "\nAs the steps are now, reviewers would read these doubts:\n";
+    }
+    for (doubt, steps) in &plan.doubts {
+        listing += &doubt_lines(&format!("{}: {doubt}", text::escape(&steps.join(", "))));
+    }
     listing
+}
+
+pub(super) fn doubt_lines(doubt: &str) -> String {
+    format!("BUT {}\n", text::wrap_words(doubt, text::COLUMNS - 4).join("\n    "))
 }
 
 fn table<'a>(

@@ -150,7 +150,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let mut report = report(&plan);
     report["verdict"] = json!(overview.verdict);
     report["summary"] = json!(overview);
-    out.data(&report, || text::wrap_sentences(&overview.headline))?;
+    out.data(&report, || {
+        let doubts: String =
+            overview.doubts.iter().map(|doubt| listing::doubt_lines(doubt)).collect();
+        format!("{}\n{doubts}", text::wrap_sentences(&overview.headline).trim_end())
+    })?;
     out.print_message(format!(
         "Wrote and verified {output}. Its README.md has a paragraph for your methods."
     ));
