@@ -128,9 +128,12 @@ class Regression:
     covariance: pandas.DataFrame | None = None
     # The columns as the command understood them.
     _design: dict[str, Any] | None = None
+    event: str | None = None
 
     def __repr__(self) -> str:
-        return f"{self.family} regression of {self.rows:,} rows\n{self.coefficients}"
+        events = "" if self.events is None else f", {self.events:,} events"
+        event = f"\nEvent: {self.event}" if self.event else ""
+        return f"{self.family} regression of {self.rows:,} rows{events}{event}\n{self.coefficients}"
 
     def predict(self, table: pandas.DataFrame) -> pandas.Series:
         """Each row's expected value, probability or count; NaN for missing and unlisted values.
@@ -190,7 +193,7 @@ def linear(dataset: str, outcome: Columns, features: Columns, **more: Any) -> Re
 
 
 def logistic(dataset: str, outcome: Columns, features: Columns, **more: Any) -> Regression:
-    """Logistic regression of an outcome that is 0 or 1, or has two categories.
+    """Logistic regression of an outcome that is 0 or 1, or names its event or two categories.
 
         logistic("patients", "died=no,yes", ["age", {"stage": ["I", "II", "III"]}])
 
@@ -215,7 +218,7 @@ def poisson(dataset: str, outcome: Columns, features: Columns, **more: Any) -> R
 def cox(dataset: str, outcome: Columns, features: Columns, *, time: str, **more: Any) -> Regression:
     """Cox regression stratified by site, with Efron's ties and the arguments of `logistic`.
 
-    `outcome` is 0 or its first category if the row is censored at `time`.
+    With `outcome="status=2"`, rows with any other status are censored at `time`.
     """
     return _regression("cox", dataset, outcome, features, time=time, **more)
 
@@ -256,7 +259,7 @@ def _regression(
         table = table.drop(columns=["ratio", "ratio_low", "ratio_high"], errors="ignore")
     matrix = answer.get("covariance")
     covariance = matrix and frame_of(matrix, table.index, table.index)
-    figures = {name: answer.get(name) for name in ("rows", "deviance", "sites", "events")}
+    figures = {name: answer.get(name) for name in ("rows", "deviance", "sites", "events", "event")}
     return Regression(
         family, terms, table, **figures, covariance=covariance, _design=answer.get("design")
     )

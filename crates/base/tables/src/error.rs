@@ -71,7 +71,7 @@ pub enum Defect {
     )]
     AmbiguousNumber(String),
     #[error(
-        "has a value in the column '{0}' that is not a clear date; the table's owner can export years with four digits, declare the form with --dates '{0}=dmy' (or mdy, ymd, excel, stata, sas), or declare a code with --missing"
+        "has a value in the column '{0}' that is not a clear date; the table's owner can export years with four digits, declare the form with --dates '{0}=FORM' (dmy, mdy, ymd, excel, stata or sas), or declare a code with --missing"
     )]
     NotDate(String),
     #[error("has no value in the column '{0}', which identifies a person; complete or remove it")]

@@ -63,7 +63,7 @@ pub(in crate::commands) struct ApproveArgs {
     columns: Vec<String>,
     /// The minimum number of rows in the table, and in each category of a regression
     #[arg(long, value_name = "N", default_value_t = DEFAULT_MIN_CELL)]
-    #[arg(value_parser = clap::value_parser!(u64).range(MIN_CELL..))]
+    #[arg(value_parser = min_cell)]
     min_cell: u64,
     /// Refuse rounds with fewer sites. If every site counts itself and all its partners, nobody can
     /// isolate an update by leaving out a site
@@ -123,6 +123,15 @@ pub(super) fn read_learner(
         _ => Err(Failure::usage(format!("'{}' is not a learner", text::escape(name)))
             .next("name a Python file such as train.py, or linear, logistic, poisson or cox")),
     }
+}
+
+fn min_cell(text: &str) -> Result<u64, String> {
+    text.parse().ok().filter(|rows| *rows >= MIN_CELL).ok_or_else(|| {
+        format!(
+            "give {MIN_CELL} or more, because the sums of fewer rows show each row. To let askers \
+             join a rare category to another, add --subsets"
+        )
+    })
 }
 
 pub(super) async fn approve(args: ApproveArgs, context: &Context<'_>) -> Result<Exit, Failure> {

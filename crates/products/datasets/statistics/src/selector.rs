@@ -209,7 +209,7 @@ mod tests {
             assert_eq!(select(table, &filter).unwrap(), lines, "{filter}");
             for unclear in ["01/02/2021", "04-May-21", "44197"] {
                 let error = select(&format!("{table}{unclear}"), &filter).unwrap_err();
-                assert!(error.for_others().contains("--dates 'adm=dmy'"), "{error}");
+                assert!(error.for_others().contains("--dates 'adm=FORM'"), "{error}");
             }
         }
         assert_eq!(select("adm\nnever\n2020-12-31", "adm!=2020-12-31").unwrap(), [2]);

@@ -11,20 +11,22 @@ use statistics::{
     parse,
     training::{
         self, COEFFICIENTS_FILE, DEFAULT_MIN_CELL, Design, Digits, EXTREME, Family, Newton,
-        Regression, Total, Transform, Variable, WRONG_MODEL,
+        Regression, Total, Transform, UNKNOWN_DESIGN, Variable, WRONG_MODEL,
     },
 };
 
 const DEFAULT_MAX_ROUNDS: u32 = 50;
-/// How often a fit shortens a step that a site finds extreme.
-const MAX_RETREATS: u32 = 2;
+/// How often a fit shortens a step that a site finds extreme. With one outlier, the first step
+/// can be too long by a factor near the number of rows.
+const MAX_RETREATS: u32 = 5;
 /// Midway between the strictest and the most lenient site.
 const TRIAL_LENIENCY: f64 = 0.5;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Regressions")]
 pub(super) struct RegressionOptions {
-    /// The column to predict: a number, or two categories as in died=no,yes
+    /// The column to predict: a number, its event as in status=dead, or two categories with the
+    /// event last, as in died=no,yes
     #[arg(long, value_name = "COLUMN")]
     pub(super) outcome: Option<Variable>,
     /// The predictors, separated by spaces: a numeric column such as age, or a categorical one with
@@ -62,6 +64,7 @@ struct RegressionReport<'a> {
     #[serde(flatten)]
     regression: &'a Regression,
     design: &'a Design,
+    event: Option<String>,
 }
 
 impl RegressionOptions {
@@ -125,6 +128,12 @@ pub(super) async fn fit(
                 rounds.say("A site has an older version, so the sites cannot mask their digits.");
                 digits = Digits::Plain;
             }
+            Err(refusal) if refusal.message.contains(UNKNOWN_DESIGN) => {
+                return Err(refusal.next(
+                    "have that site update polity; version 0.3.0 needs all values of --outcome, \
+                     with the event last and the others joined by --merge",
+                ));
+            }
             Err(failure) => return Err(failure),
         }
     }
@@ -146,8 +155,12 @@ fn report(
     let mut counts = format!("{} rows", text::format_number(*rows));
     counts.extend(events.map(|events| format!(", {} events", text::format_number(events))));
     rounds.say(&format!("Converged in {round} rounds: {counts}, deviance {}", number(*deviance)));
+    let event = design.event_text();
+    if let Some(event) = &event {
+        rounds.say(&format!("Event: {event}"));
+    }
     rounds.save(COEFFICIENTS_FILE, || regression.to_csv())?;
-    rounds.report(RegressionReport { regression, design }, || {
+    rounds.report(RegressionReport { regression, design, event }, || {
         let rows: Vec<_> =
             coefficients.iter().map(|row| row.cells(row.estimates(), number)).collect();
         let table =

@@ -9,7 +9,7 @@ use protocol::Time;
 use statistics::training::Error;
 use std::{collections::BTreeMap, sync::Mutex};
 
-/// A fit that cannot converge causes three.
+/// A fit that cannot converge causes six.
 const MAX_REFUSALS_PER_DAY: usize = 30;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

@@ -14,8 +14,6 @@ const MAX_BYTES: usize = 1 << 30;
 
 #[derive(Default)]
 pub(super) struct Stratum {
-    /// The first row's terms. Subtracting them changes no sum, but keeps `exp` in range.
-    origin: Vec<f64>,
     subjects: Vec<Subject>,
     size_bytes: usize,
 }
@@ -43,13 +41,13 @@ struct HazardStep {
 
 impl Stratum {
     pub(super) fn push(&mut self, row: &Observation<'_>) {
-        if self.subjects.is_empty() {
-            self.origin = row.terms.into();
-        }
         if self.size_bytes <= MAX_BYTES {
             self.size_bytes += size_of::<Subject>() + size_of_val(row.terms);
-            let terms = row.terms.iter().zip(&self.origin).map(|(x, origin)| x - origin).collect();
-            self.subjects.push(Subject { time: row.time, event: row.outcome, terms });
+            self.subjects.push(Subject {
+                time: row.time,
+                event: row.outcome,
+                terms: row.terms.into(),
+            });
         }
     }
 
@@ -64,6 +62,14 @@ impl Stratum {
             return refuse(
                 "the rows of this Cox model exceed 1 GiB; use fewer features, or --where",
             );
+        }
+        // Subtracting the terms of the highest hazard changes no sum, but keeps `exp` in range.
+        let all = self.subjects.iter().map(|subject| &subject.terms);
+        let highest =
+            all.max_by(|left, right| dot(left, coefficients).total_cmp(&dot(right, coefficients)));
+        let origin = highest.cloned().unwrap_or_default();
+        for subject in &mut self.subjects {
+            subject.terms.iter_mut().zip(&origin).for_each(|(x, origin)| *x -= origin);
         }
         self.subjects.sort_by(|left, right| left.time.total_cmp(&right.time));
         let ties = || self.subjects.chunk_by(|left, right| left.time == right.time);

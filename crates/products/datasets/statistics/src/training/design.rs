@@ -1,9 +1,9 @@
 //! The variables, terms and subset of a regression, as they travel to the sites.
 
-use super::{Error, refuse};
+use super::{Error, UNKNOWN_DESIGN, refuse};
 use crate::parse;
 use identity::canonical;
-use offline::verify::query_text;
+use offline::{text::shell_quote, verify::query_text};
 use protocol::datasets::{
     question::{Query, RowFilter, Statistic},
     training::Learner,
@@ -53,6 +53,9 @@ pub struct Variable {
 pub struct Design {
     pub family: Family,
     pub(super) outcome: Variable,
+    /// The value of the outcome that counts as 1. All others count as 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) event: Option<String>,
     pub(super) features: Vec<Variable>,
     /// The follow-up time of a Cox model, or the exposure of a Poisson model. A free offset would
     /// let the asker weight rows by the exponential of any column.
@@ -142,12 +145,21 @@ impl Variable {
             .collect()
     }
 
+    /// Only the user knows which code means the event.
+    pub(super) fn event_advice(&self) -> String {
+        format!(
+            "name the value that means the event: --outcome {}=VALUE. If several do, list all \
+             values with the events last, and join each kind with --merge",
+            shell_quote(&self.column)
+        )
+    }
+
     fn check(&self) -> Result<(), Error> {
         let Self { column, categories, merged, transform } = self;
         let distinct: BTreeSet<_> = self.levels().flatten().collect();
         if categories.len() == 1 || distinct.len() != categories.len() + merged.len() {
             return refuse(format!(
-                "list every category of '{column}' once, the reference first: {column}=no,yes"
+                "list every category of '{column}' once, the reference first; it needs at least two"
             ));
         }
         if transform.is_some() && !categories.is_empty() {
@@ -158,10 +170,13 @@ impl Variable {
 }
 
 impl Design {
-    pub fn new(family: Family, outcome: Variable, features: Vec<Variable>) -> Self {
+    /// An outcome with a single category names the event.
+    pub fn new(family: Family, mut outcome: Variable, features: Vec<Variable>) -> Self {
+        let event = if outcome.categories.len() == 1 { outcome.categories.pop() } else { None };
         Self {
             family,
             outcome,
+            event,
             features,
             time: None,
             interactions: Vec::new(),
@@ -177,8 +192,8 @@ impl Design {
         found.retain(|value| group.categories.contains(value) && is_free(value));
         if found.len() < group.categories.len().max(2) || found.len() == categories.len() {
             return refuse(format!(
-                "merge some of the listed categories of '{column}', each only once: --features \
-                 {column}=a,b,c --merge {column}=b,c"
+                "--merge joins two or more of the listed categories of '{column}', but not all, \
+                 and each only once; list them all in --features or --outcome"
             ));
         }
         let target = found.remove(0);
@@ -222,11 +237,16 @@ impl Design {
             ));
         }
         if !matches!(self.outcome.categories.len(), 0 | 2) {
-            let name = &self.outcome.column;
+            let listed = self.outcome.label();
             return refuse(format!(
-                "the outcome must be a number, or two categories with the event last: --outcome \
-                 {name}=0,1. Join more categories, as in --outcome {name}=0,1,2 --merge {name}=0,2"
+                "{listed} does not say which is the event; {}",
+                self.outcome.event_advice()
             ));
+        }
+        if self.event.is_some()
+            && (!self.outcome.categories.is_empty() || self.outcome.transform.is_some())
+        {
+            return refuse("an outcome that names its event has no categories and no logarithm");
         }
         let mut columns = BTreeSet::new();
         for variable in self.variables() {
@@ -289,9 +309,27 @@ impl Design {
         terms
     }
 
+    /// Says which rows have the event, unless the outcome is an amount.
+    pub fn event_text(&self) -> Option<String> {
+        let column = &self.outcome.column;
+        let levels: Vec<_> = self.outcome.levels().map(|values| values.join(" or ")).collect();
+        let (event, other) = match (&self.event, levels.as_slice(), self.family) {
+            (Some(event), ..) => (event.as_str(), "any other value"),
+            (None, [other, event], _) => (event.as_str(), other.as_str()),
+            (None, _, Family::Logistic | Family::Cox) => ("1", "0"),
+            (None, _, Family::Poisson) => {
+                return Some(format!("{column} counts each row's events"));
+            }
+            (None, _, Family::Linear) => return None,
+        };
+        let meaning = if self.family == Family::Cox { "censored" } else { "no event" };
+        Some(format!("{column} = {event}; {other} counts as {meaning}"))
+    }
+
     /// The whole design, as labelled lines for reports and logs.
     pub fn facts(&self) -> Vec<(&'static str, String)> {
         let mut facts = vec![("Outcome", self.outcome.label())];
+        facts.extend(self.event_text().map(|event| ("Event", event)));
         facts.extend(self.time.iter().map(|time| match self.family {
             Family::Cox => ("Time", format!("{}; stratified by site, Efron's ties", time.column)),
             _ => ("Exposure", time.label()),
@@ -313,7 +351,7 @@ impl Design {
     pub fn decode(model: &[u8]) -> Result<(Self, Vec<f64>), Error> {
         let Ok((design, bits)) = canonical::decode::<(Self, Vec<u64>)>(model, MAX_ENCODED_BYTES)
         else {
-            return refuse("the model is not a regression that this version can read");
+            return refuse(UNKNOWN_DESIGN);
         };
         design.check()?;
         if bits.len() != design.width() {

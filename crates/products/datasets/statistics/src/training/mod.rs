@@ -29,8 +29,9 @@ pub use sums::{Compensated, Sums};
 /// The minimum number of rows in a site's table and in each of its categories, as in DataSHIELD.
 pub const MIN_CELL: u64 = 3;
 pub const DEFAULT_MIN_CELL: u64 = 5;
-/// Askers recognise these two refusals by their words, so the words never change.
+/// Askers recognise these three refusals by their words, so the words never change.
 pub const WRONG_MODEL: &str = "the model does not match the round's learner or length";
+pub const UNKNOWN_DESIGN: &str = "the model is not a regression that this version can read";
 pub const EXTREME: &str = "the coefficients are too extreme";
 
 #[derive(Debug, thiserror::Error)]
@@ -46,8 +47,9 @@ pub enum Error {
     )]
     ImpossibleTotal,
     #[error(
-        "{}: they would single out rows or a site. A feature may have outliers, or predict the \
-         outcome perfectly; use --log, --merge, or a penalty with --l2 1",
+        "{}: they would single out rows or a site. If a feature has an outlier, use --log or \
+         --where, or have its site declare a code for unknown values with --missing. If a feature \
+         predicts the outcome perfectly, use --merge, or a penalty with --l2 1",
         EXTREME
     )]
     Extreme,

@@ -21,6 +21,8 @@ pub struct Newton {
     /// The root mean square of each term, from the first round.
     scales: Vec<f64>,
     previous: Option<Point>,
+    /// The rows and events of the first round, for the families that have no counter of events.
+    first_counts: Option<(u64, u64)>,
 }
 
 /// The start of the last step.
@@ -40,7 +42,14 @@ impl Newton {
             return refuse("the penalty must be 0 or a positive number");
         }
         let coefficients = vec![0.0; design.width()];
-        Ok(Self { design, l2, coefficients, scales: Vec::new(), previous: None })
+        Ok(Self {
+            design,
+            l2,
+            coefficients,
+            scales: Vec::new(),
+            previous: None,
+            first_counts: None,
+        })
     }
 
     /// The input of every site in the next round.
@@ -72,7 +81,13 @@ impl Newton {
         let has_converged = previous.is_some() && self.is_optimal(&sums, objective, &step);
         let is_drifting = has_converged && !is_linear && self.is_large(&step, &self.scales);
         if has_converged && !is_drifting && self.has_settled(&step) {
-            return self.conclude(self.coefficients.clone(), total).map(Some);
+            let mut regression = self.conclude(self.coefficients.clone(), total)?;
+            if let Some((_, events)) =
+                self.first_counts.filter(|(rows, _)| *rows == regression.rows)
+            {
+                regression.events = Some(events);
+            }
+            return Ok(Some(regression));
         }
         // With correlated features one such step is normal, and the next one is tiny.
         if is_drifting && previous.is_some_and(|previous| previous.is_drifting) {
@@ -120,6 +135,12 @@ impl Newton {
     /// Takes the first sums, and returns whether the fit starts again from a better point.
     fn start(&mut self, sums: &Sums) -> Result<bool, Error> {
         let family = self.design.family;
+        if sums.events.is_none() && self.design.event_text().is_some() {
+            // The intercept's score is the events minus those that zero coefficients predict.
+            let predicted = if family == Family::Logistic { sums.rows / 2.0 } else { 0.0 };
+            self.first_counts =
+                Some((sums.rows as u64, (sums.score[0] + predicted).round() as u64));
+        }
         let weight =
             sums.events.filter(|_| family == Family::Cox).unwrap_or(sums.information[0][0]);
         self.scales = diagonal(sums).map(|squares| (squares / weight).sqrt()).collect();

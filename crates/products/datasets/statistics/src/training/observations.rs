@@ -6,6 +6,7 @@
 
 use super::{Design, Error, Family, MIN_CELL, Transform, Variable, refuse};
 use crate::selector::Filters;
+use offline::text::shell_quote;
 use std::{collections::BTreeMap, io::Read};
 use tables::{Category, Defect, NumberColumn, Reader, Row};
 
@@ -117,7 +118,7 @@ fn check_columns(
              {min_cell}; change --where, or join rare categories with --merge"
         ));
     }
-    columns.iter().try_for_each(|column| column.check_domain())?;
+    columns.iter().try_for_each(|column| column.check_domain(design))?;
     let min_rows = min_cell.max((MIN_ROWS_PER_COEFFICIENT * design.width()) as u64);
     if counts.complete + counts.excluded < min_rows {
         return refuse(format!(
@@ -126,10 +127,23 @@ fn check_columns(
         ));
     }
     // Without events, a site would add nothing to a Cox model, and leave the others' sums bare.
-    let too_few = u64::from(design.family != Family::Cox)..min_cell;
-    if design.family.counts_events() && too_few.contains(&counts.with_event) {
+    // A site that lacks a named event may just spell it differently.
+    let needs_events = design.family == Family::Cox || design.event.is_some();
+    let too_few = u64::from(!needs_events)..min_cell;
+    let floor = match min_cell {
+        MIN_CELL => format!("No site can approve fewer than {MIN_CELL}"),
+        _ => format!("Its operator can approve a --min-cell as low as {MIN_CELL}"),
+    };
+    // One refusal for both causes, or it would tell whether a single row has a chosen value.
+    let has_other_case = columns.iter().any(|column| column.leaves_domain);
+    let lacks_events =
+        (needs_events || design.family.counts_events()) && too_few.contains(&counts.with_event);
+    if lacks_events || has_other_case {
+        let or_case =
+            if design.event.is_some() { ", or some differ from it only in case" } else { "" };
         return refuse(format!(
-            "fewer than {min_cell} rows have an event; check --outcome, or leave out that site"
+            "fewer than {min_cell} rows have an event{or_case}; check --outcome, and how this \
+             site writes the event. {floor}"
         ));
     }
     for column in
@@ -137,15 +151,22 @@ fn check_columns(
     {
         let name = &column.variable.column;
         let advice = match design.features.contains(column.variable) {
-            true if column.variable.categories.len() < 3 => "leave out that column or site".into(),
+            true if column.variable.categories.len() < 3 => "leave out that column".into(),
             true => format!(
-                "join it to another with --merge {name}=a,b, or leave out that column or site"
+                "leave out that column, or join the category to a similar one with --merge \
+                 {}=VALUE,VALUE, which needs approvals with --subsets",
+                shell_quote(name)
             ),
             // Censored rows have no sum of their own.
             false if design.family == Family::Cox && *column.variable == design.outcome => continue,
-            false => "leave out that site".into(),
+            false if design.time.is_some() && *column.variable == design.outcome => {
+                "if few rows lack the event, fit cox, which allows that".into()
+            }
+            false => "use another column".into(),
         };
-        return refuse(format!("a category of '{name}' has fewer than {min_cell} rows; {advice}"));
+        return refuse(format!(
+            "a category of '{name}' has fewer than {min_cell} rows; {advice}. {floor}"
+        ));
     }
     Ok(())
 }
@@ -156,6 +177,8 @@ enum Domain {
     Any,
     /// Skipping other categories would hide typing errors.
     Listed,
+    /// Any value. But if the event is `dead`, `Dead` is refused instead of counting as no event.
+    Event,
     Binary,
     NotNegative,
     Positive,
@@ -166,7 +189,7 @@ struct Column<'a> {
     variable: &'a Variable,
     index: usize,
     numbers: NumberColumn,
-    /// Each with its position in `variable.categories`.
+    /// Each with its position in `variable.categories`, or the event with 1.
     categories: Vec<(Category, usize)>,
     domain: Domain,
     defect: Option<Error>,
@@ -192,7 +215,9 @@ impl<'a> Column<'a> {
     ) -> Result<Self, Error> {
         let is_outcome = *variable == design.outcome;
         let is_time = Some(variable) == design.time.as_ref();
+        let event = design.event.as_deref().filter(|_| is_outcome);
         let domain = match (design.family, variable.transform) {
+            _ if event.is_some() => Domain::Event,
             _ if !variable.categories.is_empty() => Domain::Listed,
             (_, Some(Transform::Log)) => Domain::Positive,
             (_, Some(Transform::Log1p)) => Domain::NotNegative,
@@ -208,7 +233,7 @@ impl<'a> Column<'a> {
             variable,
             numbers: NumberColumn::new(table, &variable.column)?,
             index: table.column(&variable.column)?,
-            categories: categories.collect(),
+            categories: categories.chain(event.map(|event| (Category::new(event), 1))).collect(),
             domain,
             defect: None,
             first_value: None,
@@ -225,11 +250,12 @@ impl<'a> Column<'a> {
     fn read(&mut self, row: &Row<'_>, is_selected: bool) -> bool {
         let cell = match self.domain {
             Domain::Listed => self.category(row, is_selected),
+            Domain::Event => self.event(row),
             _ => self.number(row),
         };
         let Some(value) = cell else { return false };
         let is_valid = match self.domain {
-            Domain::Any | Domain::Listed => !value.is_nan(),
+            Domain::Any | Domain::Listed | Domain::Event => !value.is_nan(),
             Domain::Binary => value == 0.0 || value == 1.0,
             Domain::NotNegative => value >= 0.0,
             Domain::Positive => value > 0.0,
@@ -256,12 +282,28 @@ impl<'a> Column<'a> {
         Some(*at as f64)
     }
 
+    fn event(&self, row: &Row<'_>) -> Option<f64> {
+        let key = row.category(self.index);
+        let event = self.categories[0].0.as_str();
+        if event == &*key {
+            return Some(1.0);
+        }
+        row.value(self.index).map(|_| if key.eq_ignore_ascii_case(event) { f64::NAN } else { 0.0 })
+    }
+
     fn number(&mut self, row: &Row<'_>) -> Option<f64> {
         let name = &self.variable.column;
         self.numbers.read(row).unwrap_or_else(|error| {
             self.defect.get_or_insert_with(|| match error {
                 tables::Error::Row { defect: Defect::NotNumber(_), .. } => Error::Refused(format!(
-                    "'{name}' contains text; if it has categories, list them: {name}=a,b,c. {CODES}"
+                    "'{name}' contains text; {}. {CODES}",
+                    match self.domain {
+                        Domain::Binary => self.variable.event_advice(),
+                        _ => format!(
+                            "if it has categories, list them: {}=REFERENCE,OTHER,…",
+                            shell_quote(name)
+                        ),
+                    }
                 )),
                 other => other.into(),
             });
@@ -291,18 +333,24 @@ impl<'a> Column<'a> {
         !self.categories.is_empty() || self.counts.len() < MIN_DISTINCT_NUMBERS
     }
 
-    fn check_domain(&self) -> Result<(), Error> {
+    fn check_domain(&self, design: &Design) -> Result<(), Error> {
         if !self.leaves_domain {
             return Ok(());
         }
         let name = &self.variable.column;
         refuse(match self.domain {
+            // Refused together with too few events.
+            Domain::Event => return Ok(()),
+            Domain::Listed if *self.variable == design.outcome => format!(
+                "'{name}' has a category that is not listed; {}. {CODES}",
+                self.variable.event_advice()
+            ),
             Domain::Any | Domain::Listed => format!(
                 "'{name}' has a category that is not listed; list all of them, and join rare ones \
                  with --merge. {CODES}"
             ),
             Domain::Binary => {
-                format!("'{name}' is not always 0 or 1; name its two categories: {name}=no,yes")
+                format!("'{name}' is not always 0 or 1; {}. {CODES}", self.variable.event_advice())
             }
             Domain::NotNegative => format!("'{name}' has negative values. {CODES}"),
             Domain::Positive => format!(

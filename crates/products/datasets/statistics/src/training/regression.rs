@@ -15,7 +15,8 @@ pub struct Regression {
     pub covariance: Option<Vec<Vec<f64>>>,
     pub rows: u64,
     pub incomplete_rows: u64,
-    /// Only for Cox and Poisson regressions.
+    /// Cox and Poisson regressions count them in every round. Others have them only from the first
+    /// round, so not in a receipt, nor after a site has dropped out.
     pub events: Option<u64>,
     /// For a linear regression, the residual sum of squares; for a Cox model, −2 times the log
     /// partial likelihood.

@@ -31,9 +31,17 @@ pub(crate) fn replay(
     answer.facts.push(("Fit", round.learner.to_string()));
     match (&record.settings, round.learner) {
         (FitSettings::Script { shape }, Learner::Script(_)) => {
-            let mut model = replay_earlier_rounds(receipt, record, answer)?;
+            let (mut model, mut clipped) = replay_earlier_rounds(receipt, record, answer)?;
             round.check_model(&model.encode())?;
-            answer.facts.push(("Rows", model.apply(&total)?.rows.to_string()));
+            let last = model.apply(&total)?;
+            answer.facts.push(("Rows", last.rows.to_string()));
+            clipped += usize::from(last.clipped_sites > 0);
+            if clipped > 0 {
+                answer.facts.push((
+                    "Note",
+                    format!("Updates were clipped in {}.", plural(clipped, "round")),
+                ));
+            }
             let mut shape: serde_json::Value = serde_json::from_str(shape)?;
             if parameters_of(&mut shape).len() != model.parameters().len() {
                 return Err("the shape of the model does not match its numbers".into());
@@ -62,12 +70,12 @@ pub(crate) fn replay(
     Ok(())
 }
 
-/// Returns the model of the last round.
+/// Returns the model of the last round, and the number of rounds with a clipped update.
 fn replay_earlier_rounds(
     last: &QuestionReceipt,
     record: &FitRecord,
     answer: &mut RecomputedAnswer,
-) -> Checked<Model> {
+) -> Checked<(Model, usize)> {
     let mut model = Model::decode(&record.model)?;
     if model.parameters().iter().any(|parameter| *parameter != 0.0) {
         answer.caveats.push("the model from which these rounds start is the asker's word".into());
@@ -78,6 +86,7 @@ fn replay_earlier_rounds(
     let last_plan = &last.plan.payload;
     let mut others = BTreeSet::new();
     let mut numbers = Vec::new();
+    let mut clipped = 0;
     for file in &record.earlier_rounds {
         let receipt = QuestionReceipt::decode(file)?;
         receipt.verify_signers(Some(last.genesis.network()))?;
@@ -90,7 +99,8 @@ fn replay_earlier_rounds(
         round.check_model(&model.encode())?;
         numbers.push(round.number);
         let total = total_of(&receipt, &|node| format!("…{}", node.short()))?;
-        model.apply(&Total { counters: total.values, sites: total.sites.len() })?;
+        let figures = model.apply(&Total { counters: total.values, sites: total.sites.len() })?;
+        clipped += usize::from(figures.clipped_sites > 0);
         others.extend(plan.sites.iter().chain(&plan.aggregators).copied());
     }
     numbers.push(round_of(last_plan)?.number);
@@ -104,7 +114,7 @@ fn replay_earlier_rounds(
     }
     let rounds = format!("{}, with updates clipped to {}", numbers.len(), model.clip());
     answer.facts.push(("Rounds", rounds));
-    Ok(model)
+    Ok((model, clipped))
 }
 
 fn round_of(plan: &Plan) -> Checked<&Round> {

@@ -89,6 +89,21 @@ fn a_two_by_two_table_gives_its_log_odds_ratio_and_woolfs_standard_error() {
 }
 
 #[test]
+fn a_named_event_stands_against_all_other_values_and_is_counted() {
+    let rows = [("0,a", 19), ("1,a", 1), ("2,a", 5), ("0,b", 10), ("2.0,b", 15), ("NA,b", 1)];
+    for (family, slope) in
+        [(Family::Logistic, 6f64.ln()), (Family::Poisson, 3f64.ln()), (Family::Linear, 0.4)]
+    {
+        let fitted = fit(family, "y=2 x=a,b", 0.0, &table(&rows)).unwrap();
+        assert_eq!((fitted.events, fitted.incomplete_rows), (Some(60), 3));
+        assert_close(fitted.coefficients[1].estimate, slope);
+    }
+    let mut merged = design(Family::Cox, "y=0,1,2 x t");
+    merged.merge(&"y=0,2".parse().unwrap()).unwrap();
+    assert_eq!(merged.event_text().unwrap(), "y = 1; 0 or 2 counts as censored");
+}
+
+#[test]
 fn poisson_regression_gives_the_ratio_of_two_rates_in_any_unit_of_time() {
     for unit in [1e-3, 1.0, 3e7] {
         let rows = format!("0,a,{unit}\n2,a,{}\n25,b,{unit}\n", 3.0 * unit).repeat(10);
@@ -166,6 +181,8 @@ fn one_censored_row_with_a_negligible_hazard_does_not_block_a_fit() {
     let model = design(Family::Cox, "died age t").encode(&[-0.01]);
     let csv = hospital(100, 100) + "9000,0,7,I\n";
     assert!(round(&model, &[csv], Digits::Masked, 0.0).is_ok());
+    let first = hospital(100, 100).replacen('\n', "\n999999,0,7,I\n", 1);
+    assert!(round(&model, &[first], Digits::Masked, 0.0).is_ok());
 }
 
 #[test]
@@ -277,8 +294,12 @@ fn unusable_tables_are_refused_with_their_cause_and_without_values() {
         ("y x", table(&[("0,", 5), ("1,NA", 5)]), "'x' has no values"),
         ("y x=1,2,3", separated.clone(), "'x=3' has no rows"),
         ("y x=0,1,2", separated.clone(), "the reference '0' has no rows"),
-        ("y=1 x", separated.clone(), "--outcome y=0,1"),
-        ("y=0,1,2 x", separated.clone(), "--merge y=0,2"),
+        ("y=2 x", separated.clone(), "how this site writes the event"),
+        ("y=1 x", table(&[("0,1", 2), ("1,1", 9)]), "No site can approve fewer than 3"),
+        ("y=a x", table(&[("a,1", 5), ("A,1", 5)]), "only in case"),
+        ("y=0,1,2 x", separated.clone(), "--outcome y=VALUE"),
+        ("y=0,1 x", mixed("777,2", 5), "--outcome y=VALUE"),
+        ("y x", mixed("x777,2", 5), "--outcome y=VALUE"),
         ("y x=1,2", mixed("1,2", 1), "rows; leave out that column"),
         ("y z", separated.clone(), "no column 'z'"),
         ("y y", separated.clone(), "twice"),
@@ -287,6 +308,14 @@ fn unusable_tables_are_refused_with_their_cause_and_without_values() {
         assert!(refusal.contains(cause) && !refusal.contains("777"), "{cause}: {refusal}");
     }
     assert_eq!(fit(Family::Logistic, "y x", 1.0, &separated).unwrap().coefficients[1].low, None);
+}
+
+#[test]
+fn a_refusal_does_not_tell_whether_one_row_has_the_event() {
+    let csv = table(&[("flu,1", 9), ("HIV,1", 1)]);
+    let refusal = |outcome| fit(Family::Logistic, outcome, 0.0, &csv).unwrap_err().for_others();
+    assert_eq!(refusal("y=hIV"), refusal("y=pox"));
+    assert_eq!(refusal("y=HIV"), refusal("y=pox"));
 }
 
 #[test]

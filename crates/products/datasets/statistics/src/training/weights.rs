@@ -10,7 +10,8 @@ type Limit = [f64; 2];
 
 /// The share of a site's weight that its two heaviest rows may have.
 const MAX_SHARE: Limit = [0.7, 0.9];
-/// How far the highest log rate or log hazard may be above the mean. A low outlier exposes nobody.
+/// How far the highest log rate or log hazard may be above the mean. A low outlier exposes nobody,
+/// so that mean leaves out the lowest row.
 const MAX_SPREAD: Limit = [10.0, 20.0];
 /// The factor by which a site's weight may differ from its events, or fall below one row.
 const MAX_IMBALANCE: Limit = [1e3, 1e4];
@@ -27,7 +28,9 @@ pub(super) struct Weights {
     heaviest: [f64; 2],
     events: f64,
     rows: f64,
+    /// Of all rows but the lowest.
     predictor_sum: f64,
+    min_predictor: Option<f64>,
     max_predictor: f64,
 }
 
@@ -42,13 +45,15 @@ impl Weights {
             events: 0.0,
             rows: 0.0,
             predictor_sum: 0.0,
+            min_predictor: None,
             max_predictor: f64::NEG_INFINITY,
         }
     }
 
     pub(super) fn add_row(&mut self, predictor: f64, outcome: f64) {
         self.rows += 1.0;
-        self.predictor_sum += predictor;
+        self.predictor_sum += self.min_predictor.map_or(0.0, |min| min.max(predictor));
+        self.min_predictor = Some(self.min_predictor.map_or(predictor, |min| min.min(predictor)));
         self.max_predictor = self.max_predictor.max(predictor);
         self.events += outcome;
     }
@@ -66,7 +71,8 @@ impl Weights {
         let is_shared = !self.has_slopes
             || self.heaviest[0] + self.heaviest[1] <= limit(MAX_SHARE) * self.total
                 && self.total >= imbalance.recip();
-        let is_balanced = self.max_predictor - self.predictor_sum / self.rows <= limit(MAX_SPREAD)
+        let mean = self.predictor_sum / (self.rows - 1.0);
+        let is_balanced = self.max_predictor - mean <= limit(MAX_SPREAD)
             && (imbalance.recip()..imbalance).contains(&(self.total / (self.events + 1.0)));
         deviance < limit(MAX_DEVIANCE) && is_shared && (is_balanced || !self.family.counts_events())
     }

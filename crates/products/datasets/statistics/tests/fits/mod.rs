@@ -80,6 +80,7 @@ fn stored_fits_are_steps_of_a_study() {
         ("linear", regression(Learner::Linear, 50), "features: log(age)"),
         ("cox", regression(Learner::Cox, 50), "where: age >= 18"),
         ("script", script(0.0), "rounds: 3"),
+        ("script", script(0.0), "clipped in 3 rounds"),
     ] {
         let dir = Path::new("tests/golden").join(name);
         let (file, table) = check_sum(&receipt, &ToString::to_string).unwrap().table.unwrap();
