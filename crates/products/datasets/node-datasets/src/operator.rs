@@ -28,6 +28,8 @@ use std::{
 };
 
 const CHUNK_BYTES: u64 = 1 << 20;
+/// The names that row names get here, in R, in readr and in pandas.
+const ROW_NAMES: [&str; 6] = ["column_1", "X", "rownames", "...1", "Unnamed: 0", "index"];
 const ALL_ARE_PARTNERS: &str = "Every current member is a partner. Two partners that collude with \
     an asker can read individual rows. To prevent that, require an aggregator that you trust: \
     polity dataset set NAME --aggregator OWNER";
@@ -68,7 +70,12 @@ impl Datasets {
                 }));
             }
             if settings.partners.is_empty() {
-                notes.extend(settings.aggregators.is_empty().then(|| ALL_ARE_PARTNERS.into()));
+                notes.extend(
+                    settings
+                        .aggregators
+                        .is_empty()
+                        .then(|| ALL_ARE_PARTNERS.replace("NAME", &name)),
+                );
                 dataset.partners = roster.nodes().map(|(_, node)| node.owner).collect();
             }
             dataset.columns = survey.columns.iter().map(|column| column.name.clone()).collect();
@@ -256,7 +263,7 @@ fn describe_survey(survey: &tables::Survey) -> Vec<String> {
             format!("The file has {}, and stays on this machine.", plural(rows as usize, "row"))
         }
     };
-    let warnings = survey.warnings.iter().cloned();
+    let warnings = survey.warnings.iter().cloned().chain(row_names_warning(&survey.columns));
     [size].into_iter().chain(separator_warning(&survey.columns)).chain(warnings).collect()
 }
 
@@ -271,6 +278,16 @@ fn separator_warning(columns: &[tables::ColumnSurvey]) -> Option<String> {
     })
 }
 
+fn row_names_warning(columns: &[tables::ColumnSurvey]) -> Option<String> {
+    let first = columns.first().filter(|column| ROW_NAMES.contains(&column.name.as_str()))?;
+    Some(format!(
+        "The column '{}' looks like row names. Askers can use it to select one person, even if \
+         --person hides another column. Save the file without it: row.names=FALSE in R, or \
+         index=False in pandas.",
+        first.name
+    ))
+}
+
 /// Only the current person column is hidden.
 fn exposure_note(earlier: Option<&str>, current: Option<&str>) -> Option<String> {
     earlier.filter(|_| earlier != current).map(|column| {
@@ -283,7 +300,7 @@ fn exposure_note(earlier: Option<&str>, current: Option<&str>) -> Option<String>
 
 #[cfg(test)]
 mod tests {
-    use super::{exposure_note, separator_warning};
+    use super::{exposure_note, row_names_warning, separator_warning};
     use tables::ColumnSurvey;
 
     #[test]
@@ -299,6 +316,15 @@ mod tests {
         assert!(separator_warning(&[column("body weight", 9, 0)]).is_none());
         assert!(separator_warning(&[column("stage", 0, 9)]).is_none());
         assert!(separator_warning(&[column("blood group", 0, 9), column("age", 9, 0)]).is_none());
+    }
+
+    #[test]
+    fn row_names_cause_a_warning() {
+        for (csv, warns) in [("\"\",id\n1,1\n", true), ("age,id\n1,1\n", false)] {
+            let name = tables::Reader::new(csv.as_bytes()).unwrap().columns()[0].clone();
+            let column = ColumnSurvey { name, ..ColumnSurvey::default() };
+            assert_eq!(row_names_warning(&[column]).is_some(), warns);
+        }
     }
 
     #[test]
