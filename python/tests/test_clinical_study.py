@@ -5,6 +5,7 @@ al., 1994), and lung from the North Central Cancer Treatment Group (Loprinzi et 
 """
 
 import contextlib
+import json
 import subprocess
 import zipfile
 from collections.abc import Iterator
@@ -212,6 +213,19 @@ def test_python_gives_the_pooled_results_of_lung(sites: list[Site], lung: DataFr
     with pytest.warns(UserWarning, match="skipped 14 rows"):
         model = federated.cox("lung", "status", ["age", "sex=M,F", "wt.loss"], time="time")
     check_cox(model.coefficients, lung, "status")
+    named = federated.cox("lung", "status=0", "age", time="time")
+    check_cox(named.coefficients, lung.assign(alive=1 - lung.status), "alive")
+    assert "63 events\nEvent: status = 0; any other value counts as censored" in repr(named)
+
+
+def test_an_outlier_does_not_block_a_cox_model(tmp_path: Path) -> None:
+    rows = load_gbsg2()
+    rows.loc[rows[rows.cens == 1].time.idxmin(), "pnodes"] = 9999
+    rows.loc[rows.time.idxmin(), "cens"] = 1
+    rows.to_csv(tmp_path / "rows.csv")
+    model = federated.cox("gbsg", "cens", "pnodes", time="time", try_on=tmp_path / "rows.csv")
+    # From coxph of R's package survival.
+    assert_equal(model.coefficients.estimate, 0.000666360713)
 
 
 def test_three_groups_are_compared(sites: list[Site], lung: DataFrame, tmp_path: Path) -> None:
@@ -219,8 +233,14 @@ def test_three_groups_are_compared(sites: list[Site], lung: DataFrame, tmp_path:
     rows = lung[lung["ph.ecog"] < 3]
     rows = rows.assign(ecog=rows["ph.ecog"].astype(int).astype(str), time=-(-rows.time // 30) * 30)
     by, plot, label = "ph.ecog=0,1,2", tmp_path / "km.svg", "<days> & 'nights'"
-    with pytest.warns(UserWarning, match="Lab D: rows in no group"):
-        check_numbers(datasets.table1("lung", "age:30..90/1", by=by), rows.age, rows.ecog)
+    with pytest.warns(UserWarning, match="rows in no group") as warned:
+        table = datasets.table1("lung", "age:30..90/1", by=by, output=tmp_path / "table")
+    check_numbers(table, rows.age, rows.ecog)
+    *of_sites, count = (str(warning.message) for warning in warned)
+    assert count.endswith("leaves out: 2 of 228")
+    assert sorted(warning[:5] for warning in of_sites) == ["Lab B", "Lab D"]
+    report = subprocess.check_output(sites[1].command("verify", "--json", tmp_path / "table"))
+    assert json.loads(report)["site_warnings"] == sorted(warning[7:] for warning in of_sites)
     plot.write_bytes((DOCS / "guides/clinical-study.svg").read_bytes())
     with pytest.warns(UserWarning, match="rows in no group|rounded"):
         curves = datasets.survival(

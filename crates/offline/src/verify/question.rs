@@ -22,7 +22,7 @@ use protocol::{
     Warning,
     datasets::{
         Question,
-        receipt::{QuestionReceipt, Signers},
+        receipt::{QuestionReceipt, Signers, Step},
     },
 };
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ pub struct RecomputedAnswer {
     pub totals: Vec<i128>,
     /// The name and the text of the table's file.
     pub table: Option<(&'static str, String)>,
-    /// The labelled lines that describe a fit, not yet escaped.
+    /// The labelled lines that describe a fit, or the notes on statistics, not yet escaped.
     pub facts: Vec<(&'static str, String)>,
     pub caveats: Vec<String>,
 }
@@ -133,6 +133,10 @@ impl QuestionCheck {
                 text::plural(valid.answer.left_out.len(), "site")
             ));
         }
+        let warnings = valid.site_warnings().len();
+        if warnings > 0 {
+            caveats.push(format!("the sites gave {}", text::plural(warnings, "warning")));
+        }
         caveats.extend(valid.answer.caveats.iter().cloned());
         caveats
     }
@@ -187,11 +191,20 @@ impl ValidQuestion {
     }
 
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
-        if self.receipt.fit.is_none() {
-            return query_text::facts(self.question());
+        let mut facts = match self.receipt.fit {
+            None => query_text::facts(self.question()),
+            Some(_) => Vec::new(),
+        };
+        for (label, fact) in &self.answer.facts {
+            facts.push((*label, text::escape(fact).into_owned()));
         }
-        let facts = self.answer.facts.iter();
-        facts.map(|(label, fact)| (*label, text::escape(fact).into_owned())).collect()
+        facts
+    }
+
+    /// The warnings of sites that the asker's node recorded, escaped.
+    pub(super) fn site_warnings(&self) -> Vec<String> {
+        let bytes = self.receipt.message(Step::Warn, &self.receipt.plan.by).unwrap_or_default();
+        String::from_utf8_lossy(bytes).lines().map(|line| text::escape(line).into_owned()).collect()
     }
 
     pub(super) fn is_checked(&self) -> bool {
@@ -232,6 +245,11 @@ impl ValidQuestion {
                 !self.is_checked(),
                 "that the aggregators added the shares correctly: any one of them can shift the \
                 total. Only statistics with --checked prove this",
+            ),
+            (
+                self.question().is_exact(),
+                "that all warnings of the sites are shown: the asker's node records them, and \
+                version 0.3.0 records none",
             ),
             (is_training, "that each site's update was within its bounds"),
             (
@@ -275,6 +293,7 @@ impl ValidQuestion {
             "checked_files": usize::from(self.table_file.is_some()),
             "warnings": self.signers.warnings, "recoveries": self.breaks(),
             "not_proven": self.not_proven(), "facts": self.facts(),
+            "site_warnings": self.site_warnings(),
         })
     }
 
@@ -284,6 +303,11 @@ impl ValidQuestion {
         let names = |nodes: &[PublicKey]| nodes.iter().map(name).collect::<Vec<_>>().join(", ");
         let mut lines = vec![row("Dataset", &plan.dataset)];
         lines.extend(self.facts().iter().map(|(label, fact)| row(label, fact)));
+        lines.extend(
+            self.site_warnings()
+                .iter()
+                .map(|warning| row("Warning", &format!("from a site: {warning}"))),
+        );
         lines.push(row("Asked by", &name(&self.receipt.plan.by)));
         lines.extend(network_lines("Asked in", self.signers.network, self.pinned_by.as_deref()));
         lines.extend(self.breaks().iter().map(Break::row));

@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const MAGIC: &[u8; 8] = b"POLITYQ1";
 
-/// The steps of a sum, in their order. Sites share, and aggregators take the other steps.
+/// The steps of a sum, in their order. Sites share, the asker warns, and aggregators take the other
+/// steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -25,6 +26,9 @@ pub enum Step {
     Collect,
     Check,
     Release,
+    /// The sites' warnings about the answer, as lines of text. An answer without any lacks this
+    /// step, so that version 0.3.0 can read its receipt.
+    Warn,
 }
 
 /// A node's public message in one step of a sum.
@@ -127,7 +131,11 @@ impl QuestionReceipt {
         let mut seen = BTreeSet::new();
         for contribution in &self.contributions {
             let (step, node) = (contribution.payload.step, contribution.by);
-            let authors = if step == Step::Share { &plan.sites } else { &plan.aggregators };
+            let authors = match step {
+                Step::Share => plan.sites.as_slice(),
+                Step::Warn => std::slice::from_ref(&plan.asker),
+                Step::Open | Step::Collect | Step::Check | Step::Release => &plan.aggregators,
+            };
             let flaw = if contribution.payload.plan != digest {
                 "belongs to another question"
             } else if !authors.contains(&node) || !seen.insert((step, node)) {

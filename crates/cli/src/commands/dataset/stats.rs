@@ -13,7 +13,9 @@ use protocol::datasets::{
     question::{Decimal, Query, Statistic},
     receipt::QuestionReceipt,
 };
-use statistics::{CLIPPED_NOTE, Estimate, Estimates, Layout, MISSING_NOTE, RESULT_FILE};
+use statistics::{
+    CLIPPED_NOTE, Estimate, Estimates, Layout, RESULT_FILE, UNGROUPED_NOTE, warning_of,
+};
 use std::{
     fs,
     io::Read,
@@ -161,8 +163,35 @@ impl AskOptions {
         context: &Context<'_>,
     ) -> Result<Option<Vec<Estimate>>, Failure> {
         self.check_output()?;
-        let (layout, answer) = self.send(query, true, self.dry_run, context).await?;
+        let (layout, mut answer) = self.send(query.clone(), true, self.dry_run, context).await?;
+        if answer.notes.iter().any(|note| note.contains(UNGROUPED_NOTE)) {
+            let count = self.count_ungrouped(query, context).await.unwrap_or_else(|failure| {
+                format!("the rows in no group were not counted: {}", failure.message)
+            });
+            answer.notes.push(format!("{WARNING}{count}"));
+        }
         self.report(&layout, &answer, render, context)
+    }
+
+    /// Compares two totals, because a site must not tell its own count.
+    async fn count_ungrouped(
+        &self,
+        query: Query,
+        context: &Context<'_>,
+    ) -> Result<String, Failure> {
+        let mut counts = [0.0; 2];
+        for (count, group) in counts.iter_mut().zip([None, query.group.clone()]) {
+            let query = Query { statistics: vec![Statistic::Count], group, ..query.clone() };
+            let (layout, answer) = self.send(query, true, false, context).await?;
+            *count =
+                estimate(&layout, &answer)?.rows.iter().filter_map(|row| row.value).sum::<f64>();
+        }
+        let [all, grouped] = counts;
+        let count = match query.min_total {
+            Some(min) if all - grouped < f64::from(min) => format!("fewer than {min}"),
+            _ => format!("{} of {all}", all - grouped),
+        };
+        Ok(format!("rows in no group, which this answer leaves out: {count}"))
     }
 
     fn report(
@@ -195,8 +224,8 @@ impl AskOptions {
         }
         let estimates = estimate(layout, answer)?;
         let is_warning = |note: &&String| {
-            let is_of_site = sites.iter().any(|site| note.starts_with(&format!("{}: ", site.name)));
-            note.starts_with(WARNING) || (is_of_site && !note.contains(MISSING_NOTE))
+            note.starts_with(WARNING)
+                || sites.iter().any(|site| warning_of(&site.name, note).is_some())
         };
         let (warnings, notes): (Vec<_>, Vec<_>) = answer.notes.iter().partition(is_warning);
         let warnings: Vec<_> =
@@ -211,6 +240,12 @@ impl AskOptions {
         context.out.data(&whole, || format!("{}{gap}{notes}", render(&estimates.rows)))?;
         if let Some(dir) = &self.output {
             let (result, receipt) = (dir.join(RESULT_FILE), dir.join(RECEIPT));
+            if fs::read(&receipt).is_ok_and(|earlier| earlier[..] != answer.receipt.0[..])
+                && let Some(copy) =
+                    client::job::kept::files(dir, &[RESULT_FILE, RECEIPT, FIT_RECEIPT])?
+            {
+                context.out.print_message(copy.message());
+            }
             let is_of_fit = |bytes: Vec<u8>| {
                 QuestionReceipt::decode(&bytes).is_ok_and(|earlier| earlier.fit.is_some())
             };

@@ -68,7 +68,7 @@ impl Study {
             .doubts
             .extend(question.caveats().iter().map(|caveat| format!("In this answer, {caveat}.")));
         for warning in valid.site_warnings() {
-            step.check.doubts.push(format!("The author was warned: {warning}."));
+            step.check.doubts.push(format!("A site warned the author: {warning}."));
         }
 
         let mut result = None;

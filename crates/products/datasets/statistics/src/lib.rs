@@ -30,5 +30,5 @@ pub use error::Error;
 pub use estimates::{ALL_GROUPS, Estimate, Estimates, RESULT_FILE};
 pub use layout::Layout;
 pub use sum::sum_of;
-pub use tally::{CLIPPED_NOTE, MISSING_NOTE, Tally};
+pub use tally::{CLIPPED_NOTE, Tally, UNGROUPED_NOTE, warning_of};
 pub use verify::{VERIFIED_FILES, check_sum};

@@ -10,14 +10,21 @@ use crate::{
     selector::{Columns, Selector, Values, edges},
     spelling::Spelling,
 };
-use protocol::datasets::question::BoundedColumn;
+use protocol::datasets::question::{Axis, BoundedColumn};
 use std::{collections::BTreeSet, io::Read};
 use tables::Reader;
 
 /// Ends the note of a site that clips values.
 pub const CLIPPED_NOTE: &str = "outside its bounds are clipped";
 /// Begins the only notes of a site that are routine. All others are warnings.
-pub const MISSING_NOTE: &str = "rows with a missing value are left out for";
+const MISSING_NOTE: &str = "rows with a missing value are left out for";
+/// Begins the notes of a site that has rows outside all groups.
+pub const UNGROUPED_NOTE: &str = "rows in no group of";
+
+/// The text of a note, if it is a warning of the site with this name.
+pub fn warning_of<'a>(site: &str, note: &'a str) -> Option<&'a str> {
+    note.strip_prefix(site)?.strip_prefix(": ").filter(|text| !text.starts_with(MISSING_NOTE))
+}
 
 /// One site's answer. The values must leave it only as shares or encrypted.
 #[derive(Default)]
@@ -58,6 +65,19 @@ struct Accumulator {
 }
 
 impl Layout {
+    /// Turns a site's routine note into a warning if the missing value is the group, because such
+    /// rows are absent from the whole answer.
+    pub fn warn_of_missing_groups(&self, notes: &mut [String]) {
+        let Some(by) = self.query.group.as_ref().map(Axis::column) else { return };
+        let routine = format!("{MISSING_NOTE} '{by}'");
+        for note in notes {
+            if let Some(site) = note.strip_suffix(routine.as_str()) {
+                *note =
+                    format!("{site}{UNGROUPED_NOTE} '{by}' are left out: that value is missing");
+            }
+        }
+    }
+
     /// # Errors
     /// As for [`Self::tally`].
     pub fn tally_file(&self, source: &tables::Source, min_cell: u64) -> Result<Tally, Error> {
@@ -105,7 +125,7 @@ impl Layout {
             });
             let by = self.query.group.as_ref().map_or("", |axis| axis.column());
             if strata[self.groups].iter().any(|accumulator| accumulator.present > 0) {
-                notes.push(format!("rows in no group of '{by}' are left out"));
+                notes.push(format!("{UNGROUPED_NOTE} '{by}' are left out"));
             }
             if ungrouped.iter().any(|accumulator| accumulator.present > 0) {
                 notes.push(format!("{MISSING_NOTE} '{by}'"));

@@ -5,7 +5,7 @@ use crate::{
     training::{COEFFICIENTS_FILE, model_file::MODEL_FILE, replay},
 };
 use identity::PublicKey;
-use offline::verify::RecomputedAnswer;
+use offline::{text::plural, verify::RecomputedAnswer};
 use protocol::datasets::{
     Question,
     receipt::{QuestionReceipt, Step},
@@ -25,12 +25,22 @@ pub fn check_sum(
 ) -> Result<RecomputedAnswer, String> {
     let plan = &receipt.plan.payload;
     let total = total_of(receipt, name)?;
+    let mut facts = Vec::new();
+    let mut caveats = Vec::new();
     let table = match &plan.question {
         Question::Statistics { query, checked } => {
             let estimates = Layout::new(query, *checked).and_then(|layout| {
                 layout.estimate(&total.values, total.sites.len(), plan.aggregators.len())
             });
-            Some((RESULT_FILE, estimates.map_err(|error| error.to_string())?.to_csv()))
+            let estimates = estimates.map_err(|error| error.to_string())?;
+            facts.extend(estimates.notes.iter().map(|note| ("Note", note.clone())));
+            let later = estimates.rows.iter().filter(|row| row.statistic == "outlasting");
+            let later: f64 = later.filter_map(|row| row.value).sum();
+            if later > 0.0 {
+                let rows = plural(later as usize, "row");
+                caveats.push(format!("the upper bound cuts off the follow-up of {rows}"));
+            }
+            Some((RESULT_FILE, estimates.to_csv()))
         }
         // Anyone can remove the record, and no table would then be compared.
         Question::Training(_) if receipt.fit.is_none() => {
@@ -45,8 +55,8 @@ pub fn check_sum(
         left_out: left_out.collect(),
         totals: total.values,
         table,
-        facts: Vec::new(),
-        caveats: Vec::new(),
+        facts,
+        caveats,
     };
     if let Some(record) = &receipt.fit {
         replay(receipt, record, &mut answer).map_err(|error| error.to_string())?;

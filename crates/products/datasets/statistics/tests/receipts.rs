@@ -172,6 +172,44 @@ fn a_receipt_names_the_site_that_is_left_out_and_a_changed_table_fails() {
 }
 
 #[test]
+fn the_reviewer_sees_bounds_steps_notes_and_warnings() {
+    let time = parse::bins("days:0..20/7").unwrap();
+    let event = parse::categories("died=1").unwrap();
+    let query = Query {
+        statistics: vec![Statistic::KaplanMeier { time, event }],
+        group: Some(parse::axis("age:0,18,110").unwrap()),
+        ..Query::default()
+    };
+    let rows = tables::Reader::new("days,died,age\n7,1,50\n30,1,50\n".as_bytes()).unwrap();
+    let values = Layout::new(&query, false).unwrap().tally(rows, 0).unwrap().values;
+    let mut receipt = sum_up(Question::Statistics { query, checked: false }, &values, 3, 2);
+    let plan = receipt.plan.payload.digest();
+    let warning = Contribution { plan, step: Step::Warn, bytes: b"odd codes\x1b".into() };
+    receipt.contributions.push(Signed::new(warning.clone(), genesis().network(), &key(2)));
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(RECEIPT), receipt.encode()).unwrap();
+    fs::write(dir.path().join(RESULT_FILE), table(&receipt)).unwrap();
+    let pins = NetworkPins::one(genesis().network(), "the test");
+    let study = Study::check(&[dir.path().into()], &pins, &Review::default(), check_sum).unwrap();
+    let alone = check(&receipt, &table(&receipt));
+    let printed = alone.text() + &alone.caveats().concat();
+    for report in [printed, alone.json().to_string(), study.text(false)] {
+        let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
+        for part in [
+            "days from 0 to 20 in steps of 7",
+            "age with the edges 0, 18, 110",
+            "cuts off the follow-up of 3 rows",
+            "no rows in the group [0, 18)",
+            "odd codes",
+        ] {
+            assert!(report.contains(part) && !report.contains('\x1b'), "{part}: {report}");
+        }
+    }
+    receipt.contributions.push(Signed::new(warning, genesis().network(), &key(0)));
+    assert_fails(&check(&receipt, ""), "the plan does not ask for it");
+}
+
+#[test]
 fn forged_receipts_fail() {
     fn sign_plan(receipt: &mut QuestionReceipt, by: usize, change: fn(&mut Plan)) {
         change(&mut receipt.plan.payload);

@@ -16,9 +16,12 @@ use bytes::Bytes;
 use concurrency::{block_in_place, lock};
 use identity::{Digest, PublicKey, Signed, canonical};
 use node_core::errors::{internal, refused};
-use protocol::datasets::{Plan, Question};
+use protocol::datasets::{
+    Plan, Question,
+    receipt::{Contribution, Step},
+};
 use serde::{Deserialize, Serialize};
-use statistics::Layout;
+use statistics::{Layout, warning_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -115,6 +118,7 @@ impl Datasets {
             let estimates =
                 block_in_place(|| layout.estimate(&totals, sites, aggregators)).map_err(refused)?;
             let (csv, totals) = (estimates.to_csv(), totals.iter().map(i128::to_string).collect());
+            layout.warn_of_missing_groups(&mut notes);
             notes.extend(estimates.notes);
             let answer = StatisticsAnswer { participants, totals, csv, notes, ..blank };
             let mut kept = KeptAnswer { answer, is_partial: choice.partial, plan, messages };
@@ -129,7 +133,21 @@ impl Datasets {
         self.with_receipt(finishing.await.map_err(internal)??).await
     }
 
-    async fn with_receipt(&self, kept: KeptAnswer) -> Result<StatisticsAnswer, ApiError> {
+    async fn with_receipt(&self, mut kept: KeptAnswer) -> Result<StatisticsAnswer, ApiError> {
+        // One row can cause a warning, so neither a name nor the order tells readers its site.
+        let mut warnings = Vec::new();
+        for site in &kept.answer.participants.sites {
+            let texts = kept.answer.notes.iter().filter_map(|note| warning_of(&site.name, note));
+            warnings.extend(texts);
+        }
+        warnings.sort_unstable();
+        warnings.dedup();
+        // A backup can bring the answers of a node with another key.
+        if !warnings.is_empty() && kept.plan.by == self.context.me() {
+            let plan = kept.plan.payload.digest();
+            let bytes = warnings.join("\n").into_bytes();
+            kept.messages.push(self.sign(Contribution { plan, step: Step::Warn, bytes }));
+        }
         let receipt = receipt::build(&self.context.home.chain, kept.plan, kept.messages).await;
         let receipt = receipt.map_err(|error| {
             error.next("the answer is kept; ask again without --fresh, at no cost")
