@@ -6,10 +6,8 @@ pub enum Error {
     Invalid(#[from] protocol::Error),
     #[error("the category '{value}' of '{column}' is listed twice")]
     RepeatedCategory { column: String, value: String },
-    #[error(
-        "the question needs {needed} counters, and the maximum is {max}; ask for fewer bins, groups or statistics"
-    )]
-    TooLarge { needed: usize, max: usize },
+    #[error("the question needs {needed} counters, and the maximum is {max}; {advice}")]
+    TooLarge { needed: usize, max: usize, advice: String },
     #[error("the answer would be too large; ask for fewer quantiles, groups or statistics")]
     TooManyEstimates,
     #[error("{}", .0.for_others())]

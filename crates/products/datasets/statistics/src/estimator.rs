@@ -4,6 +4,7 @@ use crate::{
     ALL_GROUPS, Error, Estimate, Estimates, Layout,
     comparison::{self, MERGED},
     formula::Formula,
+    kaplan_meier,
     layout::Part,
     measure::{Amount, MILLION, Measure, float},
     selector::edges,
@@ -176,6 +177,7 @@ impl Layout {
         .filter(|(applies, _)| *applies)
         .map(|(_, note)| String::from(note))
         .chain(rows.iter().filter_map(chi_square_note))
+        .chain(rows.split_inclusive(|row| row.statistic == "median").flat_map(kaplan_meier::notes))
         .collect()
     }
 }

@@ -53,6 +53,35 @@ pub(crate) fn curve(times: &[Decimal], sets: &[RiskSet]) -> Vec<Estimate> {
     rows
 }
 
+/// Says where R differs from the median that ends `rows`. Receipts fix the rule for the table.
+pub(crate) fn notes(rows: &[Estimate]) -> Vec<String> {
+    let mut notes = Vec::new();
+    let Some(median) = rows.last().filter(|row| row.statistic == "median") else { return notes };
+    let steps = rows.windows(2).filter(|pair| pair[0].statistic == "censored");
+    let steps: Vec<(f64, f64)> =
+        steps.filter_map(|pair| pair[1].cell.parse().ok().zip(pair[1].value)).collect();
+    let place = match median.group.as_str() {
+        "" => String::new(),
+        group => format!(" in the group {group}"),
+    };
+    if let Some((start, _)) = steps.iter().find(|(_, share)| *share == 0.5)
+        && let Some((end, _)) = steps.iter().find(|(_, share)| *share < 0.5)
+        && let Some(midpoint) = rounded(start.midpoint(*end))
+    {
+        notes.push(format!(
+            "Survival{place} is exactly 0.5 from {start} to {end}. The median is the first of \
+             these times, as in lifelines; R reports the midpoint, {midpoint}."
+        ));
+    }
+    if let Some(high) = median.high.filter(|high| steps.contains(&(*high, 0.0))) {
+        notes.push(format!(
+            "The median's interval{place} ends at {high} only because the curve reaches 0 there; \
+             R reports no upper limit."
+        ));
+    }
+    notes
+}
+
 fn with_interval(statistic: &str, cell: String, [value, low, high]: [Option<f64>; 3]) -> Estimate {
     Estimate { statistic: statistic.into(), cell, value, low, high, ..Estimate::default() }
 }

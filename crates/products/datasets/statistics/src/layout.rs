@@ -8,6 +8,7 @@ use crate::{
     measure::{Amount, Grid, Measure},
     selector::positions,
 };
+use offline::{text::shell_quote, verify::query_text::even_steps};
 use protocol::datasets::question::{Axis, Decimal, Query, Statistic};
 use secure_sum::{Counter, Scale};
 
@@ -82,7 +83,15 @@ impl Layout {
         let only_counts = !checked && parts.iter().all(|part| part.grid.steps == 1);
         let max = if only_counts { MAX_COUNTS } else { limits.counters };
         if needed > max {
-            return Err(Error::TooLarge { needed, max });
+            let mut advice = "ask for fewer bins, groups or statistics".to_string();
+            if let Some(bins) = wider_steps(&parts, start - max / groups) {
+                advice += &format!(". {bins} fits, but rounds values to that step");
+            }
+            if start <= max {
+                advice +=
+                    &format!(". With your step, ask for {} of the groups at a time", max / start);
+            }
+            return Err(Error::TooLarge { needed, max, advice });
         }
         let counters_read = |(statistic, inputs): (&Statistic, &Vec<usize>)| {
             let counters: usize = inputs.iter().map(|at| parts[*at].width).sum();
@@ -146,6 +155,20 @@ impl Layout {
             denominator: epsilon.millionths().unsigned_abs().into(),
         })
     }
+}
+
+/// The bins of the largest part, with the first multiple of their step that saves `excess` counters.
+fn wider_steps(parts: &[Part], excess: usize) -> Option<String> {
+    let (bins, counters_per_bin) = match &parts.iter().max_by_key(|part| part.width)?.measure {
+        Measure::Survival(bins, _) | Measure::Curve(bins, _) => (bins, 2),
+        Measure::Values(bins) | Measure::Histogram(Axis::Bins(bins)) => (bins, 1),
+        _ => return None,
+    };
+    let [low, high, step] = even_steps(bins)?;
+    let steps = bins.edges.iter().filter(|edge| **edge > low).count();
+    let allowed = steps.checked_sub(excess.div_ceil(counters_per_bin)).filter(|left| *left > 0)?;
+    let step = Decimal::from_millionths(step.millionths() * steps.div_ceil(allowed) as i64);
+    Some(shell_quote(&format!("{}:{low}..{high}/{step}", bins.column)))
 }
 
 fn check_distinct(axis: &Axis) -> Result<(), Error> {

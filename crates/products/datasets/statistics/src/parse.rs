@@ -121,8 +121,15 @@ fn bins_or(text: &str, default_count: u64) -> Result<Bins, String> {
         Some(width) => width.trim().parse::<Decimal>()?.millionths().try_into().unwrap_or(0),
         None => length.div_ceil(default_count),
     };
-    if width == 0 || length.div_ceil(width) > MAX_CELLS as u64 {
-        return Err(format!("the width after the slash must give 1 to {MAX_CELLS} bins"));
+    if width == 0 {
+        return Err("the width after the slash must be above 0".into());
+    }
+    let factor = length.div_ceil(width).div_ceil(MAX_CELLS as u64);
+    if factor > 1 {
+        let fitting = Decimal::from_millionths((width * factor) as i64);
+        return Err(format!(
+            "the width after the slash must give 1 to {MAX_CELLS} bins, as {low}..{high}/{fitting} does"
+        ));
     }
     let edge = |at| Decimal::from_millionths(low.millionths().saturating_add_unsigned(at * width));
     Ok(Bins { column, edges: (0..length.div_ceil(width)).map(edge).chain([high]).collect() })

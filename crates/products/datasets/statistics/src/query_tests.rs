@@ -478,3 +478,27 @@ fn notes_name_their_column_or_group() {
     }
     assert!(!notes.contains("number of events"));
 }
+
+#[test]
+fn a_median_that_differs_from_that_of_r_has_a_note() {
+    let layout = layout("curve time:0..60/1 died=1");
+    let notes = |rows: &str| layout.estimate(&totals(&layout, rows), 1, 2).unwrap().notes;
+    let rows = [1, 2, 3, 40, 50, 60].map(|time| format!(",,{time},1\n")).concat();
+    let both = notes(&rows);
+    assert!(both[0].contains("the midpoint, 21.5.") && both[1].contains("ends at 60"), "{both:?}");
+    assert!(notes(&format!("{rows},,60,0\n")).is_empty());
+}
+
+#[test]
+fn the_step_that_a_refusal_names_fits() {
+    for (question, checked, step) in [
+        ("curve time:0..4800/1 died=2; by stage=1,2,3,4", false, "/2"),
+        ("curve time:0..4800/1 died=2; by stage=1,2,3,4", true, "/40"),
+        ("count; median time:0..4800/1", true, "/5"),
+    ] {
+        let refusal = Layout::new(&query(question), checked).unwrap_err().to_string();
+        assert!(refusal.contains(&format!("time:0..4800{step} fits")), "{refusal}");
+        assert!(Layout::new(&query(&question.replace("/1", step)), checked).is_ok());
+    }
+    assert!(parse::bins("time:0..9000/1").unwrap_err().contains("0..9000/2"));
+}
