@@ -43,6 +43,8 @@ const LONG: &[&str] = &[
     "consensus/lib/engine::tests::equivocator::an_equivocator_",
     "consensus/lib/engine::tests::invalid_blocks::a_block_that_",
     "consensus/lib/engine::tests::partition::a_split_network_",
+    "consensus/lib/engine::tests::restore::a_liar_",
+    "consensus/lib/engine::tests::restore::twenty_restores_",
     "consensus/lib/engine::tests::silent_validator::three_validators_",
     "consensus/lib/engine::tests::twins::twins_fork_nothing_",
     "consensus/lib/engine::tests::withheld_beacon::a_leader_that_",

@@ -8,12 +8,12 @@ use crate::{
     mempool::Mempool,
     proposal_size::ProposalSize,
     scaled_runtime::{Runtime, ScaledRuntime},
+    scheme::Scheme,
     time_scale::TimeScale,
 };
 use commonware_consensus::{
-    Application as EngineApplication, Heightable,
-    marshal::ancestry::Ancestry,
-    simplex::{scheme::ed25519::Scheme, types::Context},
+    Application as EngineApplication, Heightable, marshal::ancestry::Ancestry,
+    simplex::types::Context,
 };
 use commonware_cryptography::{Digested, sha256};
 use commonware_macros::select;

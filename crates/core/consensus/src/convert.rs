@@ -5,13 +5,13 @@ mod votes;
 
 pub(crate) use votes::{contradiction, is_contradiction};
 
-use crate::{Error, Settings};
+use crate::{
+    Error, Settings,
+    scheme::{Keys, Scheme},
+};
 use commonware_codec::{Copying, DecodeExt, types::lazy::Lazy};
 use commonware_consensus::{
-    simplex::{
-        scheme::ed25519::Scheme,
-        types::{Finalization, Proposal},
-    },
+    simplex::types::{Finalization, Proposal},
     types::{Epoch, Participant, Round, View},
 };
 use commonware_cryptography::{Signer, certificate::Signers, ed25519, sha256};
@@ -71,7 +71,8 @@ pub(crate) fn scheme(settings: &Settings, secret: &SecretKey) -> Result<Scheme, 
         "both sides derive the same key from a seed (RFC 8032)"
     );
     let namespace = Certificate::namespace(settings.network);
-    Scheme::signer(&namespace, validators(&settings.validators)?, private)
+    Keys::signer(&namespace, validators(&settings.validators)?, private)
+        .map(Scheme::new)
         .ok_or_else(|| Error::NotAValidator(secret.public()))
 }
 
@@ -80,7 +81,7 @@ pub(crate) fn scheme(settings: &Settings, secret: &SecretKey) -> Result<Scheme, 
 /// # Errors
 /// [`Error::Settings`].
 pub(crate) fn verifier(network: NetworkId, of: &[PublicKey]) -> Result<Scheme, Error> {
-    Ok(Scheme::verifier(&Certificate::namespace(network), validators(of)?))
+    Ok(Scheme::new(Keys::verifier(&Certificate::namespace(network), validators(of)?)))
 }
 
 /// Converts a finalization to the protocol's certificate.

@@ -3,14 +3,13 @@
 
 use crate::{
     Application, Stage, ValidatorProgress, convert, convert::Finalized,
-    encoded_block::EncodedBlock, mempool::Mempool, retention::RetentionWindow,
+    encoded_block::EncodedBlock, mempool::Mempool, retention::RetentionWindow, scheme::Scheme,
 };
 use commonware_actor::Feedback;
 use commonware_codec::EncodeSize;
 use commonware_consensus::{
     Heightable, Reporter,
     marshal::{Update, core::Mailbox, standard::Standard},
-    simplex::scheme::ed25519::Scheme,
     types::Height,
 };
 use commonware_cryptography::Digested;

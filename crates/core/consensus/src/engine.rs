@@ -12,15 +12,17 @@ use crate::{
     evidence::EvidenceReporter,
     gossip, journal,
     mempool::Mempool,
+    recall::{Recall, SeenVotes},
     retention::RetentionWindow,
     scaled_runtime::{Runtime, ScaledRuntime},
+    scheme::Scheme,
     store::{self, BlockStore, SectionSize},
     time_scale::TimeScale,
     tx_validator::{Submission, TxValidator},
 };
 use commonware_broadcast::buffered;
 use commonware_consensus::{
-    CertifiableAutomaton, Relay, Reporter, Reporters,
+    CertifiableAutomaton, Epochable, Relay, Reporter, Reporters,
     marshal::{
         self, Start,
         core::Actor,
@@ -30,7 +32,6 @@ use commonware_consensus::{
     simplex::{
         self, Floor, ForwardPolicy, SkipBudget, SkipPolicy,
         elector::RoundRobin,
-        scheme::ed25519::Scheme,
         types::{Activity, Context},
     },
     types::{Height, ViewDelta},
@@ -50,7 +51,7 @@ use std::{
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// The maximum number of messages that wait for one actor of the engine.
 const MAILBOX: NonZeroUsize = NZUsize!(1024);
@@ -76,6 +77,8 @@ const CATCH_UP_SPAN: Duration = Duration::from_secs(2);
 /// Shortest time between two such periods, so that a flapping connection does not keep an idle
 /// chain busy. A validator that connects during such a period extends it, up to twice the length.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(30);
+/// How long messages stay queued for a validator that waits for answers about its earlier votes.
+const RECALL_QUEUE_SPAN: Duration = Duration::from_secs(5);
 
 /// A network that carries the engine's messages.
 pub(crate) trait EngineNetwork {
@@ -96,6 +99,7 @@ pub(crate) struct Channels<N: EngineNetwork> {
     pub(crate) backfill: Channel<N>,
     pub(crate) blocks: Channel<N>,
     pub(crate) mempool: Channel<N>,
+    pub(crate) recall: Channel<N>,
     pub(crate) blocker: N::Blocker,
     pub(crate) peers: N::Peers,
     /// Changes whenever a validator connects.
@@ -183,10 +187,13 @@ impl<E: Runtime> EngineBuilder<E> {
         let Channels {
             mut votes, mut certificates, mut resolver, mut mempool, connections, ..
         } = channels;
-        let Channels { backfill, blocks, blocker, peers, .. } = channels;
+        let Channels { backfill, blocks, recall, blocker, peers, .. } = channels;
         let (store, applied) = self.start_store(backfill, blocks, blocker.clone(), peers).await?;
+        let (seen, recalled) = self.start_recall(recall, &store).await;
         let unread = [&mut votes.1, &mut certificates.1, &mut resolver.1, &mut mempool.1];
         self.until_restored(unread).await?;
+        self.start_gossip(mempool, blocker.clone());
+        self.until_recalled(recalled, [&mut votes.1, &mut certificates.1, &mut resolver.1]).await?;
         self.setup.mempool.set_block_wanted(self.setup.app.wants_block());
         let bridge = Bridge {
             network: self.setup.network,
@@ -199,12 +206,11 @@ impl<E: Runtime> EngineBuilder<E> {
         };
         let epochs = self.setup.epochs.clone();
         let automaton = Inline::new(self.context.child("automaton"), bridge, store, epochs);
-        let config = self.voter_config(automaton, blocker.clone());
+        let config = self.voter_config(automaton, blocker, seen);
         let context = ScaledRuntime::new(self.context.child("voter"), self.time_scale.clone());
         let voter = simplex::Engine::new(context, config);
         self.add_task("voting", voter.start(votes, certificates, resolver));
         self.start_time_control(connections);
-        self.start_gossip(mempool, blocker);
         Ok(self.tasks)
     }
 
@@ -301,6 +307,54 @@ impl<E: Runtime> EngineBuilder<E> {
         }
     }
 
+    /// Starts to answer before it waits for anything, because all validators may be starting.
+    async fn start_recall(
+        &mut self,
+        channel: (impl Sender<PublicKey = Key>, impl Receiver<PublicKey = Key>),
+        store: &Store,
+    ) -> (SeenVotes, oneshot::Receiver<()>) {
+        let epoch = self.setup.epochs.present();
+        let mut seen = SeenVotes::default();
+        if let Some((height, _)) = store.get_info(marshal::Identifier::Latest).await
+            && let Some(certificate) = store.get_finalization(height).await
+            && certificate.epoch() == epoch
+        {
+            seen.report(Activity::Finalization(certificate));
+        }
+        let scheme = self.setup.epochs.scheme().clone();
+        let recall = Recall { scheme, epoch, me: self.setup.me.clone(), seen: seen.clone() };
+        let (ready, recalled) = oneshot::channel();
+        let task =
+            self.context.child("recall").spawn(|context| recall.run(context, channel, ready));
+        self.add_task("the recall of votes", task);
+        (seen, recalled)
+    }
+
+    /// Waits until a quorum has told this validator its earlier votes.
+    async fn until_recalled<R: Receiver<PublicKey = Key>>(
+        &mut self,
+        recalled: oneshot::Receiver<()>,
+        [votes, certificates, resolver]: [&mut R; 3],
+    ) -> Result<(), String> {
+        let queueing = self.context.sleep(RECALL_QUEUE_SPAN);
+        let discarding = async {
+            queueing.await;
+            tracing::info!("this validator votes once a quorum of validators has answered it");
+            loop {
+                select! {
+                    () = discard(votes, true) => {},
+                    () = discard(certificates, true) => {},
+                    () = discard(resolver, true) => {},
+                }
+            }
+        };
+        select! {
+            reason = self.tasks.next() => Err(reason.expect("an engine always has tasks")),
+            recalled = recalled => recalled.map_err(|_| "the recall of votes ended".into()),
+            never = discarding => never,
+        }
+    }
+
     async fn open_certificates(&mut self) -> Result<Certificates<E>, String> {
         let unbounded = Scheme::certificate_codec_config_unbounded();
         let config = self.archive_config("certificates", unbounded);
@@ -368,7 +422,7 @@ impl<E: Runtime> EngineBuilder<E> {
         }
     }
 
-    fn voter_config<A, B>(&self, automaton: A, blocker: B) -> VoterConfig<E, A, B>
+    fn voter_config<A, B>(&self, automaton: A, blocker: B, seen: SeenVotes) -> VoterConfig<E, A, B>
     where
         A: CertifiableAutomaton<Context = Context<sha256::Digest, Key>>
             + Relay
@@ -381,11 +435,13 @@ impl<E: Runtime> EngineBuilder<E> {
         let random = self.context.child("witness");
         let reporter =
             EvidenceReporter::new(random, scheme.clone(), validators.clone(), events.clone());
+        // The journal may have lost its last views, which must not be decided again.
+        let floor = seen.certificate().map_or(Floor::Genesis(anchor), Floor::Finalized);
         simplex::Config {
             scheme: scheme.clone(),
             elector: RoundRobin::default(),
             blocker,
-            reporter: Reporters::from((reporter, automaton.clone())),
+            reporter: Reporters::from((Reporters::from((reporter, seen)), automaton.clone())),
             relay: automaton.clone(),
             automaton,
             track_historical_votes: true,
@@ -393,7 +449,7 @@ impl<E: Runtime> EngineBuilder<E> {
             partition: format!("{prefix}{}", journal::votes(epoch.get())),
             mailbox_size: MAILBOX,
             epoch,
-            floor: Floor::Genesis(anchor),
+            floor,
             replay_buffer: REPLAY_BUFFER,
             write_buffer: WRITE_BUFFER,
             page_cache: self.cache.clone(),
@@ -466,7 +522,7 @@ type VoterConfig<E, A, B> = simplex::Config<
     sha256::Digest,
     A,
     A,
-    Reporters<EvidenceReporter<E>, A>,
+    Reporters<Reporters<EvidenceReporter<E>, SeenVotes>, A>,
     Sequential,
 >;
 

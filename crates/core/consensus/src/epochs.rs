@@ -1,11 +1,8 @@
 //! The epochs in the form that the engine expects: which blocks and which validators belong to
 //! each.
 
-use crate::{Application, Error, Settings, convert};
-use commonware_consensus::{
-    simplex::scheme::ed25519::Scheme,
-    types::{Epoch, EpochInfo, Epocher, Height},
-};
+use crate::{Application, Error, Settings, convert, scheme::Scheme};
+use commonware_consensus::types::{Epoch, EpochInfo, Epocher, Height};
 use commonware_cryptography::certificate::{Provider, Scoped};
 use identity::PublicKey;
 use std::{collections::BTreeSet, sync::Arc};

@@ -1,13 +1,10 @@
 //! Checks contradicting votes of other validators and reports them as evidence.
 
-use crate::{Event, convert, convert::Key};
+use crate::{Event, convert, convert::Key, scheme::Scheme};
 use commonware_actor::Feedback;
 use commonware_consensus::{
     Reporter,
-    simplex::{
-        scheme::{ed25519::Scheme, reporter::AttributableReporter},
-        types::Activity,
-    },
+    simplex::{scheme::reporter::AttributableReporter, types::Activity},
 };
 use commonware_cryptography::sha256;
 use commonware_parallel::Sequential;

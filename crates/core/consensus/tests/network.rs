@@ -15,8 +15,8 @@ use commonware_consensus::{
 use commonware_cryptography::{ed25519, sha256};
 use commonware_utils::ordered::Set;
 use consensus::{Error, Event, create_journal, journal_exists};
-use futures::{AsyncReadExt, AsyncWriteExt};
-use protocol::port::{Offence, Protocol, Streams, write_frame};
+use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
+use protocol::port::{Offence, Protocol, Streams, read_frame, write_frame};
 use protocol::{Certificate, HashedTx};
 use std::fs;
 
@@ -123,6 +123,31 @@ async fn a_validator_without_its_journal_does_not_vote_again() {
 
     let digest = network.submit(0, 2);
     network.wait_for_all(&[0, 1, 3], digest).await;
+    network.stop_all_and_check().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn peers_that_know_no_question_about_earlier_votes_do_not_stall_a_validator() {
+    let mut network = Network::new(2);
+    let older = network.mesh.node(network.keys[1].public());
+    let released = [
+        "/polity/bft-votes/1",
+        "/polity/bft-certificates/1",
+        "/polity/bft-resolver/1",
+        "/polity/bft-backfill/1",
+        "/polity/bft-blocks/1",
+        "/polity/bft-mempool/2",
+    ];
+    let mut channels = released.map(|name| older.accept(Protocol(name)).unwrap());
+    network.start(0);
+    let mut streams = Vec::new();
+    for incoming in &mut channels {
+        let mut stream = within_timeout("a stream", incoming.next()).await.unwrap().stream;
+        stream.write_all(&[1]).await.unwrap();
+        streams.push(stream);
+    }
+    let vote = within_timeout("a vote", read_frame(&mut streams[0], 1_000)).await;
+    assert!(vote.unwrap().is_some());
     network.stop_all_and_check().await;
 }
 

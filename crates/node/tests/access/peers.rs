@@ -34,7 +34,7 @@ enum Audience {
 }
 use Audience::{Anybody, Guests, Members, OwnMachines, Validators};
 
-const STREAMS: [(&str, Audience); 43] = [
+const STREAMS: [(&str, Audience); 44] = [
     ("/polity/peers/1", Anybody),
     ("/polity/chain/1", Anybody),
     ("/polity/checkpoint/1", Anybody),
@@ -71,6 +71,7 @@ const STREAMS: [(&str, Audience); 43] = [
     ("/polity/bft-backfill/1", Validators),
     ("/polity/bft-blocks/1", Validators),
     ("/polity/bft-mempool/2", Validators),
+    ("/polity/bft-recall/1", Validators),
     ("/polity/cluster/1", OwnMachines),
     ("/polity/mirror/1", OwnMachines),
     ("/polity/log-proof/1", OwnMachines),

@@ -1,12 +1,10 @@
 //! Converts contradicting votes from the engine's form to the protocol's.
 
 use super::{Key, public, signature};
+use crate::scheme::Scheme;
 use commonware_codec::{DecodeExt, Encode};
 use commonware_consensus::{
-    simplex::{
-        scheme::ed25519::Scheme,
-        types::{self as engine, Activity, Finalize, Notarize, Nullify},
-    },
+    simplex::types::{self as engine, Activity, Finalize, Notarize, Nullify},
     types::Round,
 };
 use commonware_cryptography::{certificate::Attestation, sha256};

@@ -15,6 +15,7 @@ mod network;
 mod partition;
 mod power_loss;
 mod restart;
+mod restore;
 mod silent_validator;
 mod test_polity;
 mod twins;

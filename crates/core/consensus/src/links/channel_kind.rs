@@ -1,6 +1,6 @@
 //! The channels between validators, with their protocols and frame sizes.
 
-use crate::gossip;
+use crate::{gossip, recall};
 use protocol::port::Protocol;
 
 /// The content of a channel.
@@ -16,16 +16,19 @@ pub(super) enum ChannelKind {
     Blocks,
     /// Transactions.
     Mempool,
+    /// Questions about earlier votes, and the answers. Older versions lack this channel.
+    Recall,
 }
 
 impl ChannelKind {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Votes,
         Self::Certificates,
         Self::Resolver,
         Self::Backfill,
         Self::Blocks,
         Self::Mempool,
+        Self::Recall,
     ];
 
     pub(super) fn protocol(self) -> Protocol {
@@ -36,6 +39,7 @@ impl ChannelKind {
             Self::Backfill => "/polity/bft-backfill/1",
             Self::Blocks => "/polity/bft-blocks/1",
             Self::Mempool => "/polity/bft-mempool/2",
+            Self::Recall => "/polity/bft-recall/1",
         })
     }
 
@@ -45,6 +49,7 @@ impl ChannelKind {
             Self::Votes | Self::Certificates | Self::Resolver => small,
             Self::Backfill | Self::Blocks => large,
             Self::Mempool => gossip::MESSAGE_BYTES,
+            Self::Recall => small + recall::VOTES_BYTES,
         }
     }
 

@@ -6,15 +6,20 @@ use super::{
     queue::Queue,
     welcome,
 };
-use crate::mempool::Mempool;
+use crate::{convert::Key, mempool::Mempool, recall::EMPTY_ANSWER};
+use bytes::Bytes;
 use commonware_macros::select;
 use commonware_runtime::Clock;
 use futures::{
     AsyncWriteExt, StreamExt,
     future::{select_all, try_join_all},
 };
-use protocol::port::{PeerEvent, Stream};
+use protocol::port::{PeerEvent, Stream, StreamError};
 use std::{io, sync::Arc, time::Duration};
+use tokio::sync::mpsc;
+
+/// The inbox of [`ChannelKind::Recall`].
+type Answers = mpsc::Sender<(Key, Bytes)>;
 
 /// Timeout for opening a stream. The attempt can hang on a connection that is dead.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,15 +61,20 @@ pub(super) async fn hold_during_work(table: Arc<PeerTable>, mempool: Arc<Mempool
 }
 
 /// Keeps streams open to one validator until it is blocked.
-pub(super) async fn keep_connected(clock: impl Clock, table: Arc<PeerTable>, peer: Arc<Peer>) {
+pub(super) async fn keep_connected(
+    clock: impl Clock,
+    table: Arc<PeerTable>,
+    peer: Arc<Peer>,
+    answers: Answers,
+) {
     let mut blocked = peer.blocked.subscribe();
     select! {
         _ = blocked.wait_for(|blocked| *blocked) => {},
-        () = reconnect(&clock, &table, &peer) => {},
+        () = reconnect(&clock, &table, &peer, &answers) => {},
     }
 }
 
-async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer) {
+async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer, answers: &Answers) {
     let mut connects = peer.connects.subscribe();
     // All engines of an epoch start within a moment, so the first attempts follow each other
     // quickly.
@@ -72,7 +82,7 @@ async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer) {
     loop {
         connects.mark_unchanged();
         let mut disconnects = peer.disconnects.subscribe();
-        match open_all(clock, table, peer).await {
+        match open_all(clock, table, peer, answers).await {
             Ok(streams) => {
                 (wait, epoch_wait) = (RETRY_PAUSES.0, EPOCH_PAUSE);
                 table.set_connected(peer, true);
@@ -105,14 +115,35 @@ async fn reconnect(clock: &impl Clock, table: &PeerTable, peer: &Peer) {
 #[error("it votes in another epoch")]
 struct OtherEpoch;
 
-async fn open_all(clock: &impl Clock, table: &PeerTable, peer: &Peer) -> io::Result<Vec<Stream>> {
-    try_join_all(ChannelKind::ALL.map(|kind| async move {
+/// Opens the streams in the order of [`ChannelKind::ALL`].
+async fn open_all(
+    clock: &impl Clock,
+    table: &PeerTable,
+    peer: &Peer,
+    answers: &Answers,
+) -> io::Result<Vec<Stream>> {
+    let open_in_time = |kind| async move {
         select! {
             stream = open(table, peer, kind) => stream,
             _ = clock.sleep(OPEN_TIMEOUT) => Err(io::ErrorKind::TimedOut.into()),
         }
-    }))
-    .await
+    };
+    let [required @ .., recall] = ChannelKind::ALL;
+    let mut streams = try_join_all(required.map(open_in_time)).await?;
+    // A starting node lacks all protocols. One that lacks only this one has an older version, and
+    // counts as knowing no earlier votes.
+    match open_in_time(recall).await {
+        Err(error) if is_unsupported(&error) => {
+            answers.send((peer.key.clone(), EMPTY_ANSWER)).await.map_err(io::Error::other)?;
+        }
+        stream => streams.push(stream?),
+    }
+    Ok(streams)
+}
+
+fn is_unsupported(error: &io::Error) -> bool {
+    let reason = error.get_ref().and_then(|reason| reason.downcast_ref());
+    matches!(reason, Some(StreamError::Unsupported(..)))
 }
 
 async fn open(table: &PeerTable, peer: &Peer, kind: ChannelKind) -> io::Result<Stream> {

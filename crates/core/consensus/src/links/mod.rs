@@ -61,7 +61,8 @@ impl ValidatorStreams {
     /// If one of them is in use already.
     pub(crate) fn take(streams: Arc<dyn Streams>) -> Result<Self, StreamError> {
         let mut incoming = BTreeMap::new();
-        for kind in ChannelKind::ALL {
+        // `Recall` comes first: without it, the other channels would look like an older version.
+        for kind in ChannelKind::ALL.into_iter().rev() {
             incoming.insert(kind, streams.accept(kind.protocol())?);
         }
         Ok(Self { streams, incoming })
@@ -82,19 +83,19 @@ pub(crate) fn open<E: Spawner + Clock>(
     let (small, large) = message_limits(validators.len());
     let ValidatorStreams { streams, mut incoming } = ports;
     let table = Arc::new(PeerTable::new(streams, &validators, epochs.clone(), events));
-    for peer in table.peers() {
-        let (table, peer) = (table.clone(), peer.clone());
-        context.child("dial").spawn(move |clock| dial::keep_connected(clock, table, peer));
-    }
     let held = table.clone();
     context.child("holds").spawn(move |_| dial::hold_during_work(held, mempool));
     let changes = table.clone();
     context.child("changes").spawn(move |_| dial::watch_connections(changes));
     let first_vote = Arc::new(first_vote);
     let (end, ended) = mpsc::channel(ChannelKind::ALL.len());
+    let mut answers = None;
     let mut channel = |kind: ChannelKind| -> Channel<Links> {
         let limit = kind.limit(small, large);
         let (inbox, receiver) = LinkReceiver::new(limit);
+        if kind == ChannelKind::Recall {
+            answers = Some(inbox.clone());
+        }
         let incoming = incoming.remove(&kind).expect("every protocol was reserved");
         let acceptor =
             accept::Acceptor { table: table.clone(), kind, limit, inbox, end: end.clone() };
@@ -109,9 +110,15 @@ pub(crate) fn open<E: Spawner + Clock>(
         backfill: channel(ChannelKind::Backfill),
         blocks: channel(ChannelKind::Blocks),
         mempool: channel(ChannelKind::Mempool),
+        recall: channel(ChannelKind::Recall),
         blocker: LinkBlocker::new(table.clone()),
         peers: ValidatorSet::new(validators),
         connections: table.connections(),
     };
+    let answers = answers.expect("every channel was made");
+    for peer in table.peers() {
+        let (table, peer, answers) = (table.clone(), peer.clone(), answers.clone());
+        context.child("dial").spawn(move |clock| dial::keep_connected(clock, table, peer, answers));
+    }
     (channels, ended)
 }

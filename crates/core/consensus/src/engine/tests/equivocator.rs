@@ -7,14 +7,11 @@ use super::{
     test_polity::{TestPolity, others, work},
     world::{Scenario, World, run_scenario},
 };
-use crate::convert;
+use crate::{convert, scheme::Scheme};
 use commonware_codec::{DecodeExt, Encode};
 use commonware_consensus::{
     Roundable, Viewable,
-    simplex::{
-        scheme::ed25519::Scheme,
-        types::{Finalize, Notarize, Nullify, Proposal, Vote},
-    },
+    simplex::types::{Finalize, Notarize, Nullify, Proposal, Vote},
     types::View,
 };
 use commonware_cryptography::sha256;

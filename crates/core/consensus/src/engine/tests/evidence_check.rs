@@ -1,15 +1,12 @@
 //! Compares the evidence that honest validators report with the votes that reached them.
 
 use super::world::World;
-use crate::{Event, convert, convert::Key};
+use crate::{Event, convert, convert::Key, scheme::Scheme};
 use bytes::Bytes;
 use commonware_codec::DecodeExt;
 use commonware_consensus::{
     Viewable,
-    simplex::{
-        scheme::ed25519::Scheme,
-        types::{Proposal, Vote},
-    },
+    simplex::types::{Proposal, Vote},
 };
 use commonware_cryptography::sha256;
 use identity::PublicKey;

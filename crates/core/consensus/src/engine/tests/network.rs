@@ -34,16 +34,18 @@ pub(super) enum ChannelName {
     Backfill,
     Blocks,
     Mempool,
+    Recall,
 }
 
 impl ChannelName {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Votes,
         Self::Certificates,
         Self::Resolver,
         Self::Backfill,
         Self::Blocks,
         Self::Mempool,
+        Self::Recall,
     ];
 }
 

@@ -13,11 +13,12 @@ use std::{
     time::Duration,
 };
 
-/// Drops all messages after the first `after` ones, on one channel or on all.
+/// Drops all messages after the first `after` ones, on one channel or on all. The validator still
+/// asks for its earlier votes, or its engine would not start.
 fn falls_silent(after: u64, only: Option<ChannelName>) -> Tamper {
     let sent = AtomicU64::new(0);
     Arc::new(move |channel, _, message| {
-        let is_affected = only.is_none_or(|only| only == channel);
+        let is_affected = only.map_or(channel != ChannelName::Recall, |only| only == channel);
         match is_affected && sent.fetch_add(1, Ordering::Relaxed) >= after {
             true => Vec::new(),
             false => vec![message.clone()],

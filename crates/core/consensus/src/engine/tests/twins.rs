@@ -29,7 +29,8 @@ fn twin_behaviour(scenario: &Scenario, sides: Vec<Side>, only_votes: bool) -> Tw
         let (index, sides) = (index.clone(), sides.clone());
         Arc::new(move |channel, to, message| {
             let is_on_side = [own, Side::Both].contains(&sides[index(to)]);
-            let is_unsplit = only_votes && channel != ChannelName::Votes;
+            let is_unsplit =
+                channel == ChannelName::Recall || (only_votes && channel != ChannelName::Votes);
             if is_on_side || is_unsplit { vec![message.clone()] } else { Vec::new() }
         })
     };

@@ -172,7 +172,11 @@ impl World {
             let split = self.context.child("split");
             let (routes, [left, right]) = (twin_behaviour.routes.clone(), &twin_behaviour.tampers);
             let (first, second) =
-                receiver.split_with(split, move |message: &(Key, _)| routes(&message.0));
+                receiver.split_with(split, move |message: &(Key, _)| match name {
+                    // Both twins need a quorum of answers to start.
+                    ChannelName::Recall => SplitTarget::Both,
+                    _ => routes(&message.0),
+                });
             one.push(wrap_channel(name, sender.clone(), first, Some(left.clone()), &recorded));
             other.push(wrap_channel(name, sender, second, Some(right.clone()), &recorded));
         }
@@ -219,7 +223,7 @@ impl World {
         let (event_sender, events) = mpsc::channel(1_024);
         let connections = watch::Sender::new(0);
         let mut channels = channels.into_iter();
-        let mut channel = || channels.next().expect("six channels");
+        let mut channel = || channels.next().expect("seven channels");
         let channels = Channels::<Simulated> {
             votes: channel(),
             certificates: channel(),
@@ -227,6 +231,7 @@ impl World {
             backfill: channel(),
             blocks: channel(),
             mempool: channel(),
+            recall: channel(),
             blocker: self.oracle.control(key.clone()),
             peers: self.oracle.manager(),
             connections: connections.subscribe(),
