@@ -27,11 +27,11 @@ pub enum Error {
         kind: &'static str,
     },
     /// Entries that the journal acknowledged are lost or changed on disk.
-    #[error(
-        "{path} is damaged: {reason}; entries that were acknowledged are lost. Move the directory \
-         away and let this node fetch its history again; a validator then needs a new key"
-    )]
+    #[error("{path} is damaged: {reason}")]
     Damaged { path: PathBuf, reason: String },
+    /// The last entries that the journal acknowledged are lost. The earlier ones can be used.
+    #[error("{path} is truncated: it has lost {lost} of its acknowledged entries")]
+    Shortened { path: PathBuf, lost: u64 },
     /// A setting is outside its range.
     #[error("storage setting {field}: {reason}")]
     Config { field: &'static str, reason: String },

@@ -22,6 +22,7 @@ mod error;
 pub mod exchange;
 mod frame;
 mod journal;
+mod read_only;
 mod store;
 mod stream_server;
 mod worker_pool;
@@ -35,5 +36,5 @@ pub use store::{
     Access, BlockState, BundleKey, BundleRecord, Cleanup, ColdCopy, CompactOptions, CompactReport,
     GcOptions, GcReport, Hold, Label, PackImage, PackRecord, Pin, PinKey, PinMode, Recalled,
     RecallingGate, Round, ScrubOptions, ScrubProgress, ScrubReport, Shortage, Store, Tiering, Walk,
-    open,
+    check_format, open,
 };

@@ -10,9 +10,12 @@ mod recover;
 mod segment;
 mod table;
 mod values;
+mod watermark;
 mod writer;
 
-use crate::{Error, JournalConfig, data_dir::DataDir, worker_pool::WorkerPool};
+use crate::{
+    Error, JournalConfig, data_dir::DataDir, read_only::ReadOnlyDisk, worker_pool::WorkerPool,
+};
 use bytes::Bytes;
 use concurrency::read_lock;
 use disk::{Disk, RealDisk};
@@ -25,6 +28,7 @@ use std::{
 use table::Bounds;
 use tokio::sync::{mpsc, oneshot};
 use values::Values;
+use watermark::Watermark;
 use writer::{Change, Writer};
 
 /// The format version of the directory.
@@ -52,6 +56,13 @@ enum Execution {
     Inline,
 }
 
+/// What opening does if the journal has lost its last entries.
+#[derive(Clone, Copy)]
+enum LostEnd {
+    Refuse,
+    Accept,
+}
+
 type Reply<T> = oneshot::Sender<Result<T, LogError>>;
 
 /// A request to the reading thread. It is answered even if the caller is gone.
@@ -62,11 +73,14 @@ enum ReadRequest {
 }
 
 impl Journal {
+    /// The file that records what the journal has acknowledged. Deleting it accepts a loss.
+    pub const WATERMARK: &str = watermark::FILE;
+
     /// Opens the journal in `dir`, or creates it. Cuts off a torn end, which was never
     /// acknowledged. Blocks while it reads the last segment.
     ///
     /// # Errors
-    /// See [`Error`]; [`Error::Damaged`] if acknowledged entries cannot be read.
+    /// See [`Error`]; [`Error::Damaged`] or [`Error::Shortened`] if acknowledged entries are lost.
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, Error> {
         Self::open_with(dir, JournalConfig::default())
     }
@@ -76,7 +90,52 @@ impl Journal {
     /// # Errors
     /// See [`Error`].
     pub fn open_with(dir: impl AsRef<Path>, config: JournalConfig) -> Result<Self, Error> {
-        Self::open_by(Arc::new(RealDisk), dir.as_ref(), config, Execution::Threaded)
+        Self::open_by(
+            Arc::new(RealDisk),
+            dir.as_ref(),
+            config,
+            Execution::Threaded,
+            LostEnd::Refuse,
+        )
+    }
+
+    /// As [`Self::open_with`], for entries that the caller can get again: a lost end is only logged.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn open_refillable(dir: &Path, config: JournalConfig) -> Result<Self, Error> {
+        match Self::open_with(dir, config.clone()) {
+            Err(error @ Error::Shortened { .. }) => {
+                tracing::warn!("{error}; the node continues, and fetches or computes them again");
+                Self::open_by(Arc::new(RealDisk), dir, config, Execution::Threaded, LostEnd::Accept)
+            }
+            opened => opened,
+        }
+    }
+
+    /// Opens what is left of a journal, without threads and without a lock. Writes have no effect.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
+        let config = JournalConfig::default();
+        Self::open_by(Arc::new(ReadOnlyDisk), dir, config, Execution::Inline, LostEnd::Accept)
+    }
+
+    /// Reads all entries and values of a journal that is not in use, and changes nothing. A missing
+    /// directory counts as an empty journal.
+    ///
+    /// # Errors
+    /// The first damage.
+    pub fn check(dir: &Path) -> Result<(), Error> {
+        let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk);
+        DataDir::open(&*disk, dir, "journal", FORMAT)?;
+        let values = Values::open(disk.clone(), &dir.join("values"))?;
+        values.check()?;
+        let mut watermark = Watermark::open(&*disk, dir).map_err(Error::io(dir))?;
+        let recovered = recover::open(disk, dir, &values, &mut watermark, LostEnd::Refuse)?;
+        let start = recovered.table.start;
+        recovered.table.segments.iter().try_for_each(|segment| segment.check(start))
     }
 
     /// As [`Self::open_with`], on the given disk and without threads: the caller that awaits a call
@@ -89,7 +148,7 @@ impl Journal {
         dir: impl AsRef<Path>,
         config: JournalConfig,
     ) -> Result<Self, Error> {
-        Self::open_by(disk, dir.as_ref(), config, Execution::Inline)
+        Self::open_by(disk, dir.as_ref(), config, Execution::Inline, LostEnd::Refuse)
     }
 
     fn open_by(
@@ -97,11 +156,13 @@ impl Journal {
         dir: &Path,
         config: JournalConfig,
         work: Execution,
+        lost_end: LostEnd,
     ) -> Result<Self, Error> {
         config.check()?;
         let data_dir = DataDir::open(&*disk, dir, "journal", FORMAT)?;
         let values = Arc::new(Values::open(disk.clone(), &data_dir.dir.join("values"))?);
-        let recovered = recover::open(disk, &data_dir.dir.join("segments"), &values)?;
+        let mut watermark = Watermark::open(&*disk, dir).map_err(Error::io(dir))?;
+        let recovered = recover::open(disk, dir, &values, &mut watermark, lost_end)?;
         let bounds = Arc::new(Bounds::new(recovered.table.range()));
         let table = Arc::new(RwLock::new(recovered.table));
 
@@ -112,9 +173,13 @@ impl Journal {
             ReadRequest::Entries(range, reply) => {
                 drop(reply.send(read_lock(&reading.0).read(range)));
             }
-            ReadRequest::Value(name, reply) => drop(reply.send(reading.1.read(name))),
+            ReadRequest::Value(name, reply) => {
+                let value = reading.1.read(name);
+                drop(reply.send(value.map_err(|error| LogError::Failed(error.to_string()))));
+            }
         };
-        let mut writing = Writer::new(table, bounds.clone(), values, recovered.active, config);
+        let mut writing =
+            Writer::new(table, bounds.clone(), values, recovered.active, watermark, config);
         let (reader, writer) = match work {
             Execution::Threaded => (
                 WorkerPool::pool("journal-read", 1, queue, read).map_err(&start)?,

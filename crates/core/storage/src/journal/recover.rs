@@ -1,6 +1,8 @@
 //! Opens a journal: finds its segments and the end of the last complete entry.
 
-use super::{entry::Prefix, segment::Segment, table::Table, values::Values};
+use super::{
+    LostEnd, entry::Prefix, segment::Segment, table::Table, values::Values, watermark::Watermark,
+};
 use crate::{
     Error,
     frame::{FILE_HEADER_BYTES, HEADER_BYTES},
@@ -31,7 +33,19 @@ pub(super) struct ActiveSegment {
 }
 
 /// Opens the journal in `dir`. All data that it holds is durable afterwards.
-pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path, values: &Values) -> Result<Recovered, Error> {
+pub(super) fn open(
+    disk: Arc<dyn Disk>,
+    dir: &Path,
+    values: &Values,
+    watermark: &mut Watermark,
+    lost_end: LostEnd,
+) -> Result<Recovered, Error> {
+    let value_count = values.count().map_err(Error::io(dir))?;
+    if value_count < watermark.values {
+        let reason = "one of its files is missing".into();
+        return Err(Error::Damaged { path: dir.join("values"), reason });
+    }
+    let dir = &dir.join("segments");
     disk.make_dir(dir).map_err(Error::io(dir))?;
     let start = values.start()?;
     let mut files = list(&*disk, dir)?;
@@ -46,13 +60,36 @@ pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path, values: &Values) -> Result<R
         segments.push(Segment::open(&disk, path, *first..end)?.ok_or_else(damaged)?);
     }
     let first = segments.first().map_or(0, |segment| segment.range.start);
-    let start = start.unwrap_or(first).max(first);
+    let start = start.unwrap_or(first);
+    if start < first {
+        let reason = format!("the file with entry {start} is missing");
+        return Err(Error::Damaged { path: dir.clone(), reason });
+    }
     let mut table = Table { disk, dir: dir.to_path_buf(), segments, start };
-    let active = match table.segments.last_mut() {
-        Some(last) => Some(open_last(last)?),
-        None => None,
-    };
-    Ok(Recovered { table, active })
+    let scanned = table.segments.last_mut().map(scan_last).transpose()?;
+    let end = table.range().end;
+    let lost = watermark.end.saturating_sub(end);
+    if lost > 0 {
+        let path = table.segments.last().map_or(dir, |last| &last.path).clone();
+        match lost_end {
+            LostEnd::Refuse => return Err(Error::Shortened { path, lost }),
+            LostEnd::Accept => watermark.lower(end).map_err(Error::io(dir))?,
+        }
+    }
+    if let Some((last, (active, batch_at))) = table.segments.last().zip(scanned.as_ref()) {
+        let io = Error::io(&last.path);
+        let file = &*active.file;
+        let bytes = file.length().map_err(&io)?.saturating_sub(last.end);
+        if bytes > 0 {
+            if lost == 0 {
+                tracing::warn!(segment = %last.path.display(), bytes, "cut off a torn end of a journal");
+            }
+            file.set_length(last.end).map_err(&io)?;
+        }
+        rewrite(file, *batch_at, last.end).and_then(|()| file.sync()).map_err(&io)?;
+    }
+    watermark.set(end, value_count).map_err(Error::io(dir))?;
+    Ok(Recovered { table, active: scanned.map(|(active, _)| active) })
 }
 
 /// The segments in `dir`, ordered by the index of their first entry.
@@ -79,8 +116,8 @@ fn drop_unfinished(disk: &Arc<dyn Disk>, files: &mut Vec<(u64, PathBuf)>) -> Res
     Ok(())
 }
 
-/// Reads the last segment completely, cuts off a torn end, and makes the rest durable.
-fn open_last(segment: &mut Segment) -> Result<ActiveSegment, Error> {
+/// Reads the last segment up to its last complete entry. Also returns the offset of the last batch.
+fn scan_last(segment: &mut Segment) -> Result<(ActiveSegment, u64), Error> {
     let path = segment.path.clone();
     let io = Error::io(&path);
     let file = segment.file().map_err(&io)?;
@@ -108,16 +145,9 @@ fn open_last(segment: &mut Segment) -> Result<ActiveSegment, Error> {
     };
     if segment.end < length {
         check_torn(segment, &*file, open_batch)?;
-        tracing::warn!(
-            segment = %path.display(),
-            bytes = length - segment.end,
-            "cut off a torn end of a journal, which was never acknowledged"
-        );
-        file.set_length(segment.end).map_err(&io)?;
     }
-    rewrite(&*file, batch_at, segment.end).and_then(|()| file.sync()).map_err(&io)?;
     let is_cut = last.is_some_and(|prefix| !prefix.is_last);
-    Ok(ActiveSegment { file, batch: open_batch, is_cut })
+    Ok((ActiveSegment { file, batch: open_batch, is_cut }, batch_at))
 }
 
 /// Rewrites a part of a file with the same bytes.
@@ -145,7 +175,7 @@ fn entry_at(segment: &Segment, file: &dyn DiskFile, at: u64) -> io::Result<Optio
     Ok(Prefix::split(body).map(|(prefix, _)| (prefix, bytes)))
 }
 
-/// Checks that the unreadable data belongs to the last batch, which was never acknowledged. A batch
+/// Checks that the unreadable data belongs to the last batch, which a crash can tear. A batch
 /// is written only after the one before it is durable, so a readable entry of a later batch proves
 /// damage.
 fn check_torn(segment: &Segment, file: &dyn DiskFile, open_batch: u64) -> Result<(), Error> {

@@ -131,6 +131,24 @@ impl Segment {
         Ok(())
     }
 
+    /// Compares the entries with their checksums, except the purged ones before `start`.
+    pub(super) fn check(&self, start: u64) -> Result<(), Error> {
+        if self.range.end <= start {
+            return Ok(());
+        }
+        let reader = SegmentReader::open(self, FILE_HEADER_BYTES);
+        let mut reader = reader.map_err(Error::io(&self.path))?;
+        for index in self.range.clone() {
+            let read =
+                if index < start { reader.skip(index) } else { reader.entry(index).map(drop) };
+            read.map_err(|error| Error::Damaged {
+                path: self.path.clone(),
+                reason: error.to_string(),
+            })?;
+        }
+        Ok(())
+    }
+
     /// The offset of an entry.
     pub(super) fn offset_of(&self, index: u64) -> io::Result<u64> {
         let (mut before, at) = self.nearest_offset(index)?;

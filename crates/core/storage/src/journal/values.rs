@@ -3,7 +3,6 @@
 use crate::Error;
 use bytes::Bytes;
 use disk::Disk;
-use protocol::port::LogError;
 use std::{
     io,
     path::{Path, PathBuf},
@@ -20,11 +19,15 @@ pub(super) struct Values {
     dir: PathBuf,
 }
 
+fn is_name(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    (1..=64).contains(&name.len()) && name.chars().all(is_plain)
+}
+
 /// Panics unless the name is a plain file name.
 pub(super) fn check_name(name: &str) {
-    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     assert!(
-        (1..=64).contains(&name.len()) && name.chars().all(is_plain),
+        is_name(name),
         "{name:?} is not a valid name for a value: use lower-case letters, digits and -"
     );
 }
@@ -45,22 +48,29 @@ impl Values {
         self.disk.replace(&self.dir, name, &content)
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Option<Bytes>, LogError> {
+    pub(super) fn read(&self, name: &str) -> Result<Option<Bytes>, Error> {
         let path = self.dir.join(name);
-        let failed = |reason: String| LogError::Failed(format!("{}: {reason}", path.display()));
-        let mut content = match self.disk.read(&path) {
-            Ok(content) => Bytes::from(content),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed(error.to_string())),
-        };
-        if content.len() < 4 {
-            return Err(failed("it is damaged".into()));
-        }
-        let checksum = content.split_to(4);
+        let content = disk::if_present(self.disk.read(&path)).map_err(Error::io(&path))?;
+        let Some(mut content) = content.map(Bytes::from) else { return Ok(None) };
+        let checksum = content.split_to(content.len().min(4));
         if checksum[..] != crc32fast::hash(&content).to_le_bytes() {
-            return Err(failed("it is damaged".into()));
+            return Err(Error::Damaged { path, reason: "its checksum is wrong".into() });
         }
         Ok(Some(content))
+    }
+
+    /// The values of callers, without drafts.
+    fn names(&self) -> io::Result<Vec<String>> {
+        Ok(self.disk.names(&self.dir)?.into_iter().filter(|name| is_name(name)).collect())
+    }
+
+    pub(super) fn count(&self) -> io::Result<u32> {
+        Ok(self.names()?.len() as u32)
+    }
+
+    pub(super) fn check(&self) -> Result<(), Error> {
+        let names = self.names().map_err(Error::io(&self.dir))?;
+        names.iter().try_for_each(|name| self.read(name).map(drop))
     }
 
     /// Stores the index of the first entry that is not purged.
@@ -71,7 +81,7 @@ impl Values {
     pub(super) fn start(&self) -> Result<Option<u64>, Error> {
         let path = self.dir.join(START);
         let damaged = |reason: String| Error::Damaged { path: path.clone(), reason };
-        let Some(value) = self.read(START).map_err(|e| damaged(e.to_string()))? else {
+        let Some(value) = self.read(START)? else {
             return Ok(None);
         };
         let bytes = value[..].try_into().map_err(|_| damaged("it is not an index".into()))?;

@@ -7,6 +7,7 @@ use super::{
     segment::Segment,
     table::{Bounds, Table},
     values::Values,
+    watermark::Watermark,
 };
 use crate::{Error, JournalConfig, frame::HEADER_BYTES};
 use bytes::Bytes;
@@ -32,6 +33,7 @@ pub(super) struct Writer {
     bounds: Arc<Bounds>,
     values: Arc<Values>,
     active: Option<ActiveSegment>,
+    watermark: Watermark,
     config: JournalConfig,
     /// The error after which the journal accepts no more writes.
     failed: Option<LogError>,
@@ -51,9 +53,10 @@ impl Writer {
         bounds: Arc<Bounds>,
         values: Arc<Values>,
         active: Option<ActiveSegment>,
+        watermark: Watermark,
         config: JournalConfig,
     ) -> Self {
-        Self { table, bounds, values, active, config, failed: None }
+        Self { table, bounds, values, active, watermark, config, failed: None }
     }
 
     /// Handles changes until the last handle of the journal is dropped.
@@ -88,7 +91,7 @@ impl Writer {
                 (self.run_change(|writer| writer.purge(index)), vec![reply])
             }
             Change::Set { name, value, reply } => {
-                (self.run_change(|writer| writer.values.write(name, &value)), vec![reply])
+                (self.run_change(|writer| writer.set(name, &value)), vec![reply])
             }
         };
         for reply in replies {
@@ -185,7 +188,12 @@ impl Writer {
             rest = &rest[count..];
             index += count as u64;
         }
-        Ok(())
+        self.watermark.set(index, self.watermark.values)
+    }
+
+    fn set(&mut self, name: &str, value: &[u8]) -> io::Result<()> {
+        self.values.write(name, value)?;
+        self.watermark.set(self.watermark.end, self.values.count()?)
     }
 
     /// How many of the entries fit into one sync, at least one.
@@ -206,6 +214,9 @@ impl Writer {
             && table.start == first
         {
             return Ok(());
+        }
+        if first < table.range().end {
+            self.watermark.lower(first)?;
         }
         self.active = None;
         self.drop_segments(&mut table, |_| true)?;
@@ -263,6 +274,7 @@ impl Writer {
         if index >= range.end {
             return Ok(());
         }
+        self.watermark.lower(index)?;
         // Segments are removed from the end backwards, so that a crash leaves no gap.
         self.active = None;
         let keeps = |segment: &Segment| segment.range.start < index;

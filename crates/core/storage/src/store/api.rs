@@ -127,6 +127,28 @@ impl Store {
         .await
     }
 
+    /// Makes the index durable, so that the next start notices the loss of any record so far.
+    ///
+    /// # Errors
+    /// [`Error::Blob`].
+    pub async fn checkpoint(&self) -> Result<(), Error> {
+        self.query(|shared| {
+            Ok(shared.index.set_numbers(&[], true).map_err(IndexError::into_blob_error)?)
+        })
+        .await
+    }
+
+    /// Whether [`Self::damaged`] lists a blob.
+    ///
+    /// # Errors
+    /// [`Error::Blob`].
+    pub async fn is_damaged(&self, cid: Cid) -> Result<bool, Error> {
+        self.query(move |shared| {
+            Ok(shared.index.is_damaged(&cid).map_err(IndexError::into_blob_error)?)
+        })
+        .await
+    }
+
     /// Lists blobs and their sizes, ordered by the bytes of their CIDs: those after `after`, at
     /// most `limit` and never more than 10,000.
     ///

@@ -25,6 +25,7 @@ mod record;
 mod recover;
 mod scrub;
 mod shared;
+mod short_packs;
 mod shortage;
 mod status;
 mod transient;
@@ -41,7 +42,7 @@ pub use scrub::{ScrubOptions, ScrubProgress, ScrubReport};
 pub use shortage::{Cleanup, Shortage};
 pub use transient::{Hold, Round};
 
-use crate::{Config, Error, data_dir::DataDir, worker_pool::WorkerPool};
+use crate::{Config, Error, data_dir::DataDir, read_only::ReadOnlyDisk, worker_pool::WorkerPool};
 use bytes::Bytes;
 use disk::{Disk, RealDisk};
 use futures::future::try_join_all;
@@ -96,8 +97,8 @@ struct Inner {
 type Check = Box<dyn FnOnce() + Send>;
 
 /// Opens the store in `dir`, or creates it. Repairs the effects of a crash: cuts off a torn end,
-/// and completes the index from the packs if it is missing, damaged or behind. Blocks in the
-/// meantime.
+/// and completes the index from the packs if it is missing, damaged or behind. The blobs that a
+/// short pack has lost are listed as damaged. Blocks in the meantime.
 ///
 /// # Errors
 /// See [`Error`].
@@ -107,6 +108,14 @@ pub fn open(dir: impl AsRef<Path>, config: Config) -> Result<Store, Error> {
         now.map_or(0, |now| now.as_millis() as u64)
     };
     open_on(Arc::new(RealDisk), dir.as_ref(), config, Box::new(clock))
+}
+
+/// Checks that `dir` is missing or holds a store that this version knows. Changes nothing.
+///
+/// # Errors
+/// See [`Error`].
+pub fn check_format(dir: &Path) -> Result<(), Error> {
+    DataDir::open(&ReadOnlyDisk, dir, "store", FORMAT).map(drop)
 }
 
 /// Opens a store on the given disk, with the given clock.

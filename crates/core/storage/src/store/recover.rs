@@ -5,6 +5,7 @@ use super::{
     pack::{Location, Packs, Tail, VERSION},
     pack_reader::{PackPart, PackReader},
     record::{IndexUpdate, Position, Record},
+    short_packs,
 };
 use crate::Error;
 use std::{
@@ -31,22 +32,24 @@ pub(super) fn sync_index(packs: &Packs, index: &Index) -> Result<Tail, Error> {
 
 fn read_packs(packs: &Packs, index: &Index) -> Result<Tail, Error> {
     let index_failed = |failure| Error::io(index.path())(io::Error::from(failure));
-    let numbers = packs.numbers().map_err(Error::io(packs.dir()))?;
+    let io = Error::io(packs.dir());
+    let mut numbers = packs.numbers().map_err(&io)?;
+    let mut known = index.tail().map_err(index_failed)?;
+    if let Some(tail) = known
+        && short_packs::length(packs, tail.pack).map_err(&io)? < tail.end
+    {
+        // The short pack takes no more records, so that a complete copy can still replace it.
+        let next = tail.pack.saturating_add(1);
+        if numbers.last().is_none_or(|last| *last < next) {
+            numbers.push(packs.create(next).map_err(&io)?.pack);
+        }
+        known = Some(Tail::start_of(next));
+    }
     let Some(last) = numbers.last().copied() else {
-        let tail = packs.create(0).map_err(Error::io(packs.dir()))?;
-        index.clear().map_err(index_failed)?;
+        let tail = packs.create(0).map_err(&io)?;
         index.add(&[], tail, true).map_err(index_failed)?;
         return Ok(tail);
     };
-    let mut known = index.tail().map_err(index_failed)?;
-    if let Some(tail) = known {
-        let length = packs.length(tail.pack).unwrap_or_default();
-        if length < tail.end {
-            tracing::warn!(pack = tail.pack, "the index is ahead of the packs; rebuilding it");
-            index.clear().map_err(index_failed)?;
-            known = None;
-        }
-    }
     let from = known.unwrap_or(Tail::start_of(numbers[0]));
     let numbers: Vec<_> = numbers.into_iter().filter(|number| *number >= from.pack).collect();
     let mut scan =
@@ -70,7 +73,7 @@ fn read_packs(packs: &Packs, index: &Index) -> Result<Tail, Error> {
     if scan.found > 0 {
         tracing::info!(records = scan.found, "the index was completed from the packs");
     }
-    Ok(tail)
+    short_packs::record_losses(packs, index, tail).map_err(&io)
 }
 
 struct IndexRebuild<'a> {

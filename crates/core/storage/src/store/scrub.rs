@@ -137,6 +137,7 @@ pub(super) fn scrub(
         all_bytes: 0,
         saved_bytes: 0,
         live: 0,
+        acknowledged_end: 0,
         is_suspicious: false,
     };
     scrub.run()
@@ -155,6 +156,8 @@ struct Scrub<'a> {
     saved_bytes: u64,
     /// Blobs of the present pack that are where the index expects them.
     live: u64,
+    /// The size of the last pack when the scrub began.
+    acknowledged_end: u64,
     /// Whether a part of the present pack could not be read.
     is_suspicious: bool,
 }
@@ -163,6 +166,7 @@ impl Scrub<'_> {
     fn run(mut self) -> Result<ScrubReport, Error> {
         let tail = self.shared.index.tail().map_err(IndexError::into_blob_error)?;
         let last = tail.map_or(0, |tail| tail.pack);
+        self.acknowledged_end = tail.map_or(0, |tail| tail.end);
         let packs = self.packs(last)?;
         for pack in &packs {
             self.all_bytes += self.shared.packs.length(*pack).unwrap_or_default();
@@ -247,7 +251,8 @@ impl Scrub<'_> {
                 PackPart::End(end) => {
                     // At the end of the last pack a record may be incomplete because it is being
                     // written.
-                    self.is_suspicious |= !is_last && end < pack_reader.end();
+                    let expected = if is_last { self.acknowledged_end } else { pack_reader.end() };
+                    self.is_suspicious |= end < expected;
                     self.mark_damaged_blobs(&mut slice)?;
                     self.report.bytes += pack_reader.at() - from;
                     self.report_progress();

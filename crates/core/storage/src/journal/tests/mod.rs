@@ -43,6 +43,11 @@ fn segments(dir: &TempDir) -> Vec<PathBuf> {
     paths
 }
 
+/// Makes the journal look as if its last write had never been acknowledged.
+fn forget_watermark(dir: &TempDir) {
+    fs::remove_file(dir.path().join(Journal::WATERMARK)).expect("removed");
+}
+
 fn flip(path: &PathBuf, at: u64) {
     let file = OpenOptions::new().read(true).write(true).open(path).expect("a file");
     let mut byte = [0];
@@ -75,12 +80,18 @@ async fn a_segment_has_the_documented_bytes() {
 }
 
 #[tokio::test]
-async fn a_torn_end_is_cut_off_at_every_byte() {
+async fn a_torn_end_is_cut_off_at_every_byte_unless_it_was_acknowledged() {
     let dir = filled(3, JournalConfig::default()).await;
     let path = &segments(&dir)[0];
     let whole = fs::read(path).expect("a segment");
     for cut in 1..FRAME_BYTES {
         fs::write(path, &whole[..whole.len() - cut as usize]).expect("torn");
+        let lost = Error::Shortened { path: path.clone(), lost: 1 };
+        assert_eq!(Journal::check(dir.path()), Err(lost.clone()));
+        assert_eq!(Journal::open(dir.path()).err(), Some(lost));
+        forget_watermark(&dir);
+        assert_eq!(Journal::check(dir.path()), Ok(()));
+        assert_eq!(fs::read(path).expect("a segment").len(), whole.len() - cut as usize);
         let journal = Journal::open(dir.path()).expect("repaired");
         assert_eq!(journal.range(), 0..2);
         journal.append(2, vec![entry(2)]).await.expect("appended");
@@ -113,6 +124,7 @@ async fn a_torn_batch_is_repaired_and_damage_to_acknowledged_entries_is_an_error
     for index in [2, 3] {
         fs::write(&path, &whole).expect("restored");
         flip(&path, offset(index));
+        forget_watermark(&dir);
         let journal = Journal::open(dir.path()).expect("a torn batch");
         assert_eq!(journal.range(), 0..index);
         journal.append(index, vec![entry(index)]).await.expect("appended");
@@ -140,6 +152,7 @@ async fn frames_of_another_segment_inside_a_torn_entry_are_ignored() {
     journal.append(3, vec![foreign]).await.expect("appended");
     drop(journal);
     flip(&segments(&dir)[0], 32 + 3 * FRAME_BYTES + 8);
+    forget_watermark(&dir);
     assert_eq!(Journal::open(dir.path()).expect("repaired").range(), 0..3);
 }
 
@@ -260,4 +273,14 @@ async fn a_journal_reads_from_the_middle_of_long_segments() {
     check(&journal).await;
     journal.truncate(100).await.expect("truncated");
     assert_eq!(journal.read(99..100).await, Ok(vec![long(99)]));
+}
+
+#[tokio::test]
+async fn a_check_finds_any_missing_segment() {
+    for missing in 0..3 {
+        let dir = filled(20, small()).await;
+        fs::remove_file(&segments(&dir)[missing]).expect("removed");
+        let error = Journal::check(dir.path()).expect_err("a loss");
+        assert!(matches!(error, Error::Damaged { .. } | Error::Shortened { .. }), "{error}");
+    }
 }

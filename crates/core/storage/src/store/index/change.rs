@@ -6,7 +6,7 @@ use super::{
         record::{IndexUpdate, Position},
     },
     Index, IndexError,
-    tables::{BLOBS, DAMAGED, Key, NUMBERS, PACKS, PINS, TAIL, TIMES, TOUCHED, key},
+    tables::{BLOBS, DAMAGED, Key, NUMBERS, PACKS, PINS, TAIL, TIMES, TOUCHED, end_name, key},
 };
 use identity::canonical;
 use objects::Cid;
@@ -35,7 +35,7 @@ impl Index {
         self.with(|database| {
             let change = begin(database, durable)?;
             add_rows(&change, rows)?;
-            change.open_table(TAIL)?.insert((), (tail.pack, tail.end))?;
+            set_tail(&change, tail)?;
             Ok(change.commit()?)
         })
     }
@@ -102,8 +102,9 @@ impl Index {
     pub(in crate::store) fn retire(&self, pack: u32, tail: Tail) -> Result<(), IndexError> {
         self.with(|database| {
             let change = begin(database, true)?;
+            set_tail(&change, tail)?;
             change.open_table(PACKS)?.remove(pack)?;
-            change.open_table(TAIL)?.insert((), (tail.pack, tail.end))?;
+            change.open_table(NUMBERS)?.remove(end_name(pack).as_str())?;
             Ok(change.commit()?)
         })
     }
@@ -116,6 +117,11 @@ impl Index {
             change.open_table(TIMES)?.retain(|_, at_ms| at_ms >= before_ms)?;
             Ok(change.commit()?)
         })
+    }
+
+    /// Accepts the size of a pack that has lost records, and makes the whole index durable.
+    pub(in crate::store) fn set_pack_end(&self, at: Tail) -> Result<(), IndexError> {
+        self.set_numbers(&[(&end_name(at.pack), at.end)], true)
     }
 
     /// Stores numbers by name. They are lost with the index.
@@ -142,6 +148,18 @@ fn begin(database: &Database, durable: bool) -> Result<WriteTransaction, IndexEr
     change.set_durability(if durable { Durability::Immediate } else { Durability::None })?;
     change.set_quick_repair(durable);
     Ok(change)
+}
+
+/// Moves the tail, and remembers the size of a pack that it leaves.
+fn set_tail(change: &WriteTransaction, tail: Tail) -> Result<(), IndexError> {
+    let mut table = change.open_table(TAIL)?;
+    let before = table.insert((), (tail.pack, tail.end))?.map(|row| row.value());
+    if let Some((pack, end)) = before.filter(|(pack, _)| *pack < tail.pack) {
+        change.open_table(NUMBERS)?.insert(end_name(pack).as_str(), end)?;
+        // A pack with nothing but pins needs a row too.
+        add_usage(change, UsageChanges::from([(pack, (0, 0))]))?;
+    }
+    Ok(())
 }
 
 fn add_rows(change: &WriteTransaction, rows: &[IndexUpdate]) -> Result<(), IndexError> {

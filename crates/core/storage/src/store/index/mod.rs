@@ -124,15 +124,6 @@ impl Index {
         Ok(())
     }
 
-    /// Deletes the whole index and creates an empty one.
-    pub(super) fn clear(&self) -> Result<(), IndexError> {
-        let mut open = write_lock(&self.open);
-        open.close();
-        self.disk.remove(&self.path).map_err(redb::StorageError::from)?;
-        open.database = Some(open_database(&self.disk, &self.path, self.cache_bytes)?);
-        Ok(())
-    }
-
     /// Whether the index must be opened again.
     pub(super) fn is_closed(&self) -> bool {
         read_lock(&self.open).database.is_none()

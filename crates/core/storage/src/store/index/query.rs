@@ -7,7 +7,7 @@ use super::{
         record::{CID_BYTES, Position},
     },
     Index, IndexError,
-    tables::{BLOBS, DAMAGED, Key, NUMBERS, PACKS, PINS, TAIL, TIMES, TOUCHED, cid, key},
+    tables::{BLOBS, DAMAGED, Key, NUMBERS, PACKS, PINS, TAIL, TIMES, TOUCHED, cid, end_name, key},
 };
 use identity::canonical;
 use objects::Cid;
@@ -42,6 +42,11 @@ impl Index {
             let found = table.get(())?.map(|row| row.value());
             Ok(found.map(|(pack, end)| Tail { pack, end }))
         })
+    }
+
+    /// The least size of a pack before the tail; 0 if it is unknown.
+    pub(in crate::store) fn pack_end(&self, pack: u32) -> Result<u64, IndexError> {
+        Ok(self.number(&end_name(pack))?.unwrap_or_default())
     }
 
     /// The locations of blobs, in the order of `cids`.
@@ -152,9 +157,14 @@ impl Index {
 
     /// Whether a blob is on the list of damaged blobs.
     pub(in crate::store) fn is_damaged(&self, cid: &Cid) -> Result<bool, IndexError> {
+        Ok(self.damaged_at(cid)?.is_some())
+    }
+
+    /// Where a damaged blob was.
+    pub(in crate::store) fn damaged_at(&self, cid: &Cid) -> Result<Option<Location>, IndexError> {
         self.with(|database| {
             let table = database.begin_read()?.open_table(DAMAGED)?;
-            Ok(table.get(&key(cid))?.is_some())
+            Ok(table.get(&key(cid))?.map(|row| location(row.value())))
         })
     }
 

@@ -62,3 +62,8 @@ pub(super) fn create_tables(database: &Database) -> Result<(), IndexError> {
     change.open_table(NUMBERS)?.insert(FORMAT, VERSION)?;
     Ok(change.commit()?)
 }
+
+/// The name of the number with the size that a pack had when the next one began.
+pub(super) fn end_name(pack: u32) -> String {
+    format!("end-of-pack-{pack}")
+}

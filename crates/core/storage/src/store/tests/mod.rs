@@ -157,14 +157,33 @@ async fn a_missing_or_malformed_index_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn an_index_ahead_of_the_packs_is_rebuilt() {
-    let dir = filled(3).await;
-    let file = OpenOptions::new().write(true).open(pack(&dir, 0)).expect("a pack");
-    let length = file.metadata().expect("a pack").len();
-    file.set_len(length - 5).expect("cut");
-    let store = open(dir.path(), small()).expect("rebuilt");
-    assert_eq!(present(&store, 3).await, [true, true, false]);
-    assert_reads(&store, 0..2).await;
+async fn a_short_pack_keeps_its_pins_and_lists_its_lost_blobs() {
+    // The pack is the last one, or an earlier one.
+    for count in [3, 12] {
+        let dir = filled(3).await;
+        let store = open(dir.path(), small()).expect("whole");
+        let pinned = pin("user", blob(2).0, PinMode::Direct);
+        store.pin(pinned.clone()).await.expect("pinned");
+        for number in 3..count {
+            store.put(vec![blob(number)]).await.expect("kept");
+        }
+        drop(store);
+        let file = OpenOptions::new().write(true).open(pack(&dir, 0)).expect("a pack");
+        let whole = fs::read(pack(&dir, 0)).expect("a pack");
+        file.set_len(offset_of(&pack(&dir, 0), &blob(2).0) + 5).expect("cut");
+        for _ in 0..2 {
+            let store = open(dir.path(), small()).expect("open");
+            assert_eq!(store.is_damaged(blob(2).0).await, Ok(true));
+            assert_eq!(present(&store, 3).await, [true, true, false]);
+            assert_reads(&store, 0..2).await;
+        }
+        fs::write(pack(&dir, 0), whole).expect("restored");
+        assert_reads(&open(dir.path(), small()).expect("open"), 0..count).await;
+        fs::remove_file(pack(&dir, 0)).expect("removed");
+        fs::remove_file(dir.path().join("index.redb")).expect("removed");
+        let store = open(dir.path(), small()).expect("rebuilt");
+        assert_eq!(store.pins("", None, 9).await, Ok(vec![pinned]));
+    }
 }
 
 #[tokio::test]
@@ -233,7 +252,8 @@ async fn a_missing_pack_loses_only_its_own_blobs() {
     fs::remove_file(pack(&dir, 0)).expect("removed");
     let store = open(dir.path(), small()).expect("open");
     let (cid, bytes) = blob(0);
-    assert_eq!(store.get(cid).await, Err(BlobError::Corrupt(cid)));
+    assert_eq!(store.is_damaged(cid).await, Ok(true));
+    assert_eq!(store.get(cid).await, Ok(None));
     store.put(vec![(cid, bytes)]).await.expect("kept again");
     assert_reads(&store, [0, 11]).await;
 }
@@ -241,6 +261,7 @@ async fn a_missing_pack_loses_only_its_own_blobs() {
 #[tokio::test]
 async fn a_pack_that_was_not_finished_is_repaired() {
     let dir = filled(1).await;
+    let index = fs::read(dir.path().join("index.redb")).expect("an index");
     for bytes in [&b""[..], b"plt-pa", &[0; 32]] {
         fs::write(pack(&dir, 1), bytes).expect("a beginning");
         let store = open(dir.path(), small()).expect("repaired");
@@ -250,6 +271,7 @@ async fn a_pack_that_was_not_finished_is_repaired() {
         assert_reads(&open(dir.path(), small()).expect("rebuilt"), 0..2).await;
         assert_eq!(fs::read(pack(&dir, 1)).expect("a pack")[..8], *b"plt-pack");
         fs::remove_file(pack(&dir, 1)).expect("removed");
+        fs::write(dir.path().join("index.redb"), &index).expect("as before the pack");
     }
 }
 

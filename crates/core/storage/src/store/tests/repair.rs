@@ -55,9 +55,7 @@ async fn a_scrub_finds_every_kind_of_damage_and_a_put_repairs_it() {
 async fn verification_reports_the_blobs_of_a_lost_pack() {
     let dir = filled(20).await;
     let store = open(dir.path(), small()).expect("open");
-    fs::remove_file(pack(&dir, 0)).expect("removed");
-    drop(store);
-    let store = open(dir.path(), small()).expect("open");
+    fs::write(pack(&dir, 0), []).expect("emptied");
     let report = store.verify(|_| {}).await.expect("read");
     let lost = present(&store, 20).await.iter().filter(|present| !**present).count() as u64;
     assert!(lost > 0);
@@ -159,4 +157,13 @@ async fn dropping_the_store_ends_a_slow_scrub() {
     drop(scrub);
     drop(store);
     open(dir.path(), small()).expect("free again");
+}
+
+#[tokio::test]
+async fn verification_finds_damage_to_the_very_last_record() {
+    let dir = filled(3).await;
+    let (path, from) = find(&dir, &blob(2).0);
+    flip(&path, from + 50);
+    let store = open(dir.path(), small()).expect("open");
+    assert_eq!(store.verify(|_| {}).await.expect("read").damaged, 1);
 }
