@@ -285,7 +285,9 @@ impl PeerInfoProtocol {
                 self.upgrade.record_answer(peer, rules);
                 let rtt_ms = received_at.since_ms(sent_at);
                 let about = about_info(about, sent_at, received_at);
-                self.peer_info.insert(peer, CachedPeerInfo { about, features, profile, rtt_ms });
+                let received = tokio::time::Instant::now();
+                let info = CachedPeerInfo { about, features, profile, rtt_ms, received };
+                self.peer_info.insert(peer, info);
             }
             Some(_) => {}
             None => self.streams.penalise(peer, Offence::Malformed),
@@ -400,6 +402,9 @@ mod tests {
         let serving = tokio::spawn(fast.clone().run());
         let info = ask_until_answered(&slow, key(102).public()).await.about;
         assert_eq!((info.ahead_ms, info.within_ms), (7_200_000, 0));
+        for jumped in [Time(0), Time(8_200_000)] {
+            assert_eq!(slow.peer_info.compared_before_jump(jumped), [key(102).public()]);
+        }
         assert_eq!(info.engine, Digest([102; 32]));
         assert_eq!(info.version, env!("CARGO_PKG_VERSION"));
         serving.abort();

@@ -5,7 +5,7 @@ use concurrency::lock;
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use identity::PublicKey;
 use protocol::{
-    Profile,
+    Profile, Time,
     port::{Presence, Streams},
 };
 use std::{
@@ -32,6 +32,8 @@ const DESCRIPTION_LIFETIME: Duration = Duration::from_secs(90);
 const CONTACT_LIFETIME: Duration = Duration::from_secs(300);
 /// A node that has been lost for less than this may only be behind a broken link.
 const MAX_OUTAGE: Duration = Duration::from_secs(900);
+/// A change of this machine's clock by more than this outdates the comparisons with other clocks.
+const CLOCK_JUMP: Duration = Duration::from_secs(2);
 
 /// The last information of each node, until the node is found offline. Cheap to clone.
 #[derive(Clone, Default)]
@@ -73,6 +75,7 @@ pub struct CachedPeerInfo {
     pub profile: Option<Profile>,
     /// Round trip time, in milliseconds.
     pub rtt_ms: u64,
+    pub received: Instant,
 }
 
 impl CachedPeerInfo {
@@ -128,6 +131,16 @@ impl PeerInfoCache {
         }
         let likely = async { while let Ok(Some(())) = timeout(patience, likely.next()).await {} };
         let ((), _late) = tokio::join!(likely, timeout(OFFLINE_PATIENCE, join_all(unlikely)));
+    }
+
+    /// The nodes whose clocks were compared with this machine's before it jumped to `now`.
+    pub fn compared_before_jump(&self, now: Time) -> Vec<PublicKey> {
+        let peers = self.lock();
+        let outdated = peers.iter().filter(|(_, info)| {
+            let expected = Duration::from_millis(info.about.at.0) + info.received.elapsed();
+            expected.abs_diff(Duration::from_millis(now.0)) > CLOCK_JUMP
+        });
+        outdated.map(|(peer, _)| *peer).collect()
     }
 
     /// As [`Self::request`], unless the last contact is recent enough.

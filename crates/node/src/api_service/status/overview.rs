@@ -11,7 +11,7 @@ use api::{
 };
 use futures::FutureExt;
 use identity::PublicKey;
-use node_core::{RoutesTo, engine_settings::engine_fingerprint};
+use node_core::{RoutesTo, engine_settings::engine_fingerprint, peer_info_cache::PATIENCE};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
@@ -101,7 +101,10 @@ impl ApiService {
     async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
         if dial {
             self.context.survey_all().await;
+            let outdated = self.peer_info.compared_before_jump(self.home().clock.now());
+            let _late = tokio::time::timeout(PATIENCE, self.peer_info.refresh(outdated)).await;
         }
+        let outdated = self.peer_info.compared_before_jump(self.home().clock.now());
         let (ledger, connected) = (self.home().chain.ledger(), self.connected_nodes());
         let (nodes, _) =
             self.home().cluster.read_local(|work| admitted_nodes(&ledger, work, &connected));
@@ -125,7 +128,11 @@ impl ApiService {
                 addresses: addresses_of(node),
                 reach,
                 relay,
-                about: self.peer_info.of(node).map(|info| info.about),
+                about: self
+                    .peer_info
+                    .of(node)
+                    .map(|info| info.about)
+                    .filter(|_| !outdated.contains(node)),
                 features: match *node == self.me() {
                     true => Some(self.services.features()),
                     false => self.peer_info.of(node).and_then(|info| info.features),
