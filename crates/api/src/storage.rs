@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use identity::PublicKey;
 use objects::Cid;
-use protocol::{Durability, StoreStats, Time, durability::Tolerance, port::Events};
+use protocol::{Durability, JobId, StoreStats, Time, durability::Tolerance, port::Events};
 use serde::{Deserialize, Serialize};
 
 /// A stream of blocks for an upload.
@@ -137,6 +137,14 @@ pub struct PinInfo {
     pub name: Option<String>,
     /// When it was created, by the node's clock.
     pub since: Time,
+}
+
+/// The pins and jobs that need a damaged block; the first [`crate::path::DAMAGED`] of each.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Losses {
+    pub pins: Vec<PinInfo>,
+    pub jobs: Vec<JobId>,
 }
 
 /// A maintenance task of the store, which may take long.

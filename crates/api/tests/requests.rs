@@ -23,13 +23,13 @@ use api::request::{
         GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading,
         HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations,
         ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants, ListInvitations,
-        ListJobs, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms, ListProtected,
-        ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions, ListServices,
-        LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob, PauseJob,
-        PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators, RemoveName,
-        RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob, ResumeJob,
-        RunService, SearchNames, SetFaults, SetKeySchedule, SetName, StoreBucketDirectory,
-        SyncCatalog, WithdrawInvitation,
+        ListJobs, ListLosses, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
+        ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions,
+        ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob,
+        PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators,
+        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
+        ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
+        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
@@ -176,6 +176,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/ledger/expulsions",
             r#"{"owner":"KEY","dry_run":true}"#,
         ),
+        (ListLosses {}.into_any(), "GET /v1/storage/losses", ""),
         (ListPins::default().into_any(), "GET /v1/storage/pins", ""),
         (
             pins.into_any(),
@@ -527,7 +528,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 162);
+    assert_eq!(decoder.types, 163);
 }
 
 #[test]

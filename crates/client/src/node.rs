@@ -62,6 +62,17 @@ pub struct NodePlan {
     pub reserve_bytes: u64,
 }
 
+/// A damaged or missing file in a data directory.
+#[derive(Clone, Debug)]
+pub struct Damage {
+    /// Names the file and what is lost, without a full stop.
+    pub problem: String,
+    /// What to do. A command for the shell has its own line, indented by two spaces.
+    pub cure: String,
+    /// Whether the node needs the cure to run.
+    pub stops_node: bool,
+}
+
 /// The saved state of a cluster, from the log of a stopped node or from a backup.
 #[derive(Clone, Debug)]
 pub struct SavedCluster {

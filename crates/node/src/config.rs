@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
 
 pub(crate) const FILE: &str = "config.toml";
-const MAX_EXECUTORS: u8 = 32;
+pub(crate) const MAX_EXECUTORS: u8 = 32;
 
 /// All settings, with one section for each crate. Every field has a default, and an unknown field
 /// is an error.

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-const FILE: &str = "addresses.json";
+pub(crate) const FILE: &str = "addresses.json";
 /// More than the file takes with the default maximum number of peers.
 const MAX_BYTES: u64 = 64 << 20;
 /// The shortest time between two writes.

@@ -27,6 +27,7 @@ mod changes;
 mod cluster_recovery;
 pub mod compile_ahead;
 mod config;
+mod damage;
 mod executors;
 mod idle;
 mod known_addresses;
@@ -52,6 +53,7 @@ pub use client::node::{Confirm, NodeOptions, NodePlan, RestartedCluster, SavedCl
 pub use cluster_recovery::{recover, restore};
 pub use config::Config;
 pub use containers::run_helper_if_asked;
+pub use damage::find_damage;
 pub use execution::make_python;
 pub use local_task::{LocalEngines, compile_task, run_task, self_test};
 pub use memory::limit_arenas;

@@ -48,6 +48,7 @@ use work::Work;
 /// A running node.
 pub struct Node {
     data: DataDir,
+    store: storage::Store,
     tasks: TaskSet,
     cluster: Cluster<Work>,
     capabilities: Arc<[Arc<dyn Capability>]>,
@@ -81,7 +82,13 @@ impl Node {
 
         // Parts that need only the disk and the processor.
         let store = storage::open(data.root().join("store"), config.storage.clone())?;
-        let chain_log: Arc<dyn Log> = Arc::new(Journal::open(data.root().join("chain"))?);
+        let open_refillable =
+            |name: &str| Journal::open_refillable(&data.root().join(name), Default::default());
+        let chain_log: Arc<dyn Log> = Arc::new(open_refillable("chain")?);
+        if crate::damage::has_peers(&data) {
+            // Without peers, only the owner may accept a loss of names.
+            open_refillable("catalog")?;
+        }
         let cluster_log: Arc<dyn Log> = Arc::new(Journal::open(data.root().join("cluster"))?);
         let engine = start_engine(&startup);
         // The chain is opened before the network, because the ledger tells which peers are
@@ -209,6 +216,7 @@ impl Node {
         polity::remind_of_keys(&startup, &parts.chain.ledger());
         Ok(Self {
             data: context.data,
+            store: parts.store,
             tasks,
             cluster: context.home.cluster,
             capabilities,
@@ -280,6 +288,10 @@ impl Node {
         self.gateways.stop().await;
         self.cluster.stop_effects();
         self.tasks.shutdown().await;
+        // The process may end before the last handle of the store is dropped.
+        if let Err(error) = self.store.checkpoint().await {
+            tracing::warn!(%error, "the store's index is completed at the next start");
+        }
         self.cluster.shutdown().await?;
         self.consensus.shutdown().await?;
         self.service.shutdown().await?;

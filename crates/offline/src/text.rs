@@ -173,7 +173,8 @@ pub fn wrap_message(text: &str) -> Cow<'_, str> {
 }
 
 fn wrap_line(line: &str) -> String {
-    if line.chars().count() <= COLUMNS {
+    let is_shell_command = ["  mv ", "  rm ", "  echo "].iter().any(|word| line.starts_with(word));
+    if line.chars().count() <= COLUMNS || is_shell_command {
         return line.into();
     }
     let indent = " ".repeat(line.chars().take_while(|c| *c == ' ').count());

@@ -16,7 +16,7 @@ use crate::{
     CompilationInfo, DisputeInfo, EntryInfo, EvidenceInfo, ExpulsionInfo, Faults, FinalBlock,
     FlowChange, FlowInfo, FlowOrderInfo, GrantStatus, InvitationInfo, JobDetail, JobOrder,
     JobSummary, JoinLine, KeySchedule, KnownTask, LicenceInfo, LicenceRequest, LineTrace, LogPage,
-    Metadata, NameInfo, NamePage, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
+    Losses, Metadata, NameInfo, NamePage, NodeInfo, OrderedJob, OwnerKeysInfo, PinInfo, PlacedTx,
     ProtectedObjectInfo, ReadOnlyToken, RecordPage, RecoveryInfo, Rights, SanctionInfo,
     ServiceChange, ServiceInfo, ServiceOrder, SimulationInfo, Status, StoreStats, StreamPage,
     TaskOrder, TaskResult, TpmInfo, TrialComparison, TrustChange, TrustInfo, ValidatorsInfo,
@@ -403,6 +403,9 @@ requests! {
 
     /// Gets statistics of the store.
     GetStoreStats {} -> StoreStats as Json, Read, "GET", STOCK_PATH "";
+
+    /// Lists the pins and jobs that need a block which is damaged on the node's disk.
+    ListLosses {} -> Losses as Json, Read, "GET", STOCK_PATH "/losses";
 
     /// Finds the nodes that hold the shards of a protected object, and asks the connected ones for
     /// their state. Returns one item for each way in which the object was protected, and

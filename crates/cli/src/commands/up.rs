@@ -4,7 +4,7 @@ use crate::{
     context::Context,
     local_node::{
         background, first_start,
-        launch::{PermanentFailure, UpOptions},
+        launch::{LAST_ERROR, PermanentFailure, UpOptions},
         node_user, open_files,
     },
     options::addresses,
@@ -22,8 +22,9 @@ use client::{
 use identity::Digest;
 use protocol::InvitationKind;
 use std::{
+    fs,
     io::{self, IsTerminal},
-    net::{IpAddr, SocketAddr, UdpSocket},
+    net::SocketAddr,
     path::PathBuf,
     time::Duration,
 };
@@ -32,7 +33,8 @@ use zeroize::Zeroizing;
 const AFTER: &str = "\
 On the first start, a founder gives --genesis FILE, and everybody else --join
 LINE. Later starts need neither, and remember the first values of --listen,
---announce, --bootstrap, --mqtt and --name (in settings.json).
+--announce, --bootstrap, --mqtt and --name (in settings.json). Other values
+apply to one start, unless you add --save.
 
 A join line contains a secret that works once. Other users of this machine can
 see your command line, so pass the line with --join - (stdin) or --join @FILE.
@@ -82,6 +84,9 @@ pub(super) struct Args {
     /// MQTT broker of this node's edge devices: mqtt://USER@HOST:PORT, or mqtts:// for TLS
     #[arg(long, value_name = "URL")]
     mqtt: Option<String>,
+    /// Remember the given --listen, --announce, --bootstrap and --mqtt in place of earlier values
+    #[arg(long)]
+    save: bool,
     /// Stop when stdin closes, so that the node ends with the program that started it
     #[arg(long)]
     exit_with_stdin: bool,
@@ -94,6 +99,27 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let data = context.own_data()?;
     node_user::refuse_root(&data)?;
     open_files::check_limit()?;
+    if data.holder().is_some() {
+        // The files of a node that runs or stops say nothing about this start.
+        return start(args, data, context);
+    }
+    start(args, data.clone(), context).map_err(|failure| with_cures(failure, &data, context))
+}
+
+/// Adds the damaged files of the directory to a failure, each with its cure.
+fn with_cures(failure: Failure, data: &DataDir, context: &Context<'_>) -> Failure {
+    let mut lines = Vec::from_iter(failure.next.clone());
+    for damage in context.launch.find_damage(data).into_iter().filter(|damage| damage.stops_node) {
+        if !failure.message.contains(&damage.problem) {
+            let details = damage.problem.strip_prefix(&format!("{}. ", failure.message));
+            lines.push(details.unwrap_or(&damage.problem).to_string());
+        }
+        lines.push(damage.cure);
+    }
+    if lines.is_empty() { failure } else { failure.next(lines.join("\n  ")) }
+}
+
+fn start(args: Args, data: DataDir, context: &Context<'_>) -> Result<Exit, Failure> {
     if let Some(api) = args.api.filter(|api| !api.ip().is_loopback()) {
         return Err(Failure::usage(format!(
             "the API can only listen on this machine, not on {api}"
@@ -125,7 +151,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         data.keep_owner_key(key)?;
     }
     let background = args.background.then(|| background::enter(&data)).transpose()?;
-    let settings = update_settings(&args, &data, context)?;
+    let settings = updated_settings(&args, &data, context)?;
     let or =
         |given: Vec<String>, stored: Vec<String>| if given.is_empty() { stored } else { given };
     let mut listen = Vec::new();
@@ -134,29 +160,44 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     let node = NodeOptions {
         owner_name: args.name.unwrap_or_else(|| settings.owner_name()),
-        data,
+        data: data.clone(),
         genesis: args.genesis,
         join,
         returns: args.owner_key.is_some(),
         recoveries: args.accept_recovery,
         listen,
-        announce: or(args.announce, settings.announce),
-        bootstrap: or(args.bootstrap, settings.bootstrap),
+        announce: or(args.announce, settings.announce.clone()),
+        bootstrap: or(args.bootstrap, settings.bootstrap.clone()),
         api: args.api,
-        mqtt: args.mqtt.or(settings.mqtt),
+        mqtt: args.mqtt.or(settings.mqtt.clone()),
     };
     // Invalid settings have their own exit code, because another start would fail in the same way.
     // Service managers look at it.
     context.launch.check(&node).map_err(|error| Failure::usage(format!("{error:#}")))?;
-    remember_broker(&node, context)?;
-    let exit_with_stdin = args.exit_with_stdin;
-    match context.launch.up(UpOptions { node, exit_with_stdin, background }) {
-        Ok(()) => Ok(Exit::Success),
-        Err(error) if error.chain().any(|cause| cause.is::<PermanentFailure>()) => {
-            Err(Failure::usage(format!("{error:#}")))
-        }
-        Err(error) => Err(Failure::internal(format!("{error:#}"))),
+    // Only checked values are stored, so the URL of the broker has no password.
+    if settings != data.settings()? {
+        data.set_settings(&settings)?;
     }
+    let last_error = data.root().join(LAST_ERROR);
+    disk::if_present(fs::remove_file(&last_error))
+        .map_err(|error| Failure::file(&last_error, &error))?;
+    let is_in_use = data.holder().is_some();
+    let exit_with_stdin = args.exit_with_stdin;
+    let Err(error) = context.launch.up(UpOptions { node, exit_with_stdin, background }) else {
+        return Ok(Exit::Success);
+    };
+    let message = format!("{error:#}");
+    if !is_in_use {
+        // The file is only for `polity doctor`, which finds a full disk by itself.
+        let _disk_full = fs::write(&last_error, &message);
+    }
+    if error.chain().any(|cause| cause.is::<PermanentFailure>()) {
+        return Err(Failure::usage(message));
+    }
+    Err(match addresses::check_saved(&settings.listen, &data) {
+        Ok(()) => Failure::internal(message),
+        Err(gone) => Failure { message: format!("{message}\n  {}", gone.message), ..gone },
+    })
 }
 
 /// For the first start of the user's own node, which takes the place of the one in the background.
@@ -172,67 +213,51 @@ fn left_behind_note(background: &DataDir) -> Option<String> {
     ))
 }
 
-/// Stores options that were never given before, so that later starts do not need them. If an option
-/// differs from the stored one it applies to this start only, and a message says so. Addresses to
-/// listen on are replaced if this machine no longer has them.
-fn update_settings(
+/// Adds options that were never given before, so that later starts do not need them. Without
+/// `--save`, an option that differs from the stored one applies to this start only, and a message
+/// says so. Addresses to listen on are replaced if this machine no longer has them.
+fn updated_settings(
     args: &Args,
     data: &DataDir,
     context: &Context<'_>,
 ) -> Result<Settings, Failure> {
-    let before = data.settings()?;
     let mut listen = Vec::new();
     for place in &args.listen {
         listen.extend(addresses::parse_listen(place)?);
     }
-    let mut settings = before.clone();
+    let mut settings = data.settings()?;
     let stored = [
         ("--listen", listen, &mut settings.listen),
         ("--announce", args.announce.clone(), &mut settings.announce),
         ("--bootstrap", args.bootstrap.clone(), &mut settings.bootstrap),
     ];
     for (option, given, stored) in stored {
-        let has_moved = option == "--listen" && !given.is_empty() && is_gone(stored);
-        if stored.is_empty() || has_moved {
+        if given.is_empty() {
+            continue;
+        }
+        let has_moved = option == "--listen" && addresses::check_saved(stored, data).is_err();
+        if stored.is_empty() || has_moved || args.save {
             *stored = given;
-        } else if !given.is_empty() && *stored != given {
+        } else if *stored != given {
             print_not_stored(option, &stored.join(" "), data, context);
         }
     }
     settings.name = settings.name.or_else(|| args.name.clone());
-    if settings != before {
-        data.set_settings(&settings)?;
+    match &settings.mqtt {
+        _ if args.mqtt.is_none() || args.mqtt == settings.mqtt => {}
+        Some(stored) if !args.save => print_not_stored("--mqtt", stored, data, context),
+        _ => settings.mqtt.clone_from(&args.mqtt),
     }
     Ok(settings)
-}
-
-/// Stores the first broker. The node has checked its URL, so it has no password.
-fn remember_broker(node: &NodeOptions, context: &Context<'_>) -> Result<(), Failure> {
-    let settings = node.data.settings()?;
-    match &settings.mqtt {
-        _ if settings.mqtt == node.mqtt => {}
-        Some(stored) => print_not_stored("--mqtt", stored, &node.data, context),
-        None => node.data.set_settings(&Settings { mqtt: node.mqtt.clone(), ..settings })?,
-    }
-    Ok(())
 }
 
 fn print_not_stored(option: &str, stored: &str, data: &DataDir, context: &Context<'_>) {
     let path = data.root().join("settings.json");
     context.out.print_message(text::wrap_sentences(&format!(
-        "{option} applies to this start only; later starts use {stored} from {}",
+        "{option} applies to this start only; later starts use {stored} from {}. To keep the \
+         new value, add --save",
         text::path(&path)
     )));
-}
-
-/// Whether this machine no longer has an IP address on which the node should listen.
-fn is_gone(listen: &[String]) -> bool {
-    let ips = listen.iter().filter_map(|at| at.split('/').nth(2)?.parse::<IpAddr>().ok());
-    let is_gone = |ip| {
-        let probe = UdpSocket::bind((ip, 0));
-        probe.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
-    };
-    ips.into_iter().any(is_gone)
 }
 
 /// Checks that the node has exactly one network to join.

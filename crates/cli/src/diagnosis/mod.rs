@@ -3,6 +3,7 @@
 pub(crate) mod flow_summary;
 pub(crate) mod holds;
 pub(crate) mod ledger_watch;
+pub(crate) mod losses;
 pub(crate) mod parties;
 pub(crate) mod quorum;
 pub(crate) mod reachability;

@@ -7,7 +7,7 @@ use client::{
     data::DataDir,
     job::program::ProgramRecords,
     node::{
-        Confirm, NodeOptions, NodePlan, RestartedCluster, RunningView, SimulationOptions,
+        Confirm, Damage, NodeOptions, NodePlan, RestartedCluster, RunningView, SimulationOptions,
         ViewedNode,
     },
     verify::RerunOrder,
@@ -17,6 +17,9 @@ use identity::Digest;
 use objects::Cid;
 use protocol::{Outcome, port::Runtime};
 use std::{net::SocketAddr, path::Path, sync::Arc};
+
+/// The file in the data directory with the error that ended the node, until its next start.
+pub(crate) const LAST_ERROR: &str = "last-error";
 
 /// How `polity up` runs a node.
 #[derive(Debug)]
@@ -123,6 +126,11 @@ pub trait Launch: Sync {
     /// # Errors
     /// The first invalid setting.
     fn plan(&self, data: &DataDir) -> anyhow::Result<NodePlan>;
+
+    /// The damaged files of a stopped node.
+    fn find_damage(&self, _data: &DataDir) -> Vec<Damage> {
+        Vec::new()
+    }
 
     /// Makes the stopped node of `data` a cluster of its own that continues from the node's log.
     /// The previous log is kept beside the new one. Nothing changes unless `confirm` returns true.

@@ -1,9 +1,9 @@
 //! Converts the ports and addresses that users type into multiaddrs, and finds out from where an
 //! address can be reached.
 
-use client::failure::Failure;
+use client::{data::DataDir, failure::Failure, text};
 use std::{
-    fs,
+    fs, io,
     net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
 };
 
@@ -157,6 +157,28 @@ pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
         .strip_prefix(':')
         .map_or(text.replace("localhost:", "127.0.0.1:"), |port| format!("0.0.0.0:{port}"));
     whole.parse().map_err(|_| "write it as :8443 or 127.0.0.1:8080")
+}
+
+/// Refuses the saved addresses to listen on if this machine no longer has one of them.
+pub(crate) fn check_saved(listen: &[String], data: &DataDir) -> Result<(), Failure> {
+    for address in listen {
+        let parts: Vec<_> = address.split('/').collect();
+        let [_, _, ip, _, port, ..] = parts[..] else { continue };
+        let Ok(ip) = ip.parse::<IpAddr>() else { continue };
+        if UdpSocket::bind((ip, 0))
+            .is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
+        {
+            let file = text::path(&data.root().join("settings.json"));
+            let dir = text::shell_quote(&data.root().to_string_lossy());
+            let message =
+                format!("this machine no longer has the address {ip}, which {file} names");
+            // The address may come back, so a service manager should try again.
+            return Err(Failure::internal(message).next(format!(
+                "listen on all addresses from now on:\n  polity up --data {dir} --listen {port}"
+            )));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -263,6 +263,14 @@ impl DataDir {
         key_file::read_or_new(&self.root.join("node.key"), "node", entropy)
     }
 
+    /// The key of another executor in the node's process, if this directory has one.
+    ///
+    /// # Errors
+    /// If the key cannot be read or used.
+    pub fn executor_key(&self, number: u8) -> Result<Option<SecretKey>, Error> {
+        key_file::read(&self.root.join(format!("node-{number}.key")), "node")
+    }
+
     /// The key of a further executor in the node's process, numbered from 2. If there is none, it
     /// is created from `entropy`; an existing one never changes.
     ///

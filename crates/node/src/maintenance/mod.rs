@@ -1,6 +1,7 @@
 //! Maintenance of the store, in the background and on request of the owner: check all records
 //! regularly, fetch damaged blocks again, and delete unneeded ones.
 
+mod losses;
 mod roots;
 mod shortage;
 mod transient;
@@ -134,7 +135,11 @@ impl Maintenance {
                     now.after_ms(config.scrub_pause_ms)
                 }
             };
-            home.clock.until(next_check).await;
+            tokio::select! {
+                () = home.clock.until(next_check) => {}
+                // The clock may be set back meanwhile.
+                () = home.clock.pause(next_check.since_ms(now)) => {}
+            }
             let bytes_per_second = config.scrub_bytes_per_second;
             let options = ScrubOptions { bytes_per_second, ..ScrubOptions::default() };
             match home.store.scrub(options).await {

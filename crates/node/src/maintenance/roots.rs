@@ -7,7 +7,7 @@ use node_core::{
     home::Home,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Body, Outcome, TaskTable, limits, port::Blobs};
+use protocol::{Body, JobId, Outcome, TaskTable, limits, port::Blobs};
 use std::collections::BTreeSet;
 
 impl Maintenance {
@@ -15,6 +15,26 @@ impl Maintenance {
     /// receipts of its finished jobs with all objects that they name; the objects of the result cache;
     /// and what each capability keeps. Everything below a root is kept too.
     pub(crate) async fn gc_roots(&self) -> Result<Vec<Cid>, ApiError> {
+        let home = &self.home;
+        let of_private = |work: &work::Work| -> Vec<_> {
+            let jobs = work.jobs().filter(|(_, record)| record.order().payload.kind.is_private());
+            jobs.filter_map(|(job, _)| home.private.get(job)).collect()
+        };
+        let private = home.cluster.read(of_private).await.map_err(unavailable)?;
+        let of_jobs = self.job_roots().await?;
+        let mut roots: BTreeSet<_> = of_jobs.into_iter().flat_map(|(_, roots)| roots).collect();
+        for store in private {
+            roots.extend(store.public_files().await.map_err(blob_error)?);
+        }
+        roots.extend(home.cached_objects().await?);
+        for capability in self.capabilities.iter() {
+            roots.extend(capability.gc_roots().await?);
+        }
+        Ok(roots.into_iter().collect())
+    }
+
+    /// The roots of each job that is not private.
+    pub(super) async fn job_roots(&self) -> Result<Vec<(JobId, Vec<Cid>)>, ApiError> {
         let home = &self.home;
         let of_jobs = |work: &work::Work| {
             let of_job = |record: &work::JobRecord| {
@@ -25,37 +45,30 @@ impl Maintenance {
                 let named = [order.program, order.table].into_iter().chain(added);
                 named.chain(outputs).collect::<Vec<_>>()
             };
-            let (private, ordinary): (Vec<_>, Vec<_>) =
-                work.jobs().partition(|(_, record)| record.order().payload.kind.is_private());
-            let private: Vec<_> =
-                private.into_iter().filter_map(|(job, _)| home.private.get(job)).collect();
-            let live = ordinary.into_iter().flat_map(|(_, record)| of_job(record));
+            let live = work
+                .jobs()
+                .filter(|(_, record)| !record.order().payload.kind.is_private())
+                .map(|(job, record)| (*job, of_job(record)));
             let receipts = work
                 .finished()
                 .filter(|summary| summary.private.is_none())
-                .map(|summary| (summary.receipt, summary.of_flow));
-            (live.collect::<BTreeSet<_>>(), receipts.collect::<BTreeSet<_>>(), private)
+                .map(|summary| (summary.job, summary.receipt, summary.of_flow));
+            (live.collect::<Vec<_>>(), receipts.collect::<Vec<_>>())
         };
-        let (mut roots, receipts, private) =
-            home.cluster.read(of_jobs).await.map_err(unavailable)?;
-        for store in private {
-            roots.extend(store.public_files().await.map_err(blob_error)?);
-        }
-        roots.extend(home.cached_objects().await?);
-        for capability in self.capabilities.iter() {
-            roots.extend(capability.gc_roots().await?);
-        }
-        roots.extend(receipts.iter().map(|(cid, _)| *cid));
-        for (cid, _) in receipts.into_iter().filter(|(_, of_flow)| !of_flow) {
+        let (mut jobs, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
+        for (job, receipt, of_flow) in receipts {
+            let mut roots = BTreeSet::from([receipt]);
             // A job without its receipt needs no other object: only the receipt names them.
-            let Some(body) = read_receipt(home, cid).await? else { continue };
-            let order = &body.order.payload;
-            roots.extend([order.program, order.table]);
-            roots.extend(body.added.iter().map(TaskTable::cid));
-            roots.extend(body.outcomes.iter().flat_map(Outcome::objects));
-            roots.extend(body.contested_outcomes().flat_map(Outcome::objects));
+            if !of_flow && let Some(body) = read_receipt(home, receipt).await? {
+                let order = &body.order.payload;
+                roots.extend([order.program, order.table]);
+                roots.extend(body.added.iter().map(TaskTable::cid));
+                roots.extend(body.outcomes.iter().flat_map(Outcome::objects));
+                roots.extend(body.contested_outcomes().flat_map(Outcome::objects));
+            }
+            jobs.push((job, roots.into_iter().collect()));
         }
-        Ok(roots.into_iter().collect())
+        Ok(jobs)
     }
 }
 

@@ -8,7 +8,7 @@ use cli::{Background, Launch, PermanentFailure, Ready, UpOptions};
 use client::{
     data::DataDir,
     job::program::ProgramRecords,
-    node::{RunningView, SimulationOptions, ViewedNode},
+    node::{Damage, RunningView, SimulationOptions, ViewedNode},
     verify::RerunOrder,
 };
 use futures::future::LocalBoxFuture;
@@ -135,6 +135,10 @@ impl Launch for NodeLauncher {
 
     fn plan(&self, data: &DataDir) -> anyhow::Result<NodePlan> {
         node::plan(data)
+    }
+
+    fn find_damage(&self, data: &DataDir) -> Vec<Damage> {
+        node::find_damage(data)
     }
 
     fn recover(

@@ -4,10 +4,14 @@ use super::public_content::PublicContent;
 use crate::startup::StartupContext;
 use anyhow::Context;
 use api::NodeApi;
+use client::data::{self, DataDir};
 use network::Network;
 use node_core::{NodeContext, TaskSet, certificates};
 use std::sync::Arc;
 use tokio::sync::oneshot;
+
+/// A shorter token has been cut, and could be guessed.
+const MIN_TOKEN_BYTES: usize = 16;
 
 /// The listeners that a node stops before its other parts.
 pub(super) struct Gateways {
@@ -52,14 +56,7 @@ async fn serve_api(
 ) -> anyhow::Result<(gateway::ServerHandle, oneshot::Sender<()>)> {
     let data = &startup.options.data;
     let config = &startup.config.gateway;
-    let token = match data.token()? {
-        Some(token) => token.to_string(),
-        None => {
-            let mut secret = [0; 32];
-            getrandom::fill(&mut secret).context("no randomness")?;
-            identity::Digest(secret).to_string()
-        }
-    };
+    let token = token_or_new(data)?;
     if let Some(tls) = config.tls.clone() {
         let (addr, network) = (tls.addr, network.clone());
         let addresses = Box::new(move || certificates::ip_addresses(&network));
@@ -78,4 +75,22 @@ async fn serve_api(
     let running = gateway::serve(config.clone(), api, &token, stopped).await?;
     data.set_api(running.addr(), &token)?;
     Ok((running, stop))
+}
+
+/// The saved token of the API, or a new one if that is missing or damaged.
+fn token_or_new(data: &DataDir) -> anyhow::Result<String> {
+    let is_intact = |token: &str| {
+        token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    match data.token() {
+        Ok(Some(token)) if is_intact(&token) => return Ok(token.to_string()),
+        Ok(None) => {}
+        Ok(Some(_)) | Err(data::Error::Malformed { .. }) => {
+            tracing::warn!("api.token is damaged; the node replaces it with a new token");
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).context("no randomness")?;
+    Ok(identity::Digest(secret).to_string())
 }

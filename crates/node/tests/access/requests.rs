@@ -80,6 +80,7 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("ListInvitations", Owner, ""),
     ("WithdrawInvitation", Owner, ""),
     ("ExpelOwner", Owner, ""),
+    ("ListLosses", Readers, ""),
     ("ListPins", Readers, ""),
     ("RemovePin", Owner, ""),
     ("GetStoreStats", Readers, ""),

@@ -4,6 +4,7 @@
 use crate::test_network;
 
 mod chain_index;
+mod damage;
 mod disk;
 mod kills;
 mod load;

@@ -68,10 +68,15 @@ impl Check {
         };
         let indent = NAME + 4;
         let mut lines = text::wrap_words(&self.text, COLUMNS - indent);
-        lines.extend(self.next.iter().flat_map(|next| {
-            let words = text::wrap_words(next, COLUMNS - indent - 2).into_iter().enumerate();
-            words.map(|(at, line)| format!("{} {line}", if at == 0 { ">" } else { " " }))
-        }));
+        if let Some(next) = &self.next {
+            // A command on its own line stays in one piece, so that it can be pasted.
+            let (advice, commands) = next.split_once('\n').unwrap_or((next, ""));
+            let words = text::wrap_words(advice, COLUMNS - indent - 2).into_iter().enumerate();
+            lines.extend(
+                words.map(|(at, line)| format!("{} {line}", if at == 0 { ">" } else { " " })),
+            );
+            lines.extend(commands.lines().map(String::from));
+        }
         let lines = lines.join(&format!("\n{:indent$}", ""));
         format!("{} {:NAME$}  {lines}\n", out.paint_data(tone, sign), self.check)
     }

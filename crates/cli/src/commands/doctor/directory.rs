@@ -127,7 +127,7 @@ pub(super) fn locks(facts: &NodeFacts<'_>) -> Check {
     let root = facts.data.root();
     let held = LOCKED.iter().any(|name| is_held(&root.join(name).join("lock")));
     match (held, facts.pid) {
-        (false, None) => Check::good("locks", "No process uses the directory: a node can start."),
+        (false, None) => Check::good("locks", "No process uses the directory."),
         (false, Some(pid)) => Check::warn(
             "locks",
             format!("The node (pid {pid}) is running, but has not locked the directory."),

@@ -5,6 +5,7 @@ mod check;
 mod clock;
 mod datasets;
 mod directory;
+mod files;
 mod flows;
 mod history;
 mod holds;
@@ -116,6 +117,8 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     let genesis = data.genesis().unwrap_or_default();
     let plan = match context.launch.plan(data) {
         Ok(plan) => Some(plan),
+        // The check of the files reports settings.json.
+        Err(_) if data.settings().is_err() => None,
         Err(error) => {
             checks.push(
                 Check::bad("settings", settings_problem(&format!("{error:#}")))
@@ -133,6 +136,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
     checks.push(machine::open_files(&facts));
     checks.extend(machine::address_space(&facts));
     checks.push(directory::locks(&facts));
+    checks.extend(files::checks(&facts, context.launch));
     checks.extend(ports::checks(&facts));
     checks.push(node);
     checks.push(clock::check(&facts));
@@ -147,7 +151,7 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(in_time(holds::check(&node)).await);
         checks.extend(in_time(holds::check_space(&node)).await);
         checks.extend(in_time(slurm::checks(&node)).await);
-        checks.extend(in_time(store::check(&node)).await);
+        checks.extend(in_time(store::checks(&node)).await);
         checks.extend(in_time(tiers::checks(&node)).await);
         checks.extend(in_time(accounts::checks(&node)).await);
     }
@@ -192,6 +196,10 @@ async fn ask(data: &DataDir, pid: Option<i32>) -> (Check, Option<NodeAnswers>) {
         Ok(Err(failure)) if failure.exit == Exit::NoNode && pid.is_none() => {
             let check = Check::warn("node", format!("{}.", capitalized(&failure.message)));
             (Check { next: failure.next, ..check }, None)
+        }
+        Ok(Err(failure)) if data.api().is_err() => {
+            let message = format!("The node cannot be asked: {}.", failure.message);
+            (Check { next: failure.next, ..Check::bad("node", message) }, None)
         }
         Ok(Err(failure)) => {
             let message = format!("The node is running, but does not answer: {}.", failure.message);

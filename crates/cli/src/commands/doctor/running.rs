@@ -6,7 +6,7 @@ use crate::{
         parties::{ONE_FOUNDER, has_one_founder},
         reachability::{self, Reached},
     },
-    ordering::job::explain::capitalized,
+    ordering::job::explain::{capitalized, machines::ClockProblem},
 };
 use api::{ClusterInfo, LedgerSync, NodeInfo};
 use client::{data::DataDir, text};
@@ -235,7 +235,11 @@ fn validators(node: &NodeAnswers) -> Check {
     }
     let next = match disconnected.is_empty() {
         true => "run on their machines: polity doctor",
-        false => "start them with 'polity up' on their machines",
+        false => {
+            "start them with 'polity up' on their machines; if they are running at new \
+            addresses, restart this node with 'polity up --bootstrap ADDRESS' (they see ADDRESS on \
+            their machines with: polity node describe)"
+        }
     };
     if seen - behind.len() < quorum {
         let next = match seen < quorum {
@@ -244,12 +248,20 @@ fn validators(node: &NodeAnswers) -> Check {
         };
         return Check::bad("validators", format!("{message} The ledger has stalled.")).next(next);
     }
-    if node.status.ledger_is_stalled() && !node.status.is_stuck() {
+    if node.status.ledger_is_stalled() && !node.status.is_stuck() && !has_wrong_clock(node) {
         message.push_str(" Enough validators are connected, but no new blocks are arriving.");
         return Check::warn("validators", message).next(next);
     }
+    let has_no_spare = all > 1 && seen - behind.len() == quorum;
+    if has_no_spare {
+        message.push_str(" The ledger stops if any voting validator fails.");
+    }
     if seen < all || !behind.is_empty() {
         return Check::warn("validators", message).next(next);
+    }
+    if has_no_spare {
+        return Check::warn("validators", message)
+            .next("four validators survive the loss of one; see: polity validator --help");
     }
     Check::good("validators", message)
 }
@@ -275,6 +287,11 @@ fn ledger(node: &NodeAnswers) -> Check {
             "see whether other nodes are connected with 'polity node list', and read the node's \
              log",
         );
+    }
+    if has_wrong_clock(node) {
+        let message =
+            format!("The last block is {}, and this clock cannot tell its age.", status.height);
+        return Check::warn("ledger", message).next("set the clock, and check again");
     }
     let is_late = status.heartbeat_ms > 0 && status.head_age_ms() > status.heartbeat_ms;
     if status.blocks_behind() > LedgerSync::IN_TRANSIT_BLOCKS
@@ -305,6 +322,10 @@ fn ledger(node: &NodeAnswers) -> Check {
             .next("wait for the next block, and check again");
     }
     Check::good("ledger", message)
+}
+
+fn has_wrong_clock(node: &NodeAnswers) -> bool {
+    matches!(ClockProblem::of(&node.nodes, &node.status), Some(ClockProblem::Others(_)))
 }
 
 fn name(info: &NodeInfo) -> String {

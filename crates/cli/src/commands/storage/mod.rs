@@ -8,9 +8,10 @@ mod status;
 mod tier;
 mod tier_add;
 
-use crate::{content::maintenance, context::Context, local_node::connect};
+use crate::{content::maintenance, context::Context, diagnosis::losses, local_node::connect};
 use api::{
-    MaintenanceTask,
+    MaintenanceReport, MaintenanceTask,
+    request::{call_if_supported, list::ListLosses},
     tiers::{Tier, TierChange},
 };
 use client::{
@@ -136,7 +137,21 @@ pub(super) async fn run(command: Command, context: &Context<'_>) -> Result<Exit,
         maintenance::durability_shortfall(&report, durability, object)
     });
     shortfall.iter().for_each(|line| context.out.print_advice(line));
-    Ok(maintenance::exit(&report))
+    let exit = maintenance::exit(&report);
+    if exit == Exit::Unverified {
+        match call_if_supported(&node, ListLosses {}).await {
+            Ok(found) => {
+                for name in losses::names(&found.unwrap_or_default()) {
+                    context.out.print_lines(&format!("incomplete: {name}"));
+                }
+            }
+            Err(error) => context.out.print_message(format!("cannot list what is lost: {error}")),
+        }
+        if matches!(report, MaintenanceReport::Repaired { .. }) {
+            context.out.print_advice(losses::WITHOUT_COPY);
+        }
+    }
+    Ok(exit)
 }
 
 /// Parses a duration in milliseconds, which may be 0.

@@ -71,12 +71,15 @@ fn a_machine_that_has_moved_keeps_its_new_address_to_listen_on() {
     let mut settings = data.settings().unwrap();
     settings.listen = vec!["/ip4/192.0.2.1/udp/4870/quic-v1".into()];
     data.set_settings(&settings).unwrap();
+    data.keep_genesis(&data::read_genesis(Path::new(out)).unwrap()).unwrap();
+    assert_eq!(run_polity(&launch, &["doctor", "--data", home]), Exit::Internal);
     for port in ["4998", "4999"] {
         let up = ["up", "--data", home, "--genesis", out, "--listen", port];
         assert_eq!(run_polity(&launch, &up), Exit::Success);
     }
     let kept = data.settings().unwrap().listen;
     assert_eq!(kept[0], "/ip4/0.0.0.0/udp/4998/quic-v1", "the second one is for one start");
+    assert_eq!(run_polity(&launch, &["doctor", "--data", home]), Exit::Success);
 }
 
 #[test]
@@ -367,6 +370,10 @@ fn addresses_are_stored_at_the_first_start() {
     // An option that differs from the stored one applies to a single start.
     assert_eq!(up(&["--listen", "/ip4/127.0.0.1/tcp/7"]).listen, ["/ip4/127.0.0.1/tcp/7"]);
     assert_eq!(up(&[]).listen, first.listen);
+    up(&["--listen", "/ip4/127.0.0.1/tcp/7", "--save"]);
+    let saved = up(&[]);
+    assert_eq!(saved.listen, ["/ip4/127.0.0.1/tcp/7"]);
+    assert_eq!(saved.bootstrap, [peer]);
 }
 
 #[test]

@@ -8,8 +8,8 @@ use api::{
         list::{
             DisputeResult, EndGrant, GetLiveOutput, GetLoadHistory, GetNodeUsage, GetRights,
             GetSimulation, GrantReading, ListBlocks, ListCompilations, ListDownloads,
-            ListFailedTasks, ListGrants, ListNodeTasks, ListPrograms, ListProtected, ListRuns,
-            MeasureLink, NameProgram, RepeatJob, SetFaults,
+            ListFailedTasks, ListGrants, ListLosses, ListNodeTasks, ListPrograms, ListProtected,
+            ListRuns, MeasureLink, NameProgram, RepeatJob, SetFaults,
         },
     },
     view,
@@ -41,6 +41,7 @@ pub(crate) fn answer(request: Any) -> Option<Reply<'static, AnyAnswer>> {
         Any::ListProtected(ListProtected { after }) => {
             ListProtected::reply(ready(Ok(after.into_iter().collect())))
         }
+        Any::ListLosses(_) => ListLosses::reply(ready(Ok(api::Losses::default()))),
         Any::ListCompilations(_) => {
             let program = objects::Cid::of(objects::Codec::Raw, b"program");
             let compilation = api::CompilationInfo { program, node: Some(node), permille: 370 };

@@ -72,6 +72,7 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET", "/v1/storage/pins", ""),
     ("DELETE", "/v1/storage/pins/CID?label=user", ""),
     ("GET", "/v1/storage", ""),
+    ("GET", "/v1/storage/losses", ""),
     ("GET", "/v1/storage/where/CID", ""),
     ("GET", "/v1/cluster", ""),
     ("POST", "/v1/cluster", r#"{"let_in":{"node":"KEY"}}"#),

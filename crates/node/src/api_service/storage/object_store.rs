@@ -3,11 +3,11 @@
 use super::maintenance::erasure_error;
 use crate::api_service::ApiService;
 use api::{
-    ApiError, Blocks, Code, HolderInfo, PinInfo, PinMode, ProtectedObjectInfo, Received,
+    ApiError, Blocks, Code, HolderInfo, Losses, PinInfo, PinMode, ProtectedObjectInfo, Received,
     StoreStats, path,
     request::list::{
-        GetBlock, GetBlocks, GetStoreStats, HasBlocks, ListPins, ListProtected, LocateObject,
-        RemovePin,
+        GetBlock, GetBlocks, GetStoreStats, HasBlocks, ListLosses, ListPins, ListProtected,
+        LocateObject, RemovePin,
     },
 };
 use bytes::Bytes;
@@ -39,6 +39,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
         async { api.home().store.has(cids).await.map_err(blob_error) }.boxed()
     });
     routes.on(|api, request: ListPins, _| api.list_pins(request).boxed());
+    routes.on(|api, ListLosses {}, _| api.list_losses().boxed());
     routes.on(|api, RemovePin { root, label }, _| api.remove_pin(root, label).boxed());
     routes.on(|api, GetStoreStats {}, _| api.store_statistics().boxed());
     routes.on_sync(|api, ListProtected { after }, _| Ok(api.list_protected(after)));
@@ -105,6 +106,14 @@ impl ApiService {
             && self.home().wait_for_delayed_output(cids[0]).await.map_err(blob_error)?
         {
             fetched = self.context.objects.fetch_first(cids).await;
+        }
+        if let Err(storage::exchange::FetchError::NotFound { .. }) = fetched
+            && self.home().store.is_damaged(cids[0]).await.map_err(store_error)?
+        {
+            let message =
+                format!("{} is damaged on this node's disk, and no connected node has it", cids[0]);
+            return Err(ApiError::new(Code::ObjectUnavailable, message)
+                .next("see what is lost with: polity storage repair"));
         }
         fetched.map_err(object_unavailable)
     }
@@ -196,17 +205,25 @@ impl ApiService {
             after.map(|(label, root)| parse_label(label).map(|label| (label, root))).transpose()?;
         let prefix = label.unwrap_or_default();
         let pins = self.home().store.pins(&prefix, after, path::PINS).await.map_err(store_error)?;
-        let info = |pin: Pin| PinInfo {
-            label: pin.label.to_string(),
-            root: pin.root,
-            mode: match pin.mode {
-                storage::PinMode::Recursive => PinMode::Recursive,
-                storage::PinMode::Direct => PinMode::Direct,
-            },
-            name: pin.note,
-            since: Time(pin.since_ms),
-        };
-        Ok(pins.into_iter().map(info).collect())
+        Ok(pins.into_iter().map(pin_info).collect())
+    }
+
+    async fn list_losses(&self) -> Result<Losses, ApiError> {
+        let (pins, jobs) = self.maintenance.losses().await?;
+        Ok(Losses { pins: pins.into_iter().map(pin_info).collect(), jobs })
+    }
+}
+
+fn pin_info(pin: Pin) -> PinInfo {
+    PinInfo {
+        label: pin.label.to_string(),
+        root: pin.root,
+        mode: match pin.mode {
+            storage::PinMode::Recursive => PinMode::Recursive,
+            storage::PinMode::Direct => PinMode::Direct,
+        },
+        name: pin.note,
+        since: Time(pin.since_ms),
     }
 }
 

@@ -72,14 +72,21 @@ pub(crate) struct PendingEntries {
 }
 
 impl ResultCache {
-    /// Opens the cache in a directory, which is created if it is missing.
+    /// Opens the cache in a directory, which is created if it is missing and emptied if damaged.
     ///
     /// # Errors
     /// If the journal cannot be read. The cache only saves time, so the directory can be deleted.
     pub fn open(dir: &Path, config: &Config) -> anyhow::Result<Self> {
         // The journal frees disk space only by whole segments.
         let settings = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
-        let log = Journal::open_with(dir, settings).with_context(|| {
+        let mut opened = Journal::open_refillable(dir, settings.clone());
+        if let Err(error @ storage::Error::Damaged { .. }) = &opened {
+            tracing::warn!("{error}; the node begins with an empty result cache");
+            std::fs::remove_dir_all(dir)
+                .with_context(|| format!("cannot delete {}", dir.display()))?;
+            opened = Journal::open_with(dir, settings);
+        }
+        let log = opened.with_context(|| {
             format!("the result cache; {} only saves time and can be deleted", dir.display())
         })?;
         Ok(Self::new(Arc::new(log), config.clone()))
