@@ -38,6 +38,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 const PACKAGE_BYTES: u64 = 2 << 30;
 /// A node converts a package in memory, beside its other work.
 const STORED_PACKAGE_BYTES: u64 = 512 << 20;
+/// The default of `cpu_period`.
 const PERIOD_US: u64 = 100_000;
 
 /// Stores a package as a service. Also returns the ids of its blocks, in the order in which they
@@ -175,21 +176,7 @@ fn convert(
     let mut service = Service { description: foreign.prose, ..Service::of(Program::Box(program)) };
     service.variables =
         container.variables.into_iter().map(|it| (it.key, Some(String::new()))).collect();
-    if let Some(most) = container.resources.and_then(|it| it.at_most) {
-        let millicores = most
-            .cpu_quota
-            .zip(most.cpu_period)
-            .and_then(|(quota, period)| quota.saturating_mul(1_000).checked_div(period));
-        let given = Resources {
-            memory_bytes: most.mem_limit.unwrap_or(0),
-            millicores: millicores.unwrap_or(0),
-            processes: 0,
-            disk_bytes: most.disk_space.unwrap_or(0),
-        };
-        service.most = given
-            .zip(service.most, |given, usual| if given == 0 { usual } else { given })
-            .zip(service.least, u64::max);
-    }
+    (service.least, service.most) = least_and_most(container.resources.unwrap_or_default());
     for slot in foreign.api.into_iter().flat_map(|api| api.slots) {
         let is_udp = slot.transport.is_some_and(|it| it.tags.iter().any(|tag| tag == "udp"));
         let protocol = slot
@@ -218,6 +205,23 @@ fn convert(
     service
 }
 
+fn least_and_most(range: messages::ResourceRange) -> (Resources, Resources) {
+    let [at_start, at_most] = [range.at_start, range.at_most].map(|given| {
+        let given = given.unwrap_or_default();
+        let period_us = given.cpu_period.filter(|period| *period > 0).unwrap_or(PERIOD_US);
+        Resources {
+            memory_bytes: given.mem_limit.unwrap_or(0),
+            millicores: given.cpu_quota.unwrap_or(0).saturating_mul(1_000) / period_us,
+            processes: 0,
+            disk_bytes: given.disk_space.unwrap_or(0),
+        }
+    });
+    let least = at_start.zip(Resources::USUAL_LEAST, u64::max);
+    let most =
+        at_most.zip(Resources::USUAL_MOST, |given, usual| if given == 0 { usual } else { given });
+    (least, most.zip(least, u64::max))
+}
+
 /// The file in which an imported program finds its variables and its limits.
 pub fn configuration(env: &BTreeMap<String, String>, limits: Resources) -> Vec<u8> {
     let variable = |(name, value): (&String, &String)| KeyValue {
@@ -234,5 +238,24 @@ fn resources_of(limits: Resources) -> messages::SystemResources {
         cpu_quota: Some(limits.millicores.saturating_mul(PERIOD_US / 1_000)),
         mem_limit: Some(limits.memory_bytes),
         disk_space: Some(limits.disk_bytes),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messages::{ResourceRange, SystemResources};
+
+    #[test]
+    fn a_quota_needs_no_period_and_the_need_at_the_start_is_the_minimum() {
+        let usual = (Resources::USUAL_LEAST, Resources::USUAL_MOST);
+        assert_eq!(least_and_most(ResourceRange::default()), usual);
+        let memory_bytes = 2 << 30;
+        let (least, most) = least_and_most(ResourceRange {
+            at_start: Some(SystemResources { mem_limit: Some(memory_bytes), ..Default::default() }),
+            at_most: Some(SystemResources { cpu_quota: Some(400_000), ..Default::default() }),
+        });
+        assert_eq!(least, Resources { memory_bytes, ..usual.0 });
+        assert_eq!(most, Resources { memory_bytes, millicores: 4_000, ..usual.1 });
     }
 }
