@@ -12,10 +12,16 @@ import re
 import subprocess
 import sys
 from decimal import ROUND_DOWN, Decimal
-from typing import Any
+from typing import Any, NoReturn
 
 # Polity's amounts have six decimal places.
 SMALLEST_AMOUNT = Decimal("0.000001")
+# About two hours. In April 2026 the main chain dropped 13 blocks.
+CONFIRMATIONS = 48
+# 0.21.5.8. Older versions accept MWEB blocks that the network rejects.
+MIN_VERSION = 21_05_08
+# The exit code of litecoin-cli for a transaction that the wallet does not have.
+UNKNOWN_TRANSACTION = 5
 
 
 def positive(text: str) -> Decimal:
@@ -25,15 +31,26 @@ def positive(text: str) -> Decimal:
     return Decimal(text)
 
 
-def transaction(client: list[str], txid: str) -> Any:
-    """What the wallet knows about a transaction, also if it only watches the address."""
-    command = [*client, "gettransaction", txid, "true"]
+def cannot_check(reason: str) -> NoReturn:
+    """Exits with the code that tells the debtor that the creditor must act."""
+    print(reason, file=sys.stderr)
+    sys.exit(os.EX_UNAVAILABLE)
+
+
+def ask(client: list[str], *request: str) -> Any:
+    """The answer of Litecoin Core."""
     try:
-        done = subprocess.run(command, capture_output=True, text=True)
+        done = subprocess.run([*client, *request], capture_output=True, text=True)
     except OSError as error:
-        sys.exit(f"cannot run {client[0]}: {error.strerror}; correct confirm_payment")
+        cannot_check(f"cannot run {client[0]}: {error.strerror}; correct confirm_payment")
+    if done.returncode == UNKNOWN_TRANSACTION and request[0] == "gettransaction":
+        sys.exit(f"the wallet does not show {request[1]}")
     if done.returncode:
-        sys.exit(f"the wallet does not show {txid}: {' '.join(done.stderr.split())}")
+        cannot_check(
+            f"{client[0]} failed: {' '.join(done.stderr.split())}\n"
+            "check that litecoind runs with its wallet loaded, and that the user of Polity's node "
+            "can read the RPC credentials"
+        )
     return json.loads(done.stdout, parse_float=Decimal)
 
 
@@ -51,7 +68,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("--rate", type=positive, required=True, help="the units of the account for one coin")
-    add("--confirmations", type=positive, default=12, help="the blocks to wait for; default: 12")
+    add("--confirmations", type=positive, default=CONFIRMATIONS, help="default: %(default)s blocks")
     add("client", nargs="+", help="after --, litecoin-cli with its options")
     options = parser.parse_args()
     try:
@@ -63,7 +80,11 @@ def main() -> None:
     # A wallet accepts other spellings too, and Polity would count each as a new payment.
     if not re.fullmatch("[0-9a-f]{64}", txid):
         sys.exit("the reference must be the id of the transaction, in lower case")
-    found = transaction(options.client, txid)
+    is_public = ask(options.client, "getblockchaininfo")["chain"] != "regtest"
+    if is_public and ask(options.client, "getnetworkinfo")["version"] < MIN_VERSION:
+        cannot_check("this Litecoin Core can follow an invalid chain; update to 0.21.5.8 or later")
+    # With "true", the wallet also reports addresses that it only watches.
+    found = ask(options.client, "gettransaction", txid, "true")
     if found["confirmations"] < 0:
         sys.exit(f"another transaction has spent the coins of {txid}")
     if found["confirmations"] < options.confirmations:

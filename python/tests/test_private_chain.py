@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import runpy
 import shutil
 import sys
@@ -118,6 +119,30 @@ def test_coins_that_leave_mweb_count_under_one_id():
     assert not is_received({"category": "receive", "mweb_out": "0" * 64})
 
 
+def run_script(namespace, client, txid):
+    report = ["POLITY_DEBTOR=debtor", "POLITY_AMOUNT=1", f"POLITY_REFERENCE={txid}"]
+    script = EXAMPLES / "payments/litecoin.py"
+    return namespace.run(*report, sys.executable, script, "--rate=1", "--", *client)
+
+
+def test_a_fork_of_13_blocks_cannot_remove_a_confirmed_payment(namespace):
+    node = Litecoin(namespace, 20000)
+    node.mine(101)
+    txid = node("sendtoaddress", node("getnewaddress", "debtor"), 1)
+    node.mine(13)
+    assert "13 of 48 confirmations" in run_script(namespace, node.client, txid).stderr
+
+
+def test_a_public_chain_needs_a_current_version(namespace):
+    options = [f"-datadir={namespace.directory}", "-rpcport=20001"]
+    client = ["litecoin-cli", *options]
+    namespace.start("main.log", "litecoind", *options, "-connect=0", "-dnsseed=0", "-listen=0")
+    until(lambda: namespace.run(*client, "uptime").returncode == 0)
+    version = re.search(r"v([\d.]+)", namespace.ok(*client, "-version"))[1]
+    is_old = [int(part) for part in version.split(".")] < [0, 21, 5, 8]
+    assert ("update to" in run_script(namespace, client, "0" * 64).stderr) == is_old
+
+
 def start_owners(namespace, confirm):
     """Starts the nodes of a debtor and a creditor, and returns the debtor's key."""
     program, names = os.environ["POLITY"], ["debtor", "creditor"]
@@ -165,6 +190,11 @@ def test_a_payment_settles_an_account_once_and_only_on_the_winning_chain(namespa
     assert_refused("120", txid, "has 0 of 2 confirmations")
 
     ours.mine(2)
+    ours("unloadwallet", "wallet")
+    advice = " ".join(report("120", txid).stderr.split())
+    assert "its node's log" in advice
+    assert "check the amount" not in advice
+    ours("loadwallet", "wallet")
     assert_refused("200", txid, "pays 120.000000")
     for _ in range(2):
         assert report("120", txid).returncode == 0

@@ -21,6 +21,9 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often one party can start the program in a day.
 const DAILY_RUNS: usize = 256;
 const NO_PROGRAM: &str = "it has no payment program";
+const PROGRAM_FAILED: &str = "its payment program has failed";
+/// The exit code of a program that cannot check payments: `EX_UNAVAILABLE` of `sysexits.h`.
+const CANNOT_CHECK: i32 = 69;
 
 impl AccountStore {
     fn settlement(
@@ -87,10 +90,11 @@ impl AccountService {
         let status = timeout(PROGRAM_TIMEOUT, run).await.unwrap_or_else(|late| Err(late.into()));
         match status {
             Ok(status) if status.success() => store.settle(debtor, amount, reference).await,
+            Ok(status) if status.code() == Some(CANNOT_CHECK) => Err(refused(PROGRAM_FAILED)),
             Ok(_) => Err(refused("its payment program does not confirm it")),
             Err(error) => {
                 tracing::warn!(program, %error, "confirm_payment in config.toml has failed");
-                Err(refused("its payment program has failed"))
+                Err(refused(PROGRAM_FAILED))
             }
         }
     }
@@ -121,9 +125,14 @@ impl AccountService {
             };
             let why = printable(&reason, 200);
             let (debtor, quoted) = (store.owner, reference.replace('\'', r#"'"'"'"#));
-            let next = format!(
+            let remedy = if reason == PROGRAM_FAILED {
+                "ask that owner to look for the cause in its node's log, or"
+            } else {
                 "check the amount and the reference, try again once the payment has arrived, or \
-                 ask that owner to run: polity account settle {debtor} {amount} --reference='{quoted}'"
+                 ask that owner"
+            };
+            let next = format!(
+                "{remedy} to run: polity account settle {debtor} {amount} --reference='{quoted}'"
             );
             failure =
                 refused(format!("the other owner has not settled the payment: {why}")).next(next);
