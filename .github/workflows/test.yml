@@ -55,8 +55,17 @@ jobs:
       image: docker.io/library/rust:1-bookworm
       # The tests create namespaces and control groups. Boxes need a /tmp that is not an overlay.
       options: --init --privileged --cgroupns=host --volume /tmp
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     timeout-minutes: 240
     steps:
+      # The tests need about 16 GiB, and GitHub promises 14 GB.
+      - name: Free disk space
+        if: runner.environment == 'github-hosted'
+        run: |
+          find /unused -mindepth 2 -delete
+          df -h .
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
