@@ -96,8 +96,12 @@ impl<M: Replicated> Driver<M> {
             if leads && state_time.follow(self.clock.now()) < state_time {
                 // The clock was set back, so the deadline of the state machine may be far in the
                 // future now. A tick tells it the new time.
-                earliest = Time::default();
                 self.tick(role, &mut metrics).await;
+            }
+            // If the clock was set back, the last tick lies in the future, also when another input
+            // has told the state machine first.
+            if earliest > self.clock.now().after_ms(self.tick_ms) {
+                earliest = Time::default();
             }
             let elected = metrics.borrow_watched().state == ServerState::Leader;
             let is_quiet = if elected {

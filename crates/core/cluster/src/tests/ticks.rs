@@ -101,3 +101,16 @@ async fn the_machine_follows_a_clock_that_was_set_back_at_once_and_after_a_resta
     let node = Node::with(&Config::default(), &log, &Arc::new(ManualClock::at(4_000))).await;
     assert_eq!(node.state().await.now, Time(4_000));
 }
+
+#[tokio::test]
+async fn ticks_go_on_if_an_input_is_the_first_to_see_a_clock_that_was_set_back() {
+    let log = TestLog::new();
+    let mut node = Node::start(&Config::default(), &log).await;
+    assert_eq!(node.next_effects().await, [Effect::Led { added: 0 }]);
+    for now in [90_000_000, 2_000] {
+        node.clock.set(now);
+        node.submit_input(Input::Alarm(Time(now + 1_000))).await;
+        node.clock.set(now + 1_000);
+        assert_eq!(node.next_effects().await, [Effect::Rang { at: Time(now + 1_000) }]);
+    }
+}
