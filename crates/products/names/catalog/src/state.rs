@@ -161,14 +161,21 @@ impl Catalog {
         !late.is_empty()
     }
 
-    /// Drops the records from the future, which other replicas refuse, and returns whether it had
-    /// any. `me` signs its winners among them again; other writers do that for theirs.
+    /// Drops the records from the future, which other replicas refuse, and returns them. `me`
+    /// signs its winners among them again; other writers do that for theirs. If its owner has other
+    /// nodes, it gives up the deletion of a plain name, which could erase their later writes.
     ///
     /// `now` must be right, because to a slow clock valid records look like these.
-    pub fn redate(&mut self, me: &SecretKey, network: NetworkId, now: Time) -> bool {
+    pub fn redate(
+        &mut self,
+        me: &SecretKey,
+        network: NetworkId,
+        has_other_nodes: bool,
+        now: Time,
+    ) -> Vec<Arc<CheckedRecord>> {
         let is_ahead = |number: RecordNumber| number.time() > now.after_ms(CLOCK_DRIFT_MS);
         if !self.sync_state.clock.0.values().copied().any(is_ahead) {
-            return false;
+            return Vec::new();
         }
         for number in self.sync_state.clock.0.values_mut().filter(|number| is_ahead(**number)) {
             *number = RecordNumber::at(now);
@@ -179,13 +186,14 @@ impl Catalog {
         for old in &ahead {
             let is_winner = self.records_of(&old.key).last().is_some_and(|last| last.id == old.id);
             self.forget(&old.id);
-            if is_winner && old.writer == me.public() {
+            let may_erase = has_other_nodes && old.is_deletion() && old.key.version.is_none();
+            if is_winner && old.writer == me.public() && !may_erase {
                 let number = self.next_number(&old.writer, &old.key, now);
                 let record = CheckedRecord::sign(Record { number, ..old.decode() }, network, me);
                 self.merge(record.expect("a lower number keeps a record valid"));
             }
         }
-        !ahead.is_empty()
+        ahead
     }
 
     /// Adds a record to a key and removes others, and keeps the index in step.

@@ -3,7 +3,7 @@
 use crate::{CatalogReplica, Merged, run_to_end};
 use anyhow::{Context, bail};
 use api::{ApiError, ReplicaAgreement};
-use catalog::{Next, Reconciliation};
+use catalog::{Catalog, Next, Reconciliation};
 use concurrency::StallGuard;
 use futures::{StreamExt, stream};
 use identity::{PublicKey, canonical};
@@ -265,6 +265,24 @@ impl CatalogReplica {
         (has_peer && is_near(self.home().chain.ledger().tip().time.0)).then_some(now)
     }
 
+    /// Returns whether the catalog had records from the future.
+    fn redate(&self, catalog: &mut Catalog, ledger: &ledger::Ledger, now: Time) -> bool {
+        let (key, roster) = (&self.home().key, ledger.roster());
+        let owner = roster.owner_of(&key.public());
+        let own_nodes = roster.nodes().filter(|(node, _)| roster.represented_owner(node) == owner);
+        let dropped = catalog.redate(key, ledger.network(), own_nodes.count() > 1, now);
+        for record in &dropped {
+            tracing::warn!(name = %record.key, deleted = record.is_deletion(),
+                "this name was changed while a clock was ahead; check its present value");
+        }
+        if !dropped.is_empty() {
+            self.unpublished.notify_one();
+            self.keys_changed.send_replace(());
+            self.trust_changed.send_replace(());
+        }
+        !dropped.is_empty()
+    }
+
     /// Drops these records, expired deletions, and what removed nodes wrote after their removal.
     /// Corrects the dates that a fast clock has written.
     async fn clean_up(&self, ids: &[identity::Digest]) -> Result<(), ApiError> {
@@ -280,14 +298,8 @@ impl CatalogReplica {
                 let until = ledger.catalog_writer(node).map(|(_, until)| until);
                 has_dropped |= catalog.forget_after(*node, until.unwrap_or_default());
             }
-            if let Some(now) = confirmed_time
-                && catalog.redate(&self.home().key, ledger.network(), now)
-            {
-                tracing::info!("corrected the records that were written while a clock was ahead");
-                has_dropped = true;
-                self.unpublished.notify_one();
-                self.keys_changed.send_replace(());
-                self.trust_changed.send_replace(());
+            if let Some(now) = confirmed_time {
+                has_dropped |= self.redate(&mut catalog, &ledger, now);
             }
             let rewrites = has_dropped || journal.is_wasteful(catalog.record_count());
             let all = rewrites.then(|| catalog.records(None).cloned().collect::<Vec<_>>());

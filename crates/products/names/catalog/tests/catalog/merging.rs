@@ -112,14 +112,23 @@ fn records_of_fast_clocks_get_the_right_date_from_their_writers() {
     let mut peer = catalog_of(&earlier);
     for (by, now) in [(2, Time(10)), (1, Time(20))] {
         let mut catalog = catalog_of(earlier.iter().chain(&ahead));
-        assert!(catalog.redate(&writer(by), NETWORK, now));
-        assert!(!catalog.redate(&writer(by), NETWORK, now));
+        assert_eq!(catalog.redate(&writer(by), NETWORK, false, now).len(), 4);
+        assert!(catalog.redate(&writer(by), NETWORK, false, now).is_empty());
         crate::repair::reconcile(&mut catalog, &mut peer, now);
         assert_eq!(catalog.root(), peer.root());
     }
     let tags = ["set", "deleted", "both"].map(|name| tag_of(&peer, name));
     assert_eq!(tags, [Some("new".into()), None, Some("won".into())]);
     assert!(peer.records(None).all(|record| record.number.time() <= Time(20)));
+}
+
+#[test]
+fn a_deletion_by_a_fast_clock_does_not_erase_the_write_of_another_node() {
+    let mut fast = catalog_of([&record(1, "a", DAY_MS, None)]);
+    let mut other = catalog_of([&record(2, "a", 5, tagged("later"))]);
+    fast.redate(&writer(1), NETWORK, true, Time(10));
+    crate::repair::reconcile(&mut fast, &mut other, Time(10));
+    assert_eq!(tag_of(&fast, "a").unwrap(), "later");
 }
 
 #[test]
