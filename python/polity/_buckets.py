@@ -46,7 +46,7 @@ def find(address: str, *, is_input: bool = False) -> list[tuple[str, StoredFile]
     for entry in _objects(node, bucket, "".join(f"{part}/" for part in base)):
         below = entry["key"].split("/")[len(base) :]
         if is_input and not pattern:
-            is_wanted = {".git", "__pycache__"}.isdisjoint(below)
+            is_wanted = {".git", ".polity-kept", "__pycache__"}.isdisjoint(below)
         else:
             is_wanted = _matches(pattern or ["**"], below)
         if below[-1] and is_wanted:

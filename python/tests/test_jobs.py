@@ -48,7 +48,7 @@ def test_saving_keeps_the_files_of_another_run(finished, tmp_path, capsys):
     (out / ".polity/job").unlink()
     (out / "receipt.polity").write_text("theirs")
     finished.save(out)
-    (copy,) = tmp_path.glob(".polity-kept/*")
+    (copy,) = tmp_path.glob(".polity-kept/out-*")
     assert (copy / "receipt.polity").read_text() == "theirs"
     assert str(copy) in capsys.readouterr().err
 

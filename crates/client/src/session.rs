@@ -191,7 +191,9 @@ impl<N: NodeApi> Session<N> {
     ) -> Result<FinishedJob, Failure> {
         let manifest = Manifest { run: plan.run(), tasks: plan.table.len(), known: Vec::new() };
         let network = self.home.genesis.network();
-        if let Some(copy) = kept::before_run(&self.node, network, dir, &manifest.run, &[]).await? {
+        if let Some(copy) =
+            kept::copy_before_run(&self.node, network, dir, &manifest.run, &[]).await?
+        {
             observer.message(&copy.message());
         }
         let results = ResultsDir::open(dir.into(), manifest, plan.limits.output_bytes)?;

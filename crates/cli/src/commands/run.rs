@@ -52,8 +52,8 @@ The command writes results to the directory DIR of -o as they become final:
 If DIR has results of another run, such as an earlier version of your
 script, they stay until the new ones are complete, and for good if no new task
 succeeds. This needs no option, because the command removes only files that it
-wrote itself and that nobody has changed since. It first copies results, receipts
-and witnesses that your node cannot restore to .polity-kept beside DIR.
+wrote itself and that nobody has changed since. It first copies results,
+receipts and witnesses that your node cannot restore to .polity-kept beside DIR.
 
 Tasks with known results do not run again. A result is known if the program,
 the input, the seed and Polity's engine were the same, and the limits were no

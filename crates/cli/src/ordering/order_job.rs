@@ -223,7 +223,8 @@ async fn open_results(
     let manifest = run.manifest();
     let network = session.home.genesis.network();
     let jobs: Vec<_> = run.known.parts.iter().map(|part| part.job).chain([run.job]).collect();
-    if let Some(copy) = kept::before_run(&session.node, network, &dir, &manifest.run, &jobs).await?
+    if let Some(copy) =
+        kept::copy_before_run(&session.node, network, &dir, &manifest.run, &jobs).await?
     {
         out.print_message(copy.message());
     }

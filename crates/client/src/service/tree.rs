@@ -275,8 +275,8 @@ impl<'a> Tree<'a> {
             let name = as_text(entry.file_name().as_ref(), source)?;
             let below = format!("{path}/{name}");
             match &*name {
-                // Neither is part of a program, and both differ from machine to machine.
-                ".git" | "__pycache__" => {}
+                // These are no part of a program, and differ from machine to machine.
+                ".git" | "__pycache__" | crate::job::kept::KEPT_DIR => {}
                 ".env" => self.note("are left out, because they often have secrets", &below),
                 _ if is_included => self.add_path(&entry.path(), &below, select)?,
                 _ => self.add_entries(&entry.path(), &below, select)?,

@@ -65,7 +65,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let dir = args.output.unwrap_or_else(|| results::default_dir("job", job));
     let run = order::run_of(&ordered.program, &ordered.table, &ordered.seed);
     let manifest = Manifest { run, tasks: table.len(), known: Vec::new() };
-    if let Some(copy) = kept::before_run(&node, genesis.network(), &dir, &run, &[job]).await? {
+    if let Some(copy) = kept::copy_before_run(&node, genesis.network(), &dir, &run, &[job]).await? {
         context.out.print_message(copy.message());
     }
     let mut results = ResultsDir::open_for_job(dir, &job, manifest, ordered.limits.output_bytes)?;

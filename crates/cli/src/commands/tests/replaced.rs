@@ -34,7 +34,8 @@ fn results(world: &World) -> (Vec<String>, bool) {
 /// The copies of replaced results, as arguments.
 fn kept(world: &World) -> Vec<String> {
     let entries = fs::read_dir(world.path(".polity-kept")).into_iter().flatten();
-    entries.map(|entry| entry.unwrap().path().to_str().unwrap().into()).collect()
+    let copies = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
+    copies.map(|path| path.to_str().unwrap().into()).collect()
 }
 
 fn names<const N: usize>(names: [&str; N]) -> Vec<String> {

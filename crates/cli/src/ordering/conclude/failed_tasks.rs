@@ -28,7 +28,7 @@ const ENDED: usize = 20;
 const PRINTED_BYTES: u64 = 64 << 10;
 
 /// Lists the failed tasks, and says what may help. Returns the advice that came from their errors.
-/// With `has_advice` from elsewhere, it does not guess.
+/// Does not guess at missing inputs if the caller already has advice.
 pub(super) async fn print(
     node: &impl NodeApi,
     followed_result: &FollowResult,

@@ -42,7 +42,9 @@ pub(super) async fn replace(
     let earlier = text::path(run.results.requested_dir());
     if run.results.dir() == run.results.requested_dir() {
         if let Err(failure) = clear_other_run(node, run.results.dir(), out).await {
-            out.print_message(format!("Another run stays beside {earlier}: {failure}"));
+            out.print_message(format!(
+                "Could not clean up the other run beside {earlier}: {failure}"
+            ));
         }
         return Ok(());
     }
@@ -58,7 +60,8 @@ pub(super) async fn replace(
         return Ok(());
     }
     let new = text::path(run.results.dir());
-    let copy = kept::before_removal(node, run.results.requested_dir(), run.results.dir()).await?;
+    let copy =
+        kept::copy_before_removal(node, run.results.requested_dir(), run.results.dir()).await?;
     if let Some(copy) = &copy {
         out.print_message(copy.message());
     }
@@ -97,7 +100,7 @@ async fn clear_other_run(node: &impl NodeApi, dir: &Path, out: Out) -> Result<()
         ));
         return Ok(());
     }
-    if let Some(copy) = kept::before_removal(node, &other.dir, dir).await? {
+    if let Some(copy) = kept::copy_before_removal(node, &other.dir, dir).await? {
         out.print_message(copy.message());
     }
     other.remove()?;

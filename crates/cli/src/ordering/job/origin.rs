@@ -22,7 +22,7 @@ pub(crate) struct RunOrigin {
     pub(crate) drops_file_name: bool,
     /// The program's arguments, some of which may name files.
     pub(crate) args: Vec<Argument>,
-    /// Whether the command could have had `--input -`, but has not.
+    /// Whether the command accepts `--input -` and the user left it out.
     pub(crate) omits_stdin: bool,
 }
 

@@ -21,7 +21,9 @@ use api::NodeApi;
 use identity::{Digest, NetworkId};
 use protocol::{JobId, TaskIndex, limits};
 use std::{
+    collections::BTreeSet,
     fs, io,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
@@ -56,7 +58,7 @@ pub fn files(dir: &Path, names: &[impl AsRef<Path>]) -> Result<Option<KeptCopy>,
 
 /// Call this before opening `requested` for `run`, whose receipts will be those of `jobs`. Opening
 /// changes the same run in place, and clears a failed run that waits beside another one.
-pub async fn before_run(
+pub async fn copy_before_run(
     node: &impl NodeApi,
     network: NetworkId,
     requested: &Path,
@@ -78,12 +80,12 @@ pub async fn before_run(
     {
         return Ok(None);
     }
-    directory(&dir).map(Some)
+    copy_directory(&dir).map(Some)
 }
 
 /// Call this before removing the results in `earlier` in favour of those in `new`. No node restores
 /// witnesses, because their owners may never answer again.
-pub async fn before_removal(
+pub async fn copy_before_removal(
     node: &impl NodeApi,
     earlier: &Path,
     new: &Path,
@@ -92,7 +94,7 @@ pub async fn before_removal(
     if written_files::has_witnesses_of(new, earlier) && can_restore(node, earlier).await? {
         return Ok(None);
     }
-    directory(earlier).map(Some)
+    copy_directory(earlier).map(Some)
 }
 
 /// Whether `polity job get` would deliver all results and receipts in `dir`. A request that fails
@@ -132,10 +134,12 @@ async fn has_job(node: &impl NodeApi, job: JobId) -> bool {
 }
 
 /// Copies a directory of results, so that the copy can be verified as it is.
-fn directory(requested: &Path) -> Result<KeptCopy, Failure> {
+fn copy_directory(requested: &Path) -> Result<KeptCopy, Failure> {
     let dir = replacement::without_link(requested)?;
     let mut files = written_files::paths_in(&dir)?;
-    files.retain(|below| dir.join(below).is_file() && *below != Path::new(OWN_DIR).join(LOCK));
+    // Links are the user's, and no command changes their targets.
+    let is_plain = |path: PathBuf| path.is_file() && !path.is_symlink();
+    files.retain(|below| is_plain(dir.join(below)) && *below != Path::new(OWN_DIR).join(LOCK));
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let path = copy(&dir, &files, &dir.with_file_name(KEPT_DIR), &name)?;
     Ok(KeptCopy { what: text::path(requested), path })
@@ -164,14 +168,23 @@ fn copy(dir: &Path, files: &[PathBuf], kept_dir: &Path, name: &str) -> Result<Pa
         return Ok(path);
     }
     fs::create_dir_all(kept_dir).map_err(failed)?;
+    // The user's own rules for git cover only the original.
+    let ignore = kept_dir.join(".gitignore");
+    if !ignore.exists() {
+        fs::write(ignore, "*\n").map_err(failed)?;
+    }
     let draft = tempfile::tempdir_in(kept_dir).map_err(failed)?;
-    // Whoever may not read the results must not read their copy.
-    let permissions = dir.metadata().map_err(failed)?.permissions();
-    fs::set_permissions(draft.path(), permissions).map_err(failed)?;
+    fs::set_permissions(draft.path(), fs::Permissions::from_mode(0o700)).map_err(failed)?;
     for below in files {
         let target = draft.path().join(below);
         fs::create_dir_all(disk::parent_dir(&target)).map_err(failed)?;
         fs::copy(dir.join(below), target).map_err(failed)?;
+    }
+    // Whoever may not read the results must not read their copy. The top opens last.
+    let dirs: BTreeSet<_> = files.iter().flat_map(|below| below.ancestors().skip(1)).collect();
+    for below in dirs.into_iter().rev() {
+        let permissions = dir.join(below).metadata().map_err(failed)?.permissions();
+        fs::set_permissions(draft.path().join(below), permissions).map_err(failed)?;
     }
     machine::sync(draft.path())?;
     fs::rename(draft.path(), &path).map_err(failed)?;
@@ -192,6 +205,18 @@ mod tests {
             fs::write(dir.path().join(RECEIPT), text).unwrap();
             assert_eq!(fs::read_to_string(keep().unwrap().path.join(RECEIPT)).unwrap(), text);
         }
-        assert_eq!(fs::read_dir(dir.path().join(KEPT_DIR)).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(dir.path().join(KEPT_DIR)).unwrap().count(), 3, "with .gitignore");
+    }
+
+    #[test]
+    fn a_copy_shows_no_more_than_its_original() {
+        let dir = crate::job::files::tests::dir_with(&["out/private/a", "secret"]);
+        let out = dir.path().join("out");
+        fs::set_permissions(out.join("private"), fs::Permissions::from_mode(0o700)).unwrap();
+        std::os::unix::fs::symlink("../secret", out.join("link")).unwrap();
+        let copy = copy_directory(&out).unwrap().path;
+        assert_eq!(written_files::paths_in(&copy).unwrap(), [Path::new("private/a")]);
+        assert_eq!(copy.join("private").metadata().unwrap().permissions().mode() & 0o777, 0o700);
+        assert_eq!(fs::read(copy.with_file_name(".gitignore")).unwrap(), b"*\n");
     }
 }

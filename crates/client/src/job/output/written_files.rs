@@ -169,7 +169,7 @@ pub(super) fn has_receipt(dir: &Path) -> bool {
 }
 
 /// The same run in another network replaces the receipts, so their witnesses have to go too.
-/// [`super::kept::before_run`] keeps a copy of both.
+/// [`super::kept::copy_before_run`] keeps a copy of both.
 pub fn remove_foreign_witnesses(dir: &Path, network: NetworkId) -> Result<(), Failure> {
     let path = dir.join(Witnesses::FILE_NAME);
     if !has_foreign_witnesses(dir, network)
