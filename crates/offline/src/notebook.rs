@@ -155,8 +155,13 @@ impl Notebook {
             .collect()
     }
 
-    /// The CID of each such script, with its cells as a reviewer reads them.
-    pub(crate) fn listings(&self) -> io::Result<Vec<(Cid, String)>> {
+    /// The cells as a reviewer reads them, if they make the signed script.
+    pub(crate) fn listing_of(&self, signed: Cid) -> io::Result<Option<String>> {
+        Ok(self.listings()?.into_iter().find(|(cid, _)| *cid == signed).map(|(_, code)| code))
+    }
+
+    /// The CID of each script, with its cells.
+    fn listings(&self) -> io::Result<Vec<(Cid, String)>> {
         let mut listings = Vec::new();
         for (runner, cells) in self.variants() {
             let script = Content::Bytes(script_of(&runner, cells.iter()).into());

@@ -14,7 +14,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-/// Nobody takes a table for a join of these.
+/// A table that shares the name of a picture misleads nobody.
 const PICTURE_SUFFIXES: [&str; 5] = [".png", ".jpg", ".jpeg", ".svg", ".pdf"];
 
 /// A table as it follows from the signed outputs.

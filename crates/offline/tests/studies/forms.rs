@@ -252,7 +252,7 @@ fn unsigned_files_that_look_like_the_study_are_named() {
 #[test]
 fn witnesses_of_an_earlier_epoch_do_not_count_for_a_reviewer_who_knows_a_later_one() {
     let mut project = three_steps();
-    project.expect_green(&["3 of its 4 validators in epoch 0"]);
+    project.expect_green(&["3 or more of its 4 validators in epoch 0"]);
     project.review.min_epoch = 1;
     assert_eq!(project.expect(0, &["validators of epoch 1"]).verdict, Verdict::Agreed);
 }

@@ -287,7 +287,7 @@ fn the_summary_shows_what_decides_a_result_and_passes_over_no_changed_input() {
     for part in [
         "whom the author could choose, BUT the script may not have run",
         "The author supplied an unknown interpreter",
-        "Read it too: pandas.py: unchanged",
+        "can run in their place: pandas.py: unchanged",
         "the author until the doubts above are resolved",
         "DROP = outliers; k = 7 and 8",
         "41, chosen by the author",

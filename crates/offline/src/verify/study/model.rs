@@ -244,8 +244,7 @@ impl StudyFile {
         if self.state == FileState::Intact
             && let Some(notebook) = Notebook::in_file(&self.path)?
         {
-            let signed = notebook.listings()?.into_iter().find(|(cid, _)| *cid == self.cid);
-            return Ok(signed.map(|(_, code)| code));
+            return notebook.listing_of(self.cid);
         }
         Ok(None)
     }

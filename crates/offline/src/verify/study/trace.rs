@@ -5,7 +5,7 @@ use super::{
     folder::normalized,
     ids::{FileId, StepId, TaskId},
 };
-use crate::verify::{Verdict, summary::TaskNotes};
+use crate::verify::{Verdict, summary::StderrNotes};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -156,6 +156,6 @@ impl Study {
     /// Whether a file has only what Polity's interpreter told the author.
     fn is_diagnostic(&self, file: &StudyFile) -> bool {
         let in_step = file.maker().and_then(|at| file.path.strip_prefix(&self.steps[at].dir).ok());
-        in_step.is_some_and(TaskNotes::is_stderr) && TaskNotes::are_all_of(&file.path)
+        in_step.is_some_and(StderrNotes::is_stderr) && StderrNotes::has_only_notes(&file.path)
     }
 }

@@ -5,7 +5,7 @@ use super::{
     programs::Runtime,
     quoted,
     roles::{Role, split_last},
-    signers::{Heavyweight, Majority},
+    signers::{DominantOwner, Majority},
     wording::{NOT_COMPARED, Wording, introduced},
 };
 use crate::text::plural;
@@ -85,9 +85,9 @@ impl Summary {
     }
 
     /// The owner whose weight voids the promise of witnesses.
-    fn heavyweight(&self, verdict: Verdict) -> Option<Heavyweight> {
+    fn dominant_owner(&self, verdict: Verdict) -> Option<DominantOwner> {
         let relies_on_network = verdict == Verdict::Witnessed && !self.signers.is_vouched_for();
-        self.signers.heavyweight.filter(|_| relies_on_network)
+        self.signers.dominant_owner.filter(|_| relies_on_network)
     }
 
     /// Orders the steps of a study, so that the first says whom a reader has to trust.
@@ -120,9 +120,10 @@ impl Summary {
             && !signers.is_vouched_for()
         {
             whom += &format!(
-                " The owners of {seats} of its {validators} validators in epoch {epoch} computed each result"
+                " The owners of {seats} or more of its {validators} validators in epoch {epoch} \
+                 computed each result"
             );
-            whom += match signers.heavyweight {
+            whom += match signers.dominant_owner {
                 Some(_) => ".",
                 None => ", so the author could not just pick friends.",
             };
@@ -147,7 +148,7 @@ impl Summary {
             self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for());
         matches!(computation.known, Some((Runtime::Model, _)))
             || !self.replacements().is_empty()
-            || self.heavyweight(verdict).is_some()
+            || self.dominant_owner(verdict).is_some()
             || (has_doubtful_owners && verdict != Verdict::Repeated)
     }
 
@@ -236,8 +237,8 @@ impl Wording<'_> {
             ));
         }
         let how = if IN_BROWSER { "enter it above" } else { "add --owner KEY" };
-        if let Some(Heavyweight { owner, epoch, seats, validators }) =
-            self.summary.heavyweight(*verdict)
+        if let Some(DominantOwner { owner, epoch, seats, validators }) =
+            self.summary.dominant_owner(*verdict)
         {
             doubts.push(format!(
                 "{} had {seats} of {validators} validators in epoch {epoch}, which is a third or \
@@ -324,7 +325,7 @@ impl Wording<'_> {
                 "These variables change what the interpreter does",
                 self.names(computation.settings()),
             ),
-            ("Tasks warned their author", self.list(warnings)),
+            ("Tasks printed these warnings", self.list(warnings)),
         ];
         doubts.extend(lists.into_iter().filter_map(introduced));
         doubts

@@ -8,16 +8,16 @@ mod programs;
 mod roles;
 mod signers;
 mod sources;
+mod stderr_notes;
 mod step;
 mod task_names;
-mod task_notes;
 mod wording;
 
 pub(super) use doubts::STORED_OUTPUTS;
 pub(super) use local_inputs::PACKAGE_DIRS;
 pub use overview::Overview;
 pub(super) use overview::quoted;
-pub(super) use task_notes::TaskNotes;
+pub(super) use stderr_notes::StderrNotes;
 pub(super) use wording::{abridged, listed, seed_text};
 
 use super::{
@@ -105,7 +105,7 @@ pub struct Summary {
     later_segments: usize,
     inputs: LocalInputs,
     sources: Sources,
-    notes: TaskNotes,
+    notes: StderrNotes,
     base: PathBuf,
     has_other_page: bool,
     /// The intact results, by their paths in the directory. `None` if only a receipt was checked.
@@ -188,9 +188,9 @@ impl Summary {
             joined.insert(path);
         }
 
-        let mut notes = TaskNotes::default();
+        let mut notes = StderrNotes::default();
         for path in files.iter().flat_map(|files| &files.intact) {
-            if TaskNotes::is_stderr(Path::new(&name(path)))
+            if StderrNotes::is_stderr(Path::new(&name(path)))
                 && let Err(error) = notes.read(path)
             {
                 failures.push(format!("{} cannot be read: {error}", quoted(&name(path))));

@@ -54,7 +54,7 @@ pub(super) struct Signers {
     pub(super) as_of: Time,
     /// The weakest majority of any task that has one.
     pub(super) majority: Option<Majority>,
-    pub(super) heavyweight: Option<Heavyweight>,
+    pub(super) dominant_owner: Option<DominantOwner>,
     /// The epoch that the reviewer asked for, if the files end before it.
     pub(super) missing_epoch: Option<u64>,
 }
@@ -69,7 +69,7 @@ pub(super) struct Majority {
 /// An owner with more validators than its epoch tolerates as liars. It need not be the submitter,
 /// because it can submit under the name of an owner that it invited.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Heavyweight {
+pub(super) struct DominantOwner {
     pub(super) owner: PublicKey,
     pub(super) epoch: usize,
     pub(super) seats: usize,
@@ -136,7 +136,8 @@ impl Signers {
         if witnessing.epoch < review.min_epoch {
             self.missing_epoch = Some(review.min_epoch);
         }
-        self.heavyweight = self.heavyweight.or_else(|| heavyweight(witnessing, &report.submitter));
+        self.dominant_owner =
+            self.dominant_owner.or_else(|| dominant_owner(witnessing, &report.submitter));
         let times = part.valid.receipt.body.parts.iter().map(|part| part.header.time);
         self.recorded = times.fold(self.recorded, Time::max);
         let owners = witnessing.validators.seats.keys();
@@ -237,7 +238,7 @@ impl Signers {
 }
 
 /// Earlier epochs count too, because their validators chose the later ones.
-fn heavyweight(witnessing: &Witnessing, author: &PublicKey) -> Option<Heavyweight> {
+fn dominant_owner(witnessing: &Witnessing, author: &PublicKey) -> Option<DominantOwner> {
     let mut latest = None;
     let epochs = witnessing.earlier_validators.iter().chain([&witnessing.validators]);
     for (epoch, owners) in epochs.enumerate() {
@@ -246,7 +247,7 @@ fn heavyweight(witnessing: &Witnessing, author: &PublicKey) -> Option<Heavyweigh
         if let Some((&owner, &seats)) = largest
             && seats > Certificate::tolerated_faults(validators)
         {
-            latest = Some(Heavyweight { owner, epoch, seats, validators });
+            latest = Some(DominantOwner { owner, epoch, seats, validators });
         }
     }
     latest

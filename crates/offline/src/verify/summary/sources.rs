@@ -58,8 +58,9 @@ impl Sources {
             if notebook.has_stored_outputs {
                 self.with_outputs.insert(path.into());
             }
-            let listing = notebook.listings()?.into_iter().find(|(cid, _)| *cid == signed);
-            return Ok(listing.ok_or(io::Error::other("it did not run as a notebook"))?.1);
+            return notebook
+                .listing_of(signed)?
+                .ok_or(io::Error::other("it did not run as a notebook"));
         }
         let bytes = read::read_bounded(path, MAX_SOURCE_BYTES)?;
         let text = String::from_utf8_lossy(&bytes).into_owned();

@@ -265,12 +265,16 @@ impl Wording<'_> {
     /// What the author was told, as far as it leaves the verdict alone.
     fn notes(&self) -> String {
         let Summary { notes, computation, later_segments, .. } = self.summary;
-        let unread =
-            notes.unread.iter().filter(|(_, count)| **count >= computation.tasks + later_segments);
+        // A script need not read the column that names its samples.
+        let columns = || computation.columns.iter().map(String::as_str);
+        let naming = crate::layout::sample_column(columns()).and_then(|at| columns().nth(at));
+        let unread = notes.unread.iter().filter(|(name, count)| {
+            Some(name.as_str()) != naming && **count >= computation.tasks + later_segments
+        });
         let lists = [
             ("No task read these variables", self.names(unread.map(|(name, _)| name))),
-            ("The script looked in vain for", self.names(&notes.missed)),
-            ("Tasks noted", self.names(&notes.harmless)),
+            ("The script could not find", self.names(&notes.missed)),
+            ("Tasks noted", self.list(notes.harmless.iter().map(|note| quoted(note)))),
         ];
         lists.into_iter().filter_map(introduced).collect::<Vec<_>>().join(" ")
     }
