@@ -118,8 +118,8 @@ pub use service::{
 };
 pub use status::{KernelEngine, LedgerSync, NodeInfo, PeerStatusInfo, Reach, Reachability, Status};
 pub use storage::{
-    Blocks, FileEntry, HolderInfo, MaintenanceEvents, MaintenanceReport, MaintenanceTask, PinInfo,
-    PinMode, Progress, ProtectedObjectInfo, Received, StorageApi, StoredFile, USER_LABEL,
+    Blocks, FileEntry, HolderInfo, Losses, MaintenanceEvents, MaintenanceReport, MaintenanceTask,
+    PinInfo, PinMode, Progress, ProtectedObjectInfo, Received, StorageApi, StoredFile, USER_LABEL,
 };
 pub use task_result::TaskResult;
 pub use trust::{OwnerTrust, TrustChange, TrustInfo};
