@@ -313,6 +313,32 @@ open("/out/table.csv", "w").write(f'name;n\\n"<i>;";{n}')`,
   assert.match(words(await page.locator(".graph").innerText()), /1 changed double.py.*stale/i);
 });
 
+test("it shows the cells that ran, and the labels of each sample", async (context) => {
+  const write = (path, content) => writeFileSync(join(world.dir, "labels", path), content);
+  mkdirSync(join(world.dir, "labels"));
+  const cells = [{ cell_type: "code", source: "print(1+1)" }];
+  const worksheets = [{ cells: [{ cell_type: "code", input: "print(3)" }] }];
+  write("n.ipynb", JSON.stringify({ nbformat: 3, cells, worksheets }));
+  write("a.txt", "1");
+  write("b.txt", "2");
+  write("s.csv", "sample,file,group\nA,a.txt,treated\nB,b.txt,control\n");
+  const ran = world.polity("run", "labels/n.ipynb", "--samples", "labels/s.csv", "-o", "labels/o");
+  assert.equal(ran.status, 0, ran.stderr);
+  const published = world.polity("publish", "labels/o", "-o", "labels.zip", "--yes");
+  assert.equal(published.status, 0, published.stderr);
+  const page = await trusting(context);
+  await page
+    .getByLabel("Its hash")
+    .fill(JSON.parse(world.polity("status", "--json").stdout).network);
+  await page.getByLabel("Its current epoch").fill("2");
+  assert.match(await drop(page, join(world.dir, "labels.zip")), /validators of epoch 2/);
+  const panel = page.getByRole("region", { name: "Selection" });
+  assert.equal(await panel.locator("pre").innerText(), "# Cell 1\nprint(3)");
+  await panel.getByText("What each task was given").press("Enter");
+  assert.match(await panel.getByRole("row").nth(1).innerText(), /^A\s.*group = treated/);
+  await inspect(page, "samples");
+});
+
 test("it verifies evidence", async (context) => {
   const page = await trusting(context);
   assert.match(await drop(page, join(out, "evidence.polity")), /The evidence is genuine/);

@@ -91,6 +91,7 @@ async function verifyChosen(program) {
     namedBy: "your entry on this page",
   });
   args.push(...(byId("owners").value.match(/[^\s,]+/g) ?? []));
+  args.push(`epoch=${byId("epoch").value.trim() || 0}`);
   const request = { program: await program, files, args };
   worker = new Worker(workerUrl);
   /** @type {import("./types").Report | import("./types").Study} */
@@ -174,7 +175,8 @@ function listen(program) {
     byId("genesis").value = "";
     void update(program);
   });
-  byId("owners").addEventListener("input", () => void update(program));
+  for (const field of [byId("owners"), byId("epoch")])
+    field.addEventListener("input", () => void update(program));
   document.addEventListener("dragover", (event) => {
     event.preventDefault();
     byId("drop").classList.add("over");

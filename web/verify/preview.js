@@ -11,7 +11,6 @@ import { authorName, button, counted, note, visibleText } from "./widgets.js";
 
 export const THUMBNAIL = { pictureBytes: 8 << 20, textBytes: 8 << 10, rows: 12, columns: 12 };
 const FULL_VIEW = { pictureBytes: 64 << 20, textBytes: 1 << 20, rows: 500, columns: 60 };
-const MAX_NOTEBOOK_BYTES = 64 << 20;
 const NOT_SHOWN = {
   changed: "Not shown: this file differs from the signed one.",
   missing: "This file is missing.",
@@ -60,9 +59,11 @@ async function contentOf(chosen, file, limits) {
     await image.decode();
     return [image];
   }
-  if (file.kind === "script" && endingOf(file) === "ipynb" && blob.size <= MAX_NOTEBOOK_BYTES) {
-    const text = await blob.text();
-    if (text.trimStart().startsWith("{")) return codeCells(text);
+  if (file.notebook_code !== null) {
+    return [
+      note("The cells that ran. Nobody signed the notebook's text or stored output."),
+      element("pre", "", visibleText(file.notebook_code)),
+    ];
   }
   const text = decodeText(new Uint8Array(await blob.slice(0, limits.textBytes).arrayBuffer()));
   if (text.includes("\0") || text.startsWith("%PDF-"))
@@ -74,17 +75,12 @@ async function contentOf(chosen, file, limits) {
   return [...cut, element("pre", "", visibleText(text))];
 }
 
-/** @param {string} notebook */
-function codeCells(notebook) {
-  /** @type {{ cell_type: string, source: string | string[] }[]} */
-  const cells = JSON.parse(notebook).cells;
-  const code = cells
-    .filter((cell) => cell.cell_type === "code")
-    .map(({ source }) => [source].flat().join(""));
-  return [
-    note("The code cells. Nobody signed the notebook's text or stored output."),
-    element("pre", "", visibleText(code.join("\n\n"))),
-  ];
+/** The signed parameters and files of each task. @param {import("./types").Step} step */
+export function taskTable({ task_rows, task_count }) {
+  const rows = [["Task", "Parameters", "Its own files"], ...task_rows];
+  const box = element("div", "preview", ...tableView(rows, false, FULL_VIEW));
+  if (task_rows.length < task_count) box.append(note("The whole report has the other tasks."));
+  return Object.assign(box, { tabIndex: 0, role: "group", ariaLabel: "Tasks" });
 }
 
 /** @type {(parsed: string[][], isCut: boolean, limits: typeof FULL_VIEW) => HTMLElement[]} */

@@ -1,6 +1,6 @@
 // Says where a result comes from, or what a step did: scripts, data and signers.
 
-import { openFile, preview } from "./preview.js";
+import { openFile, preview, taskTable } from "./preview.js";
 import { element, factList, overviewBanner } from "./report.js";
 import { authorName, button, folded, growingList, note, verdictTag } from "./widgets.js";
 
@@ -37,6 +37,9 @@ export function resultPanel(context, file, trace) {
   const stepItem = (/** @type {number} */ step) => [
     stepLine(context, step),
     linkList(context, step),
+    ...(study.steps[step].task_count > 1
+      ? [folded("What each task was given", () => [taskTable(study.steps[step])])]
+      : []),
     signerLine(study.steps[step]),
   ];
   return [
@@ -92,6 +95,7 @@ export function stepPanel(context, index) {
     ),
     overviewBanner(step.overview, step.is_stale ? [STALE] : [], hasDoubts),
     ...fileSection(context, "Raw data", step.data, DATA_CAVEAT),
+    ...(step.task_count > 1 ? [element("h3", "", "Tasks"), taskTable(step)] : []),
     ...(step.links.length > 0
       ? [element("h3", "", "Earlier results"), linkList(context, index)]
       : []),

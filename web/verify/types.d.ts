@@ -60,6 +60,8 @@ export interface Step {
   overview: Overview;
   is_stale: boolean;
   task_count: number;
+  /** The first tasks. */
+  task_rows: [name: string, parameters: string, files: string][];
   signers: Signer[];
   scripts: number[];
   other_code: number[];
@@ -85,6 +87,8 @@ export interface StudyFile {
   kind: "data" | "script" | "code" | "model" | "program" | "result" | "printed" | "state" | "table";
   state: "intact" | "changed" | "missing" | "withheld";
   step: number | null;
+  /** The cells from which the signed script was made. */
+  notebook_code: string | null;
 }
 
 /** All that some results depend on, and the weakest verdict on the way. */
