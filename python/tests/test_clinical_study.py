@@ -4,7 +4,6 @@ The data comes with lifelines: gbsg2 is from the German Breast Cancer Study Grou
 al., 1994), and lung from the North Central Cancer Treatment Group (Loprinzi et al., 1994).
 """
 
-import contextlib
 import json
 import subprocess
 import zipfile
@@ -19,6 +18,7 @@ from lifelines import CoxPHFitter, KaplanMeierFitter
 from lifelines.datasets import load_gbsg2, load_lung
 from lifelines.statistics import multivariate_logrank_test
 from lifelines.utils import median_survival_times
+from networks import Site, founded
 from numpy.typing import ArrayLike
 from page_examples import DOCS, follow
 from pandas import DataFrame
@@ -26,7 +26,6 @@ from scipy.stats import chi2_contingency, kruskal
 from statsmodels.duration.hazard_regression import PHReg
 from statsmodels.duration.survfunc import survdiff
 from statsmodels.stats.oneway import anova_oneway
-from test_federated import Site, reserve_port
 
 import polity
 from polity import datasets, federated
@@ -44,19 +43,8 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def sites(home: Path) -> Iterator[list[Site]]:
     """The first one asks. Each one's file is its part of lung."""
     sites = [Site(f"Lab {n.upper()}", home / f"lab-{n}", home / f"lung-{n}.csv") for n in "abcd"]
-    with contextlib.ExitStack() as stack:
-        lines = [site.founding_line(reserve_port(stack)) for site in sites]
-        (home / "lines").write_text("\n".join(lines))
-        sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
-        for site in sites:
-            up = site.command("up", "--exit-with-stdin", "--genesis", home / "genesis")
-            log = stack.enter_context((site.data / "log").open("w"))
-            process = subprocess.Popen(up, stdin=subprocess.PIPE, stdout=log, stderr=log)
-            site.process = stack.enter_context(process)
-            stack.callback(process.kill)
-        for site in sites:
-            site.wait_for_parties(len(sites))
-        stack.enter_context(pytest.MonkeyPatch.context()).setenv("POLITY_DATA", str(sites[0].data))
+    with founded(sites, home), pytest.MonkeyPatch.context() as patch:
+        patch.setenv("POLITY_DATA", str(sites[0].data))
         yield sites
 
 

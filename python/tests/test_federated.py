@@ -1,21 +1,17 @@
 """Statistics and federated learning on five real nodes, against pooled pandas and scikit-learn."""
 
 import base64
-import contextlib
 import hashlib
 import json
-import os
 import re
-import socket
 import struct
 import subprocess
-import time
-from dataclasses import dataclass
 from pathlib import Path
 
 import numpy
 import pandas
 import pytest
+from networks import Site, founded
 from page_examples import follow
 from sklearn.datasets import load_breast_cancer
 from sklearn.linear_model import LogisticRegression
@@ -65,52 +61,6 @@ def train(model, path):
 """
 
 
-@dataclass
-class Site:
-    name: str
-    data: Path
-    file: Path
-    process: subprocess.Popen | None = None
-
-    def command(self, *args):
-        return [os.environ["POLITY"], "--data", self.data, *args]
-
-    def run(self, *args):
-        done = subprocess.run(self.command("--json", *args), capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
-
-    def founding_line(self, port):
-        listen = f"--listen=/ip4/127.0.0.1/udp/{port}/quic-v1"
-        shown = self.run("key", "show", "--name", self.name, "--address=127.0.0.1", listen)
-        return shown["founding_line"]
-
-    def wait_for_parties(self, parties):
-        deadline = time.monotonic() + 120
-        is_up = (self.data / "api.json").exists
-        while not is_up() or self.run("node", "describe")["parties"] < parties:
-            assert self.process.poll() is None
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
-
-
-def reserve_port(stack):
-    """A free UDP port, reserved as `free_port` of the Rust tests does, until the stack closes."""
-    for port in range(10_000, 15_000):
-        with (
-            socket.socket(type=socket.SOCK_DGRAM) as reservation,
-            socket.socket(type=socket.SOCK_DGRAM) as probe,
-        ):
-            try:
-                reservation.bind(("127.0.0.1", port + 5_000))
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            stack.enter_context(reservation.dup())
-            return port
-    raise AssertionError("no port is free")
-
-
 @pytest.fixture(scope="module")
 def cancer():
     table = load_breast_cancer(as_frame=True).frame
@@ -132,24 +82,13 @@ def sites(tmp_path_factory, pooled):
     """Sites of different sizes. The first one asks."""
     home = tmp_path_factory.mktemp("sites")
     sites = [Site(f"Lab{n}", home / f"node-{n}", home / f"{n}.csv") for n in range(5)]
-    with contextlib.ExitStack() as stack:
-        lines = [site.founding_line(reserve_port(stack)) for site in sites]
-        (home / "lines").write_text("\n".join(lines))
-        sites[0].run("found", home / "lines", "--demonstration", "-o", home / "genesis")
-        for site in sites:
-            (site.data / "captured-messages").mkdir()
-            up = site.command("up", "--exit-with-stdin", "--genesis", home / "genesis")
-            log = stack.enter_context((site.data / "log").open("w"))
-            process = subprocess.Popen(up, stdin=subprocess.PIPE, stdout=log, stderr=log)
-            site.process = stack.enter_context(process)
-            stack.callback(process.kill)
+    with founded(sites, home, capture=True), pytest.MonkeyPatch.context() as patch:
         for n, site in enumerate(sites):
             rows = pooled[BOUNDS[n] : BOUNDS[n + 1]].assign(name=PLANTED)
             german = {"sep": ";", "decimal": ",", "encoding": "utf-16"}
             rows.to_csv(site.file, index=False, **(german if n == 1 else {}))
-            site.wait_for_parties(len(sites))
             site.run("dataset", "add", "patients", site.file, "--epsilon-budget=9", "--allow=Lab0")
-        stack.enter_context(pytest.MonkeyPatch.context()).setenv("POLITY_DATA", str(sites[0].data))
+        patch.setenv("POLITY_DATA", str(sites[0].data))
         yield sites
 
 
