@@ -71,8 +71,8 @@ pub async fn recover(
     );
     ensure!(
         held.members.contains_key(&node.me),
-        "this machine was removed from the cluster; it joins with an empty directory once a member \
-         says: polity cluster add {}",
+        "this machine was removed from the cluster; run 'polity cluster add {}' on a member, move \
+         only the subdirectory 'cluster' away here, and give the new line to 'polity up --join -'",
         node.me
     );
     ensure!(

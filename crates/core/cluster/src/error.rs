@@ -54,9 +54,10 @@ pub enum Error {
     },
     /// A record on disk is damaged.
     #[error(
-        "{what} cannot be read: {reason}; do not restore a copy of this directory. Remove this \
-         machine (on another one, run: polity cluster remove) and let it join with an empty \
-         directory; if it is the only one, run: polity cluster restore COPY"
+        "{what} cannot be read: {reason}; do not restore a copy of this directory. Move only its \
+         subdirectory 'cluster' away. On another member, run 'polity cluster remove KEY' and 'polity \
+         cluster add KEY' with this machine's key, and give the new line to 'polity up --join -' \
+         here. If this is the only member, run: polity cluster restore COPY"
     )]
     Unreadable { what: &'static str, reason: String },
     /// Another member sent bytes that are not a valid message.

@@ -3,6 +3,7 @@
 
 use crate::{
     engine::{LogId, Vote},
+    members::REJOIN,
     record::Position,
 };
 use concurrency::lock;
@@ -41,8 +42,22 @@ pub(crate) enum MemberFault {
     ForgottenEntries { known: u64, reported: u64 },
 }
 
-const REPAIR_HINT: &str = "its disk has lost data; remove it (polity cluster remove), and let it \
-                       join again with an empty directory";
+const LOST_DATA: &str = "its disk has lost data";
+
+impl MemberFault {
+    /// The refusal with its cure. Both machines show it, so it names the faulty one.
+    pub(crate) fn refusal(self, member: PublicKey) -> String {
+        let short = member.short();
+        let refusal = format!("the machine {short} is refused: {self}");
+        if self == Self::DuplicateProcess {
+            return refusal;
+        }
+        format!(
+            "{refusal}. On another member, run 'polity cluster remove {short}' and 'polity cluster \
+             add {member}'. Then stop {short}, {REJOIN}"
+        )
+    }
+}
 
 impl std::fmt::Display for MemberFault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -52,10 +67,10 @@ impl std::fmt::Display for MemberFault {
                  of them, and give each machine a key of its own",
             ),
             Self::ForgottenVote { known, reported } => {
-                write!(f, "it voted in term {known} but is back at term {reported}: {REPAIR_HINT}")
+                write!(f, "it voted in term {known} but is back at term {reported}: {LOST_DATA}")
             }
             Self::ForgottenEntries { known, reported } => {
-                write!(f, "it had entry {known} but its log ends at {reported}: {REPAIR_HINT}")
+                write!(f, "it had entry {known} but its log ends at {reported}: {LOST_DATA}")
             }
         }
     }

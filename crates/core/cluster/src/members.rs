@@ -43,13 +43,17 @@ pub struct Superseded {
     pub at: Time,
 }
 
+/// How a stopped machine joins again. The rest of its directory holds its keys, pins and votes.
+pub(crate) const REJOIN: &str =
+    "move only its subdirectory 'cluster' away, and give the new line to 'polity up --join -'";
+
 impl fmt::Display for Superseded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { by, into, at } = self;
         write!(
             f,
             "this cluster was recovered without this machine by {by} ({at}) and continues as \
-             {into}; join that one with an empty directory: polity cluster add"
+             {into}; run 'polity cluster add' there. Then stop this machine, {REJOIN}"
         )
     }
 }

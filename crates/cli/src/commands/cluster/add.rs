@@ -18,7 +18,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(in crate::commands) struct Args {
-    /// The key of a machine that you removed, so that it can join again with an empty directory
+    /// The key of a machine that you removed, so that it can join again
     #[arg(value_name = "KEY")]
     node: Option<PublicKey>,
     /// How long the line stays valid: 1h, 7d

@@ -16,8 +16,8 @@ cannot continue. First stop the node on this machine. The machine then continues
 alone, with the jobs that it knows, and keeps its old data in another directory.
 
 Never do this while the lost machines could come back: there would be two
-queues. If one of them returns, it must join again, with an empty directory and
-a line of 'polity cluster add'.
+queues. If one of them returns, move its subdirectory 'cluster' away, and let it
+join again with a line of 'polity cluster add'.
 
 Examples:
   polity cluster recover --data /srv/polity";
@@ -103,8 +103,9 @@ fn describe(saved: &SavedCluster) -> String {
     let lost = if lost.is_empty() { "  none".into() } else { lost.join("\n") };
     let what = text::wrap_sentences(
         "Everything that the other machines did without this one since then can be lost. Resubmit \
-         any jobs that you submitted later. The results of tasks that ended later are on the \
-         ledger, and their files on the machines that stored them.",
+         any jobs that you submitted later. Keys and locks of 'polity kv' go back to that time. \
+         The results of tasks that ended later are on the ledger, and their files on the \
+         machines that stored them.",
     );
     format!(
         "Cluster {} ({}).\n\
@@ -117,6 +118,6 @@ fn describe(saved: &SavedCluster) -> String {
         text::format_number(saved.index),
         saved.term,
         text::format_time(saved.at),
-        text::plural(saved.jobs, "job"),
+        text::plural(saved.jobs, "unfinished job"),
     )
 }

@@ -7,7 +7,8 @@ use client::{exit::Exit, failure::Failure, text};
 
 const AFTER: &str = "\
 The machine keeps its directory, but cannot join again as it is. To add it
-again, run 'polity cluster add KEY', and let it join with an empty directory.
+again, run 'polity cluster add KEY'. Then stop the machine, move only its
+subdirectory 'cluster' away, and give the new line to 'polity up --join -'.
 To keep out a machine that has not joined yet, give its full key.
 For a machine that is lost or stolen, use 'polity node remove'.
 

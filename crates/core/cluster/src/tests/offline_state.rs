@@ -119,7 +119,7 @@ async fn members_of_the_lost_cluster_learn_of_the_recovery_and_form_no_majority(
         let notice = *superseded.wait_for(Option::is_some).await.unwrap();
         let notice = notice.unwrap();
         assert_eq!((notice.by, notice.into, notice.at), (key(3), into, Time(1_000)));
-        assert!(notice.to_string().contains("join that one with an empty directory"), "{notice}");
+        assert!(notice.to_string().contains("move only its subdirectory 'cluster'"), "{notice}");
         assert_eq!(lost.cluster.status().cluster, Some(previous));
     }
     test_cluster.heal(&[1], &[2]);

@@ -111,7 +111,7 @@ impl Wire {
         match checked {
             Ok(()) => self.problems.clear(member, Some(standing.life)),
             Err(fault) => {
-                let problem = format!("the machine {} is refused: {fault}", member.short());
+                let problem = fault.refusal(member);
                 self.problems.report(member, Some(standing.life), problem);
             }
         }
@@ -144,7 +144,7 @@ impl Wire {
             tracing::error!(
                 member = %superseded.by, cluster = %superseded.into,
                 "a member was recovered as a new cluster although this one still runs; remove it \
-                 here, and let it join again with an empty directory"
+                 here, and let it join again (see: polity cluster remove --help)"
             );
             return;
         }

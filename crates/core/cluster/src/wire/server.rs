@@ -211,7 +211,7 @@ impl<M: Replicated> Server<M> {
             self.wire().member_history.forget(&peer);
         }
         let fault = self.wire().check_standing(peer, &hello.standing).err();
-        fault.and_then(|fault| refused(fault.to_string()))
+        fault.and_then(|fault| refused(fault.refusal(peer)))
     }
 
     async fn respond(&self, peer: PublicKey, hello: &Hello, request: Request) -> Response {

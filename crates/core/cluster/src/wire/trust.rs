@@ -190,7 +190,9 @@ pub(super) fn only_runs_tasks() -> Response {
 /// The refusal for a removed node.
 pub(super) fn removed(node: PublicKey) -> Response {
     let reason = format!(
-        "this machine was removed from the cluster; to add it again, run: polity cluster add {node}"
+        "this machine was removed from the cluster; to add it again, run 'polity cluster add \
+         {node}' on a member. Then stop this machine, {}",
+        crate::members::REJOIN
     );
     Response::Refused { reason }
 }
