@@ -1,10 +1,11 @@
 //! `polity cluster backup`: writes a copy of the cluster's replicated state.
 
 use crate::{context::Context, local_node::connect, options::local_path};
-use api::{BackupBytes, ClusterApi, backup};
+use api::{BackupBytes, ClusterApi, NodeApi, backup};
 use client::{exit::Exit, failure::Failure, text};
 use disk::{Disk, RealDisk};
 use futures::StreamExt;
+use protocol::Certificate;
 use serde_json::json;
 use std::{
     fs::OpenOptions,
@@ -22,6 +23,11 @@ machines, and use it with: polity cluster restore
 
 Examples:
   polity cluster backup -o home.backup";
+
+const NEEDS_LEDGER: &str = "This backup alone does not survive the loss of all your machines: the \
+    ledger stops without this cluster's validators, so no new machine could join to restore it. \
+    Add validators outside the cluster. Or, if the network has only one validator and no other \
+    owner, stop that node and copy its data directory, except 'private' and 'snapshot-keys'.";
 
 /// `polity cluster backup`
 #[derive(Debug, clap::Args)]
@@ -44,6 +50,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     if path.try_exists().map_err(failed)? {
         return Err(Failure::usage(format!("{} already exists", text::path(path))));
     }
+    let holds_ledger = holds_ledger(&node).await?;
     let mut draft = temp_file(path).map_err(failed)?;
     write(node.backup().await?, &mut draft, path).await?;
     draft.as_file().sync_all().map_err(failed)?;
@@ -69,12 +76,25 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
             head.name,
             text::format_number(head.index),
             text::format_time(head.at),
-            text::plural(usize::try_from(head.jobs).unwrap_or(usize::MAX), "job"),
+            text::plural(usize::try_from(head.jobs).unwrap_or(usize::MAX), "unfinished job"),
             text::format_size(head.origin_bytes + head.state_bytes),
         )
     };
     context.out.data(&report, summary)?;
+    if holds_ledger {
+        context.out.print_message(text::wrap_sentences(NEEDS_LEDGER));
+    }
     Ok(Exit::Success)
+}
+
+/// Whether the validators outside this cluster are too few to admit a new machine.
+async fn holds_ledger(node: &impl NodeApi) -> Result<bool, Failure> {
+    let members = node.cluster().await?.members;
+    let mut validators = node.nodes().await?;
+    validators.retain(|info| info.validator);
+    let quorum = Certificate::quorum(validators.len());
+    validators.retain(|info| members.iter().all(|member| member.node != info.node));
+    Ok(validators.len() < quorum)
 }
 
 /// Writes the received bytes, up to the largest size that a backup can have.

@@ -44,7 +44,9 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
 fn describe(saved: &SavedCluster) -> String {
     let what = text::wrap_sentences(
         "The old machines will no longer belong to this cluster: if one of them still runs, answer \
-         no. Jobs that you submitted after the copy was made are not in it: submit them again.",
+         no. Jobs that you submitted after the copy was made are not in it: submit them again. \
+         The cluster's keys of 'polity kv' go back to their values in the copy, and its list of \
+         finished jobs returns.",
     );
     format!(
         "Cluster {} ({}) of {}. The copy ends with entry {} in term {}, at {}, and has {}.\n{what}",
@@ -54,6 +56,6 @@ fn describe(saved: &SavedCluster) -> String {
         text::format_number(saved.index),
         saved.term,
         text::format_time(saved.at),
-        text::plural(saved.jobs, "job"),
+        text::plural(saved.jobs, "unfinished job"),
     )
 }
