@@ -146,6 +146,9 @@ fn check_catalog(data: &DataDir) -> Option<Damage> {
 fn check_queue(data: &DataDir) -> Option<Damage> {
     let dir = data.root().join("cluster");
     let me = data.node_key().ok()??.public();
+    if let Some(damage) = crate::membership::lost_log(data, me) {
+        return Some(damage);
+    }
     let log = Journal::open_read_only(&dir).ok();
     // A journal without threads answers at once.
     let state = log.and_then(|log| OfflineState::<Work>::read(&log, me).now_or_never());
@@ -185,9 +188,9 @@ fn check_queue(data: &DataDir) -> Option<Damage> {
         _ => fatal(
             error,
             format!(
-                "move the queue away. If your cluster has other machines, start this one with a line of \
-             'polity cluster add' from there. Otherwise its jobs and keys are lost, unless you have \
-             a backup for 'polity cluster restore':{}",
+                "move the queue away. If your cluster has other machines, remove this one there and \
+                 let it join again (see 'polity cluster remove --help'). Otherwise its jobs and keys \
+                 are lost, unless you have a backup for 'polity cluster restore':{}",
                 move_aside(dir)
             ),
         ),

@@ -2,8 +2,10 @@
 //! stops.
 
 use crate::startup::StartupContext;
-use anyhow::Context;
+use anyhow::{Context, bail};
+use client::{data::DataDir, node::Damage, text};
 use cluster::{Cluster, Leading};
+use disk::{Disk, RealDisk};
 use identity::PublicKey;
 use node_core::chain::Chain;
 use protocol::{
@@ -16,12 +18,16 @@ use work::Work;
 
 /// How long this node waits for another member to lead before it stops.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// An empty file that exists while the cluster has other members. It outlives the cluster's log.
+const SHARED_MARKER: &str = "shared-cluster";
+/// The minimum time between two checks of the members, so that a busy log does not pay for them.
+const MARKER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the replicated log, or continues it. A machine that an owner's other machines invited
 /// joins their cluster. Any other node founds a cluster of one.
 ///
 /// # Errors
-/// As [`cluster::start`].
+/// As [`cluster::start`], or the node has lost the log of a cluster with other members.
 pub(crate) async fn start_cluster(
     startup: &StartupContext,
     chain: &Chain,
@@ -37,7 +43,10 @@ pub(crate) async fn start_cluster(
             let seeds = line.peers.iter().map(|peer| peer.node).filter(|node| *node != me);
             cluster::Begin::Join { seeds: seeds.collect() }
         }
-        None => cluster::Begin::Found { name: startup.config.cluster.name.clone() },
+        None => match lost_log(&startup.options.data, me) {
+            Some(damage) => bail!("{}", damage.problem),
+            None => cluster::Begin::Found { name: startup.config.cluster.name.clone() },
+        },
     };
     let mut random = [0; 8];
     getrandom::fill(&mut random).context("no randomness")?;
@@ -56,6 +65,55 @@ pub(crate) async fn start_cluster(
         life: u64::from_be_bytes(random),
     };
     Ok(cluster::start(parts).await?)
+}
+
+/// Finds a member without its log. If it founded a second cluster, both would grant the same locks.
+pub(crate) fn lost_log(data: &DataDir, me: PublicKey) -> Option<Damage> {
+    let dir = data.root().join("cluster");
+    let marker = data.root().join(SHARED_MARKER);
+    if !marker.exists() || dir.join("values/belongs").exists() {
+        return None;
+    }
+    let problem = format!(
+        "{} lacks the queue that this machine shares with others of yours",
+        text::path(&dir)
+    );
+    let cure = format!(
+        "on another member, run these commands (after 'polity cluster recover', if no majority is \
+         left):\n  polity cluster remove {me}\n  polity cluster add {me}\n  Then give the new line \
+         to 'polity up --join -' here. If no other member is left, use 'polity cluster restore', or \
+         continue alone without the cluster's jobs and keys:\n  rm {}",
+        text::shell_quote(&marker.to_string_lossy())
+    );
+    Some(Damage { problem, cure, stops_node: true })
+}
+
+/// Records for [`lost_log`] whether the cluster has other members.
+pub(crate) async fn keep_marker(
+    cluster: Cluster<Work>,
+    data: DataDir,
+    me: PublicKey,
+) -> anyhow::Result<()> {
+    let marker = data.root().join(SHARED_MARKER);
+    let mut applied = cluster.watch_applied();
+    loop {
+        let status = cluster.status();
+        let is_shared = cluster.is_worker()
+            || status.members.iter().any(|member| member.node != me)
+            || !cluster.workers().is_empty();
+        let updated = match (is_shared, marker.exists()) {
+            (true, false) => RealDisk.replace(data.root(), SHARED_MARKER, &[]),
+            // A follower that replays the log may not have reached the other members yet.
+            (false, true) if status.leader == Some(me) => RealDisk.remove(&marker),
+            _ => Ok(()),
+        };
+        updated.with_context(|| text::path(&marker))?;
+        tokio::time::sleep(MARKER_INTERVAL).await;
+        if applied.changed().await.is_err() {
+            // The cluster reports why it stopped.
+            return std::future::pending().await;
+        }
+    }
 }
 
 fn roster(chain: &Chain, me: PublicKey) -> cluster::RosterView {

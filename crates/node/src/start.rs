@@ -111,6 +111,8 @@ impl Node {
         let joining =
             membership::start_cluster(&startup, &parts.chain, &parts.streams, cluster_log);
         let (cluster, effects) = join_in_time(on_slurm, Box::pin(joining)).await?;
+        let marking = membership::keep_marker(cluster.clone(), data.clone(), startup.key.public());
+        tasks.spawn("the marker of a shared cluster", marking);
         let slurm_worker = on_slurm.map(|settings| SlurmWorker {
             config: settings.clone(),
             until: protocol::temporary_until(&config.labels).unwrap_or_default(),

@@ -3,7 +3,9 @@
 
 use super::{
     test_cluster::{Location, TestCluster},
-    test_network::{Node, api_client::ApiClient, polity, until},
+    test_network::{
+        Node, api_client::ApiClient, fast_blocks, found, free_address, polity, until, up_all,
+    },
 };
 use api::request::list::PauseJob;
 use std::path::Path;
@@ -13,6 +15,52 @@ const TASKS: u32 = 1_500;
 
 fn text(path: &Path) -> String {
     path.to_string_lossy().into_owned()
+}
+
+#[test]
+fn a_member_without_its_log_founds_no_second_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut founder = up_all(dir, &found(dir, 1, 1, fast_blocks())).remove(0);
+    founder.ready(1);
+    let warning = founder.run("cluster backup -o home.backup").ok().err;
+    assert!(warning.contains("This backup alone does not survive"), "{warning}");
+    let data = dir.join("member");
+    let address = free_address();
+    let join = |line: &str| Node::up(&data, &["--join", "-", "--listen", &address], Some(line));
+    let is_marked = |node: &Node| node.data.join("shared-cluster").exists();
+    let line = founder.run("cluster add").ok().out;
+    let mut member = join(&line);
+    member.ready(1);
+    member.run("cluster status --current").ok();
+    let key = member.status().unwrap()["node"].as_str().unwrap().to_string();
+    until("both markers", || (is_marked(&founder) && is_marked(&member)).then_some(()));
+    member.kill();
+    std::fs::remove_dir_all(data.join("cluster")).unwrap();
+
+    let remove = format!("cluster remove {key}");
+    let add = format!("cluster add {key}");
+    let refusal = Node::up(&data, &[], None).expect_start_failure();
+    let doctor = polity(dir, &["doctor", "--json", "--data", &text(&data)]).out;
+    for advice in [refusal, doctor] {
+        assert!(advice.contains(&remove) && advice.contains(&add), "{advice}");
+    }
+
+    // Without the removal, the leader refuses the member and names it.
+    let member = join(&line);
+    let named = format!("the machine {} is refused", &key[key.len() - 8..]);
+    let cure = "move only its subdirectory 'cluster' away, and give the new line to 'polity up";
+    until("the refusal with its cure", || {
+        member.log().lines().any(|line| line.contains(&named) && line.contains(cure)).then_some(())
+    });
+    member.kill();
+
+    founder.run(&remove).ok();
+    until("the founder to be alone", || (!is_marked(&founder)).then_some(()));
+    let mut member = join(&founder.run(&add).ok().out);
+    member.ready(1);
+    let id = |node: &Node| node.run("cluster status --json").ok().json()["id"].clone();
+    assert_eq!(id(&member), id(&founder));
 }
 
 #[test]
@@ -58,7 +106,7 @@ fn the_last_of_three_machines_continues_alone_and_a_returned_one_learns_that_it_
     assert!(cluster.status(0)["leader"].is_null());
     let status = cluster.node(0).polity(&["cluster", "status"]).ok().out;
     assert!(status.contains("recovered without this machine"), "{status}");
-    assert!(cluster.node(0).log().contains("join that one with an empty directory"));
+    assert!(cluster.node(0).log().contains("move only its subdirectory 'cluster'"));
     let lost = cluster.kill(0);
 
     // The machine joins again with its key and without its log; another one joins with an empty
@@ -89,7 +137,9 @@ fn a_new_machine_continues_from_a_backup_when_all_others_are_lost() {
     client.until_final(id, 100);
     client.call(PauseJob { job: id }).unwrap();
     let backup = text(&dir.path().join("home.backup"));
-    cluster.node(1).polity(&["cluster", "backup", "-o", &backup]).ok();
+    let saved = cluster.node(1).polity(&["cluster", "backup", "-o", &backup]).ok();
+    assert!(saved.out.contains("unfinished job"), "{}", saved.out);
+    assert!(!saved.err.contains("validators"), "{}", saved.err);
     // The job continues after the backup.
     let before = cluster.settled(0, &job);
     cluster.node(0).polity(&["job", "resume", &job]).ok();
@@ -115,7 +165,9 @@ fn a_new_machine_continues_from_a_backup_when_all_others_are_lost() {
     std::fs::write(&other, altered).unwrap();
     let refused = polity(dir.path(), &["cluster", "restore", &other, "--yes", "--data", &at]);
     assert!(refused.code != Some(0) && refused.err.contains("damaged"), "{}", refused.err);
-    polity(dir.path(), &["cluster", "restore", &backup, "--yes", "--data", &at]).ok();
+    let restored =
+        polity(dir.path(), &["cluster", "restore", &backup, "--yes", "--data", &at]).ok();
+    assert!(restored.err.contains("keys"), "{}", restored.err);
     cluster.register(Node::up_with(&location.prefix, &data, &[], None), location);
     cluster.wait_for_voters(1);
     assert!(cluster.settled(3, &job) < u64::from(TASKS));
