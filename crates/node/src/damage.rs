@@ -199,8 +199,7 @@ fn check_queue(data: &DataDir) -> Option<Damage> {
 
 /// Names the jobs that have a timeline, which the node writes when a job ends, and no record.
 fn lost_jobs(data: &DataDir, work: &Work) -> String {
-    let kept =
-        work.jobs().map(|(job, _)| *job).check_chain(work.finished().map(|summary| summary.job));
+    let kept = work.jobs().map(|(job, _)| *job).chain(work.finished().map(|summary| summary.job));
     let kept: Vec<_> = kept.map(|job| job.to_string()).collect();
     let files = fs::read_dir(data.root().join("timelines")).into_iter().flatten().flatten();
     let names = files.map(|file| file.file_name().to_string_lossy().into_owned());
@@ -286,7 +285,7 @@ fn new_node(data: &DataDir) -> String {
 
 /// A line with the command that makes a journal forget what it acknowledged, and these files.
 fn accept_loss(dir: &Path, files: &[&str]) -> String {
-    let files = [Journal::WATERMARK].into_iter().check_chain(files.iter().copied());
+    let files = [Journal::WATERMARK].into_iter().chain(files.iter().copied());
     let paths: Vec<_> = files.map(|file| quoted(&dir.join(file))).collect();
     format!("\n  rm -f {}", paths.join(" "))
 }
