@@ -74,6 +74,7 @@ fn find_restored(packs: &Packs, index: &Index, tail: Tail) -> io::Result<()> {
             if let Some(at) = index.damaged_at(&cid)?
                 && at.offset.saturating_add(at.length.into()) <= length(packs, at.pack)?
                 && let Ok(Some(_)) = packs.blob(&cid, at, IntegrityCheck::Cid)
+                && let Ok(Some(_)) = packs.blob(&cid, at, IntegrityCheck::Checksum)
             {
                 restored.push(IndexUpdate::Blob(cid, at));
             }
