@@ -78,7 +78,7 @@ async function contentOf(chosen, file, limits) {
 /** The signed parameters and files of each task. @param {import("./types").Step} step */
 export function taskTable({ task_rows, task_count }) {
   const rows = [["Task", "Parameters", "Its own files"], ...task_rows];
-  const box = element("div", "preview", ...tableView(rows, false, FULL_VIEW));
+  const box = element("div", "preview tasks", ...tableView(rows, false, FULL_VIEW));
   if (task_rows.length < task_count) box.append(note("The whole report has the other tasks."));
   return Object.assign(box, { tabIndex: 0, role: "group", ariaLabel: "Tasks" });
 }
