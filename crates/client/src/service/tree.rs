@@ -275,7 +275,7 @@ impl<'a> Tree<'a> {
             let name = as_text(entry.file_name().as_ref(), source)?;
             let below = format!("{path}/{name}");
             match &*name {
-                // These are no part of a program, and differ from machine to machine.
+                // These are not part of a program, and differ from machine to machine.
                 ".git" | "__pycache__" | crate::job::kept::KEPT_DIR => {}
                 ".env" => self.note("are left out, because they often have secrets", &below),
                 _ if is_included => self.add_path(&entry.path(), &below, select)?,
