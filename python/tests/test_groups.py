@@ -361,7 +361,7 @@ def test_a_backlog_sends_more_while_results_are_slow_and_less_after_a_failure():
 
 
 def test_the_verifier_knows_the_runner():
-    source = Path(__file__).parents[2] / "crates/offline/src/verify/summary/computation.rs"
+    source = Path(__file__).parents[2] / "crates/offline/src/verify/summary/programs.rs"
     program = _program.program()
     for name, content in {"-c": program.arguments[1].encode(), **program.files}.items():
         cid = base64.b32encode(b"\x01\x55\x12\x20" + hashlib.sha256(content).digest())
