@@ -357,7 +357,16 @@ impl<M: Replicated> Cluster<M> {
     /// # Errors
     /// As [`Self::transfer_leadership`].
     pub async fn remove(&self, node: PublicKey) -> Result<(), Error> {
-        self.retry_while_leaderless(|| self.inner.log_client.remove(node)).await
+        let was_removed = self.inner.state.read().is_removed(&node);
+        match self.retry_while_leaderless(|| self.inner.log_client.remove(node)).await {
+            // A change of leader can repeat the request, which is refused once it has succeeded.
+            Err(Error::Members(_))
+                if !was_removed && matches!(self.has_removed(&node).await, Ok(true)) =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// Allows a removed node to join again. It must join with an empty disk.
