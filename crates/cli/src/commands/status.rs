@@ -45,7 +45,11 @@ pub(super) async fn run(_: Args, context: &Context<'_>) -> Result<Exit, Failure>
     let node = client::connect::running(&data)?;
     let run = background::running(&data)?.map(|(_, run)| run);
     let status = ledger_watch::status_in_time(&node).await?;
-    let mut sanctions = sanctions::in_force(&node).await?;
+    let mut sanctions = match sanctions::in_force(&node).await {
+        // A guest may see the status without the right to read sanctions.
+        Err(error) if error.code == Code::Unauthorized => Vec::new(),
+        listed => listed?,
+    };
     sanctions.sort_by_key(|info| info.sanction.owner != status.owner);
     let stall = Stall::of_ledger(&node, &status).await?;
     // Only a validator has to reach a quorum itself.
