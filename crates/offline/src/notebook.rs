@@ -29,6 +29,8 @@ struct CodeCell {
     /// The position among all cells, from 1, as editors show it.
     number: usize,
     source: String,
+    /// What version 0.3.0 ran instead, if the lines of a cell in format 3 have no line ends.
+    unbroken_source: Option<String>,
     may_fail: bool,
     is_skipped: bool,
     /// Whether it has the tag `parameters`, or papermill wrote it in an earlier run.
@@ -171,10 +173,28 @@ impl Notebook {
         Ok(listings)
     }
 
+    /// Whether the signed script joins lines that Jupyter shows apart.
+    pub(crate) fn lost_line_breaks_in(&self, signed: Cid) -> io::Result<bool> {
+        let Some(unbroken) = self.without_line_breaks() else { return Ok(false) };
+        Ok(unbroken.listing_of(signed)?.is_some())
+    }
+
+    /// The notebook as version 0.3.0 read it, if that differs.
+    fn without_line_breaks(&self) -> Option<Self> {
+        let mut cells = self.cells.clone();
+        for cell in &mut cells {
+            if let Some(source) = cell.unbroken_source.take() {
+                cell.source = source;
+            }
+        }
+        (cells != self.cells).then(|| Self { cells, skipped: self.skipped.clone(), ..*self })
+    }
+
     /// Each runner with the cells that it gets.
     fn variants(&self) -> Vec<(String, Vec<CodeCell>)> {
+        let released = self.without_line_breaks().into_iter().flat_map(|old| old.variants());
         let plain = RUNNERS.iter().map(|runner| (runner.to_string(), self.cells.clone()));
-        plain.chain(self.with_parameters()).collect()
+        plain.chain(self.with_parameters()).chain(released).collect()
     }
 
     /// The script for a job with parameters, which a cell 0 sets after each cell that declares
@@ -234,7 +254,8 @@ fn script_of<'a>(runner: &str, cells: impl Iterator<Item = &'a CodeCell>) -> Str
 
 impl CodeCell {
     fn listing(&self) -> String {
-        let Self { number, source, may_fail, is_skipped: _, has_parameters: _ } = self;
+        let Self { number, source, may_fail, unbroken_source: _, is_skipped: _, has_parameters: _ } =
+            self;
         match (number, may_fail) {
             (0, _) => "# The task's parameters replace the values above.".into(),
             (_, true) => format!("# Cell {number}; after an error, the next cell runs\n{source}"),
@@ -256,15 +277,28 @@ impl Cell {
         let tags = self.metadata.and_then(|metadata| metadata.tags).unwrap_or_default();
         let has_tag = |tag: &str| tags.iter().any(|own| own == tag);
         let source = if nbformat == 3 { self.input } else { self.source };
-        let source = match source? {
-            Source::Text(text) => text,
-            Source::Lines(lines) => lines.concat(),
+        let (source, unbroken_source) = match source? {
+            Source::Text(text) => (text, None),
+            // The rule of `_join_lines` in nbformat.
+            Source::Lines(lines)
+                if nbformat == 3 && lines.len() > 1 && !lines[0].ends_with(['\n', '\r']) =>
+            {
+                (lines.join("\n"), Some(lines.concat()))
+            }
+            Source::Lines(lines) => (lines.concat(), None),
         };
         let has_code = self.cell_type == "code" && !source.trim().is_empty();
         let may_fail = has_tag("raises-exception");
         let is_skipped = has_tag("skip-execution");
         let has_parameters = has_tag("parameters") || has_tag("injected-parameters");
-        has_code.then_some(CodeCell { number, source, may_fail, is_skipped, has_parameters })
+        has_code.then_some(CodeCell {
+            number,
+            source,
+            unbroken_source,
+            may_fail,
+            is_skipped,
+            has_parameters,
+        })
     }
 }
 

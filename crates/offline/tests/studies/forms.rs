@@ -75,6 +75,65 @@ fn readable_helpers_are_scripts() {
 }
 
 #[test]
+fn only_an_import_clears_a_module_that_a_library_could_find() {
+    for (script, module) in [
+        ("import scipy", "scikits/umfpack.py"),
+        ("from numpy import core", "org/python/core.py"),
+        ("sys.path.append('lib')", "lib/numexpr.py"),
+        ("import lib\nd = 'lib'\nsys.path.append(d)", "lib/numexpr.py"),
+        ("from sys import path\npath.append('my-lib')", "my-lib/numexpr.py"),
+        ("'''It's\nimport numexpr\n'''", "numexpr.py"),
+        ("import numpy as numexpr", "numexpr.py"),
+        ("from os import numexpr; print('numexpr.py')", "numexpr.py"),
+    ] {
+        with_files(&[("fit.py", script), (module, "")])
+            .expect_doubt(&format!("may import them: {module}"));
+    }
+    for (script, module) in [
+        ("if '#': import os as o, \\\r\n a", "a.py"),
+        ("import lab.a", "lab/unused.py"),
+        ("sys.path.append('lib')\nimport a", "lib/a.py"),
+        ("sys.path.append('lib')\nfrom lib import (\n b,\n a)", "lib/a.py"),
+        ("sys.path.append('src')\nimport lab", "src/lab/unused.py"),
+        ("importlib.import_module('a')", "a.py"),
+        ("exec(open('lib/a.py').read())", "lib/a.py"),
+        ("%run -i ./a.py", "a.py"),
+    ] {
+        with_files(&[("fit.py", script), (module, "")]).expect_green(&[]);
+    }
+}
+
+#[test]
+fn a_zip_file_of_modules_is_a_package_if_the_script_changes_the_path() {
+    let study = |script: &str, entry: &str| {
+        let zeros = |count| "\0".repeat(count);
+        let zip = format!("PK\x01\x02{}{entry}PK\x05\x06{}\x33{}", zeros(42), zeros(8), zeros(9));
+        with_files(&[("fit.py", script), ("lib", &zip)])
+    };
+    study("sys.path.insert(0, 'lib')", "ab.py").expect_doubt("publishers' files: lib");
+    study("import sys as s; s.path += s.argv", "a.pyc").expect_doubt("publishers' files: lib");
+    study("sys.path.append('.')", "a.npy").expect_green(&[]);
+    study("open('lib')", "ab.py").expect_green(&[]);
+}
+
+#[test]
+fn format_3_keeps_its_line_breaks_and_a_run_without_them_verifies_with_a_doubt() {
+    let json = r#"{"nbformat": 3,
+        "worksheets": [{"cells": [{"cell_type": "code", "input": ["x=1 # start", "x=2"]}]}]}"#;
+    let notebook = Notebook::parse(json).unwrap();
+    assert_eq!(notebook.code(), "x=1 # start\nx=2");
+    let released = notebook.script().replace("start\\nx", "startx");
+    assert!(notebook.scripts().contains(&released));
+    let study = |script: &str| {
+        let project = with_files(&[("n.ipynb", script)]);
+        project.write("n.ipynb", json);
+        project
+    };
+    study(&notebook.script()).expect_green(&[]);
+    study(&released).expect_doubt("without their line breaks");
+}
+
+#[test]
 fn a_script_is_read_under_whatever_name_it_is_found() {
     let project = with_files(&[("a_fit.py", "# \rlie()"), ("fit.py", "pass")]);
     project.write("a/fit.py", project.read("a_fit.py"));

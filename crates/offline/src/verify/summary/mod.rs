@@ -2,6 +2,7 @@
 
 mod computation;
 mod doubts;
+mod imports;
 mod local_inputs;
 mod overview;
 mod programs;

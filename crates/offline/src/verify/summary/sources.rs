@@ -1,21 +1,27 @@
 //! Reads the scripts and modules of a run, and finds where they may not run as they read.
 
 use super::{
-    computation::Computation,
+    computation::{Computation, SignedInput},
+    imports::Imports,
     roles::{Role, is_standard, python_module, split_last},
 };
 use crate::{notebook::Notebook, read};
 use objects::Cid;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
+    fs::File,
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
 /// The page shows this much of a script.
 const MAX_SOURCE_BYTES: u64 = 1 << 20;
-/// Encodings of Python files that leave ASCII as it is.
-const ENCODING_PREFIXES: [&str; 6] = ["utf-8", "utf8", "ascii", "latin", "iso-8859", "cp125"];
+/// Other encodings than UTF-8 that leave ASCII as it is, without `-` and `_`.
+const ENCODING_PREFIXES: [&str; 6] =
+    ["ascii", "usascii", "latin", "iso8859", "cp125", "windows125"];
+/// The end records of a zip file, with the longest comment.
+const ZIP_END_BYTES: u64 = 76 + 22 + 0xffff;
+const MAX_ZIP_DIRECTORY_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Sources {
@@ -31,7 +37,7 @@ pub(super) struct Sources {
 
 impl Sources {
     /// Reads those that were `found`. If one changes Python's path, a module in any directory can
-    /// replace a library, and gets that role.
+    /// replace a library, and gets that role. A zip file of modules is then a package.
     pub(super) fn read(computation: &mut Computation, found: &BTreeMap<Cid, PathBuf>) -> Self {
         let mut sources = Self::default();
         let mut texts = BTreeMap::new();
@@ -42,8 +48,22 @@ impl Sources {
                 Err(error) => sources.disguised.insert(path.clone(), read::plain(&error)),
             };
         }
-        sources.unimported = unimported(computation, &texts);
-        if texts.values().any(|text| text.contains("sys.path")) {
+        let inputs = computation.inputs.clone();
+        let imports: BTreeMap<_, _> = inputs
+            .iter()
+            .filter_map(|input| Some((input, Imports::of(&input.name, texts.get(&input.cid)?))))
+            .collect();
+        let searched: BTreeSet<_> =
+            imports.values().flat_map(|file| &file.searched).copied().collect();
+        sources.unimported = unimported(computation, &imports, &searched);
+        if imports.values().any(|file| file.changes_path) {
+            computation.reassign(Role::Package, |input| {
+                input.role == Role::Data
+                    && match found.get(&input.cid) {
+                        Some(path) => has_zipped_modules(path).unwrap_or(true),
+                        None => searched.contains(split_last(&input.name).1),
+                    }
+            });
             computation.reassign(Role::Shadow, |input| {
                 input.role == Role::Module
                     && python_module(&input.name).is_some_and(|(_, name)| is_standard(name))
@@ -58,6 +78,9 @@ impl Sources {
             if notebook.has_stored_outputs {
                 self.with_outputs.insert(path.into());
             }
+            if notebook.lost_line_breaks_in(signed)? {
+                return Err(io::Error::other("its cells ran without their line breaks"));
+            }
             return notebook
                 .listing_of(signed)?
                 .ok_or(io::Error::other("it did not run as a notebook"));
@@ -68,33 +91,83 @@ impl Sources {
     }
 }
 
-/// Libraries import optional modules such as `numexpr` from beside the script. So the script must
-/// import each module there, or a module that does.
-fn unimported(computation: &Computation, texts: &BTreeMap<Cid, String>) -> BTreeSet<String> {
+/// Libraries import optional modules such as `numexpr` and `scikits.umfpack` from Python's path. So
+/// the script must import each module there or its package, or a module that does.
+fn unimported(
+    computation: &Computation,
+    imports: &BTreeMap<&SignedInput, Imports<'_>>,
+    searched: &BTreeSet<&str>,
+) -> BTreeSet<String> {
     let mut next: Vec<_> = computation.with_role(Role::Script).collect();
     let Some(script) = next.first().copied() else { return BTreeSet::new() };
-    let mut left: Vec<_> = computation.with_role(Role::Module).collect();
+    let changes_path = imports.values().any(|file| file.changes_path);
+    let mut left = Vec::new();
+    for module in computation.with_role(Role::Module) {
+        let Some((directory, name)) = python_module(&module.name) else { continue };
+        // The parts of its name, from the last to that in the nearest directory on the path.
+        let mut names = vec![name];
+        let mut above = directory;
+        while !above.is_empty() && above != split_last(&script.name).0 {
+            let (parent, package) = split_last(above);
+            if searched.contains(package) {
+                break;
+            }
+            names.push(package);
+            above = parent;
+        }
+        left.push((module, (split_last(directory).1, name), names));
+    }
     while let Some(file) = next.pop() {
         // An absent or unreadable file has a doubt of its own.
-        let Some(text) = texts.get(&file.cid) else { return BTreeSet::new() };
-        let words = imported_words(text);
-        next.extend(left.extract_if(.., |module| {
-            module.name.trim_end_matches(".py").split('/').any(|name| words.contains(name))
-        }));
+        let Some(file) = imports.get(file) else { return BTreeSet::new() };
+        let reached = left.extract_if(.., |(module, member, names)| {
+            // A computed path can lead to any directory.
+            let tops = if changes_path { &names[..] } else { &names[names.len() - 1..] };
+            tops.iter().any(|name| file.top_names.contains(name))
+                || file.members.contains(member)
+                || file.files.contains(split_last(&module.name).1)
+        });
+        next.extend(reached.map(|(module, ..)| module));
     }
-    left.retain(|module| {
-        python_module(&module.name).is_some_and(|(dir, name)| {
-            (dir.is_empty() || dir == split_last(&script.name).0) && !name.contains(['-', ' ', '.'])
-        })
+    left.retain(|(_, _, names)| {
+        let needed = if changes_path { &names[..1] } else { &names[..] };
+        !needed.iter().any(|name| name.contains(['-', ' ', '.', '=']))
     });
-    left.into_iter().map(|module| module.name.clone()).collect()
+    left.into_iter().map(|(module, ..)| module.name.clone()).collect()
 }
 
-/// The words of the lines that import a module, or that name a file of code.
-fn imported_words(text: &str) -> BTreeSet<&str> {
-    let code = text.lines().map(|line| line.split_once('#').map_or(line, |(code, _)| code));
-    let imports = code.filter(|line| line.contains("import") || line.contains(".py"));
-    imports.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_')).collect()
+/// Python finds a zip file's directory from its end, whatever its name and its first bytes are.
+/// Other zip files, such as `.npz` and `.xlsx`, are data.
+fn has_zipped_modules(path: &Path) -> io::Result<bool> {
+    let end = last_bytes(path, ZIP_END_BYTES)?;
+    let mut listed_bytes = 0;
+    for at in 0..end.len() {
+        let size = match &end[at..] {
+            [b'P', b'K', 5, 6, ..] => end.get(at + 12..at + 16),
+            [b'P', b'K', 6, 6, ..] => end.get(at + 40..at + 48),
+            _ => None,
+        };
+        // This value refers to the Zip64 record.
+        if let Some(size) = size.filter(|size| *size != [0xff; 4]) {
+            let size = size.iter().rfold(0_u64, |sum, byte| (sum << 8) | u64::from(*byte));
+            listed_bytes = size.saturating_add((end.len() - at) as u64).max(listed_bytes);
+        }
+    }
+    if listed_bytes == 0 {
+        return Ok(false);
+    }
+    Ok(listed_bytes > MAX_ZIP_DIRECTORY_BYTES
+        || last_bytes(path, listed_bytes)?.windows(3).any(|bytes| bytes == b".py"))
+}
+
+fn last_bytes(path: &Path, count: u64) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    // The page cannot seek in its files.
+    let skipped_bytes = path.metadata()?.len().saturating_sub(count);
+    io::copy(&mut (&mut file).take(skipped_bytes), &mut io::sink())?;
+    let mut bytes = Vec::new();
+    file.take(count).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// Python runs a zip archive at the end of a script in place of its text, and an encoding such as
@@ -108,13 +181,28 @@ fn is_plain(text: &str) -> bool {
     let mut encodings = comments
         .flat_map(|(_, comment)| comment.split("coding").skip(1))
         .filter_map(|rest| Some(rest.strip_prefix([':', '='])?.trim_start().to_lowercase()));
+    // A reader sees UTF-8 wherever the bytes allow it, but Python follows the declaration.
+    let has_utf8 = text.contains(|c: char| !c.is_ascii() && c != char::REPLACEMENT_CHARACTER);
     !text.lines().any(|line| line.contains(is_binary))
-        && encodings.all(|name| ENCODING_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+        && encodings.all(|name| {
+            let name = name.replace(['-', '_'], "");
+            name.starts_with("utf8")
+                || (!has_utf8 && ENCODING_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_declared_encoding_must_not_change_the_text() {
+        for name in ["utf_8", "latin-1", "windows-1252", "iso8859-1", "ISO-8859-15", "us-ascii"] {
+            assert!(is_plain(&format!("# coding: {name}\n'Zurich'")), "{name}");
+            assert_eq!(is_plain(&format!("# coding: {name}\n'Zürich'")), name == "utf_8");
+        }
+        assert!(is_plain(&String::from_utf8_lossy(b"# coding: latin-1\n'Z\xfcrich'")));
+    }
 
     #[test]
     fn a_script_that_runs_differently_than_it_reads_is_not_plain() {
