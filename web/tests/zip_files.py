@@ -79,10 +79,15 @@ with patch("zipfile.ZIP64_LIMIT", 1):
 deflated = zlib.compress(b"text")[2:-4]
 hidden = plain[: plain.index(b"PK\1\2")]
 ends_early = b"PK\7\10" + bytes(12) + hidden
+decoys = b"PK\7\10text" * 600 + bytes(5000)
+ends_at_crc = decoys + b"PK\7\10" + struct.pack("<I", zlib.crc32(decoys))
+link_field = b"xl\7\0\5\x1e\3" + struct.pack("<I", 0o120777 << 16)
+linked = packed("fit.py", extra=link_field)
 polish = declared("Wrocław", "a/study/Wroc_aw").replace(b"c_a", "cła".encode("cp852"))
 valid = [
     *((streamed(deflated, form=form), "a") for form in ("<4sIII", "<0sIII", "<4sIQQ", "<0sIQQ")),
     (streamed(b"text"), "a"),
+    (streamed(decoys, decoys, ".DS_Store"), "a"),
     (streamed(streamed(deflated), streamed(deflated), ".DS_Store"), "a"),
     (declared("u\u0308-ö", "a/study/u\u0308-o\u0308", ".DS_Store"), "a/study/u\u0308-ö"),
     (declared("Maß", "a/study/Ma_").replace(b"Ma_", "Maß".encode("cp850")), "a/study/Maß"),
@@ -103,6 +108,8 @@ refused = [
     (streamed(deflated + hidden, name=".DS_Store"), "hides"),
     (streamed(deflated + hidden, name="folder/"), "hides"),
     (streamed(ends_early, ends_early), "hides"),
+    *((streamed(data, data), "hides") for data in (ends_at_crc, ends_at_crc + bytes(8) + hidden)),
+    (streamed(b"text", form="<0sIII"), "hides"),
     # A deflate stream without a last block.
     (streamed(b"\0\4\0\xfb\xfftext"), "is damaged at a"),
     # The method and the packed size in the local header, and the size of the directory.
@@ -120,6 +127,8 @@ refused = [
     (packed("C:\\outside"), "forbidden path C:/outside"),
     (packed("a/" * 3000 + "b"), "forbidden path a/a/"),
     (with_field(ATTRIBUTES, 0o120777 << 16), "symbolic link fit.py"),
+    (linked.replace(b"xl", b"zz", 1), "symbolic link at fit.py"),
+    (b"zz".join(linked.rsplit(b"xl", 1)), "symbolic link at fit.py"),
     (packed("fit.py", "fit.py"), "two files named fit.py"),
     (packed("a/fit.py", "A/FIT.py."), "two files named A/FIT.py."),
     (packed("u\u0308", "ü"), "two files named ü"),

@@ -1,5 +1,5 @@
 // Reads a zip file, as PKWARE's APPNOTE describes it, with the rules of `client/src/unzip`.
-// Receipts check the content, so it skips CRCs.
+// Receipts check the content, so it does not compare the CRCs of files.
 
 /**
  * @typedef {object} PackedFile
@@ -23,7 +23,12 @@ const SIGNATURE = {
 const DESCRIPTOR_FLAG = 8;
 const MAX_DECLARATION_BYTES = 2 ** 28;
 const METHOD = { stored: 0, deflate: 8 };
-const FIELD = { zip64: 1, unicodePath: 0x7075 };
+const FIELD = { zip64: 1, attributes: 0x6c78, unicodePath: 0x7075 };
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
+  return crc;
+});
 const UNIX_TYPE = { mask: 0o170000, link: 0o120000 };
 /** A size or an offset with this value is in the entry's Zip64 field instead. */
 const IN_ZIP64 = 0xffffffff;
@@ -98,13 +103,30 @@ function entryEndsAt(zip, { header, method, crc, sizeBytes, localSizes, data }, 
   for (const [at, size] of [sizeBytes, data.length].entries())
     if (localSizes[at] !== size && !(hasDescriptor && localSizes[at] === 0)) return false;
   if (!hasDescriptor) return dataEnd === end;
-  // Stored data has no end mark, so programs search it for a descriptor with the size so far.
-  for (let at = data.byteOffset; method === METHOD.stored && at + 12 <= dataEnd; at++)
-    if (u32(at) === SIGNATURE.descriptor && u32(at + 8) === at - data.byteOffset) return false;
   const length = end - dataEnd;
   const words = length > 16 ? [crc, data.length, 0, sizeBytes, 0] : [crc, data.length, sizeBytes];
-  if (length > 4 * words.length) words.unshift(SIGNATURE.descriptor);
+  const hasSignature = length > 4 * words.length;
+  if (method === METHOD.stored && (!hasSignature || hasEarlyDescriptor(zip, data))) return false;
+  if (hasSignature) words.unshift(SIGNATURE.descriptor);
   return length === 4 * words.length && words.every((word, at) => u32(dataEnd + 4 * at) === word);
+}
+
+/**
+ * Stored data has no end mark, so programs search it for a descriptor's signature with the CRC-32
+ * or the size so far.
+ * @param {DataView<ArrayBuffer>} zip
+ * @param {Uint8Array} data
+ */
+function hasEarlyDescriptor(zip, data) {
+  const start = data.byteOffset;
+  const u32 = (/** @type {number} */ at) => zip.getUint32(start + at, true);
+  let crc = -1;
+  for (let at = 0; at < data.length; at++) {
+    if (u32(at) === SIGNATURE.descriptor && (u32(at + 4) === ~crc >>> 0 || u32(at + 8) === at))
+      return true;
+    crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ data[at]) & 0xff];
+  }
+  return false;
 }
 
 /**
@@ -256,6 +278,9 @@ function zipEntries(zip) {
       throw invalidZip(`has the forbidden path ${path.slice(0, 200)}`);
     if ((u16(at + 40) & UNIX_TYPE.mask) === UNIX_TYPE.link)
       throw invalidZip(`has the symbolic link ${path}`);
+    // libarchive takes an entry's type from this field.
+    if ([...fields, ...localFields].some((field) => u16(field) === FIELD.attributes))
+      throw invalidZip(`may hide a symbolic link at ${path}`);
     unclaimedBytes -= packedBytes;
     if (unclaimedBytes < 0) throw invalidZip(`has files that overlap, such as ${path}`);
     const isGuessed = new TextEncoder().encode(name).length !== u16(at + 28);

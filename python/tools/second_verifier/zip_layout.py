@@ -11,6 +11,7 @@ from .verdict import require
 DESCRIPTOR_FLAG = 0x8
 DESCRIPTOR_SIGNATURE = b"PK\7\10"
 ZIP64_FIELD = 1
+ATTRIBUTES_FIELD = 0x6C78
 UNICODE_PATH_FIELD = 0x7075
 IN_ZIP64 = 0xFFFFFFFF
 
@@ -36,6 +37,7 @@ def _check_entry(data: bytes, entry: ZipInfo) -> None:
     start = 30 + name_bytes + extra_bytes
     local_fields = list(_fields(data[30 + name_bytes : start]))
     for field, value in [*local_fields, *_fields(entry.extra)]:
+        require(field != ATTRIBUTES_FIELD, f"{name!r} may be a symbolic link")
         # The name follows a version and a CRC-32.
         require(field != UNICODE_PATH_FIELD or value[5:] == name, f"{name!r} has a second name")
     wide = next((value for field, value in local_fields if field == ZIP64_FIELD), b"")
@@ -54,15 +56,27 @@ def _check_entry(data: bytes, entry: ZipInfo) -> None:
         stream = zlib.decompressobj(-zlib.MAX_WBITS)
         stream.decompress(body, entry.file_size + 1)
         require(stream.eof and not stream.unused_data, hides)
-    elif has_descriptor:
-        for match in re.finditer(DESCRIPTOR_SIGNATURE, body):
-            require(not body.startswith(struct.pack("<I", match.start()), match.start() + 8), hides)
+    elif has_descriptor and method == ZIP_STORED:
+        require(not _has_early_descriptor(data[start:], len(body)), hides)
+
+
+def _has_early_descriptor(data: bytes, size: int) -> bool:
+    """The true descriptor follows the first `size` bytes."""
+    crc = previous = 0
+    for match in re.finditer(DESCRIPTOR_SIGNATURE, data[:size]):
+        crc = zlib.crc32(data[previous : match.start()], crc)
+        previous = match.start()
+        found_crc, found_size = struct.unpack_from("<II", data, match.end())
+        if found_crc == crc or found_size == match.start():
+            return True
+    return False
 
 
 def _descriptors(entry: ZipInfo) -> list[bytes]:
     values = (entry.CRC, entry.compress_size, entry.file_size)
     bare = [struct.pack(layout, *values) for layout in ("<III", "<IQQ")]
-    return bare + [DESCRIPTOR_SIGNATURE + descriptor for descriptor in bare]
+    signed = [DESCRIPTOR_SIGNATURE + descriptor for descriptor in bare]
+    return signed if entry.compress_type == ZIP_STORED else bare + signed
 
 
 def _fields(extra: bytes) -> Iterator[tuple[int, bytes]]:

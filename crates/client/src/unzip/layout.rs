@@ -2,11 +2,13 @@
 //! local headers, and would take such an entry for a file.
 
 use super::{PackedFile, ZipError};
-use rawzip::{FileReader, ReaderAt, ZipArchive};
+use flate2::Crc;
+use rawzip::{CompressionMethod, FileReader, ReaderAt, ZipArchive};
 use std::io::{self, BufReader, Read};
 
 const DESCRIPTOR_SIGNATURE: &[u8] = b"PK\x07\x08";
 const MAX_DESCRIPTOR_BYTES: usize = 24;
+const CRC_CHUNK_BYTES: usize = 4096;
 /// The Zip64 end record and its locator.
 const ZIP64_END_BYTES: u64 = 76;
 
@@ -63,9 +65,7 @@ fn ends_at(
     if !header.flags().has_data_descriptor() {
         return Ok(local_sizes == sizes && data_end == end);
     }
-    if local_sizes.into_iter().zip(sizes).any(|(local, size)| local != 0 && local != size)
-        || (!file.is_deflated() && has_early_descriptor(entry.reader())?)
-    {
+    if local_sizes.into_iter().zip(sizes).any(|(local, size)| local != 0 && local != size) {
         return Ok(false);
     }
     let (signature, width): (&[u8], usize) = match end.checked_sub(data_end) {
@@ -77,18 +77,37 @@ fn ends_at(
     };
     let mut found = [0; MAX_DESCRIPTOR_BYTES];
     archive.get_ref().read_exact_at(&mut found, data_end)?;
+    // A false descriptor can begin in the last byte of the data, and reach into the true one.
+    if file.method == CompressionMethod::STORE
+        && (signature.is_empty() || has_early_descriptor(entry.reader().chain(&found[..11]))?)
+    {
+        return Ok(false);
+    }
     let crc = entry.reader().claim_verifier().crc.to_le_bytes();
     let [packed, size] = sizes.map(u64::to_le_bytes);
     Ok(found.starts_with(&[signature, &crc, &packed[..width], &size[..width]].concat()))
 }
 
-/// Stored data has no end mark, so programs search it for a descriptor with the size so far.
+/// Stored data has no end mark, so programs search it for a descriptor's signature with the CRC-32
+/// or the size so far.
 fn has_early_descriptor(data: impl Read) -> io::Result<bool> {
     let mut window = [0_u8; 12];
+    let mut crc = Crc::new();
+    let mut passed = Vec::with_capacity(CRC_CHUNK_BYTES);
     for (start, byte) in (-11_i64..).zip(BufReader::new(data).bytes()) {
+        if start > 0 {
+            passed.push(window[0]);
+        }
         window.copy_within(1.., 0);
         window[11] = byte?;
-        if window.starts_with(DESCRIPTOR_SIGNATURE) && window[8..] == start.to_le_bytes()[..4] {
+        let has_signature = window.starts_with(DESCRIPTOR_SIGNATURE);
+        if has_signature || passed.len() == CRC_CHUNK_BYTES {
+            crc.update(&passed);
+            passed.clear();
+        }
+        if has_signature
+            && (window[4..8] == crc.sum().to_le_bytes() || window[8..] == start.to_le_bytes()[..4])
+        {
             return Ok(true);
         }
     }

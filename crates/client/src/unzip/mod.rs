@@ -33,6 +33,8 @@ const WINDOWS_SHARP_S: u8 = 0xe1;
 /// The type bits of a Unix mode, and their value for a symbolic link.
 const TYPE_MASK: u32 = 0o170_000;
 const LINK_TYPE: u32 = 0o120_000;
+/// libarchive takes an entry's type from this field.
+const ATTRIBUTES_FIELD: ExtraFieldId = ExtraFieldId::new(0x6c78);
 
 struct PackedFile {
     path: String,
@@ -239,6 +241,9 @@ fn path_of(
     let path = path.strip_prefix("./").unwrap_or(&path);
     if (record.external_attributes() >> 16) & TYPE_MASK == LINK_TYPE {
         return Err(ZipError::Invalid(format!("has the symbolic link {path}")));
+    }
+    if record.extra_fields().chain(header.extra_fields()).any(|(id, _)| id == ATTRIBUTES_FIELD) {
+        return Err(ZipError::Invalid(format!("may hide a symbolic link at {path}")));
     }
     let leaves = path.split_terminator('/').any(|part| matches!(part, "" | "." | ".."));
     // Some download services add an entry for the root.
