@@ -212,11 +212,25 @@ def _file() -> Path:
     modules = [sys.modules[name] for name in _own_modules(set(sys.modules))]
     files = [script, *(Path(getattr(module, "__file__", None) or "") for module in modules)]
     code = "".join(file.read_text("latin-1") for file in files if file.is_file())
-    named = {*re.findall(r"""["'](\w+)(?=["'])""", code), *_TASK_VARIABLES}
     # Shells set `_`, and scripts use it as a separator.
-    for name in sorted(named.intersection(os.environ) - {"_"}):
-        run += os.fsencode(f"\0{name}={os.environ[name]}")
-    return Path(f".checkpoint-{hashlib.sha256(run).hexdigest()[:12]}")
+    named = set(re.findall(r"""["'](\w+)(?=["'])""", code)) - {"_", *_TASK_VARIABLES}
+    names = sorted(named.intersection(os.environ))
+    stem = f".checkpoint-{_digest(run, _TASK_VARIABLES)}"
+    path = Path(f"{stem}-{_digest(b'', names)}" if names else stem)
+    others = sorted(other.name for other in Path().glob(f"{stem}*") if not other.suffix)
+    if others and not path.exists():
+        print(
+            f"Starting over: {', '.join(others[:3])} came from other values of the variables that "
+            f"the code names (now set: {', '.join(names) or 'none'}). "
+            "To resume, run with the earlier values.",
+            file=sys.stderr,
+        )
+    return path
+
+
+def _digest(run: bytes, variables: Iterable[str]) -> str:
+    values = "".join(f"\0{name}={os.environ[name]}" for name in variables if name in os.environ)
+    return hashlib.sha256(run + os.fsencode(values)).hexdigest()[:12]
 
 
 def _own_modules(modules: set[str]) -> Iterable[str]:

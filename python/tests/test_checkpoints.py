@@ -120,6 +120,17 @@ def test_native_runs_with_other_variables_have_their_own_checkpoints(tmp_path):
         assert natively(tmp_path, "walk.py", **variables).stdout == expected
 
 
+def test_a_resubmitted_job_says_why_it_starts_over(tmp_path):
+    (tmp_path / "walk.py").write_text(SEEDED.replace("SEED", "SLURM_JOB_ID"))
+    assert not natively(tmp_path, "walk.py", SLURM_JOB_ID="1").stderr
+    (saved,) = tmp_path.glob(".checkpoint-*")
+    note = natively(tmp_path, "walk.py", SLURM_JOB_ID="2").stderr
+    assert f"Starting over: {saved.name}" in note
+    assert "SLURM_JOB_ID" in note
+    assert natively(tmp_path, "walk.py", SLURM_JOB_ID="1").stderr.startswith("Resuming")
+    assert not natively(tmp_path, "walk.py", SLURM_JOB_ID="3", SLURM_ARRAY_TASK_ID="7").stderr
+
+
 def test_generators_of_the_scripts_own_modules_are_saved(tmp_path):
     for name in ("early", "late"):
         (tmp_path / f"{name}.py").write_text("import random\nrng = random.Random(1)")

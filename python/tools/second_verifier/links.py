@@ -11,7 +11,7 @@ from .verdict import checking, require, unknown_if
 
 CHECKPOINT_MODULE = "polity_checkpoint.py"
 CHECKPOINT_CIDS = (
-    "bafkreifqdkfodsz7oajs7n2y5lrdblntshfwve676xi3ed5pa7aeo5n2oy",
+    "bafkreicly6ihzfbvrestt4e4ctjzidi2xy44agw7fcficjjq6d5efhlrbm",
     "bafkreigvhcyft4yvwbu3eobtwyl73gx2djzl4wdrmyx455q6b5wjkczwym",
 )
 TOP_FILES = (
