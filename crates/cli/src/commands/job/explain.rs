@@ -161,6 +161,8 @@ fn show(about: &str, explanation: &Explanation, previous: Option<&str>) -> Strin
             && let Some(at) = next.rfind(": polity ")
         {
             next.replace_range(at + 1..=at + 1, "\n    ");
+        } else {
+            next = text::wrap_message(&next).into_owned();
         }
         shown.push_str(&next);
         shown.push('\n');
