@@ -135,6 +135,11 @@ impl PublishPlan {
             plan.results.push(plan.path_of(&path)?);
             for (copy, file) in study.copies.iter().filter(|(copy, _)| copy.starts_with(&path)) {
                 plan.add_in_place(copy, FileRole::Result, Some(study.files[*file].cid))?;
+                if plan.steps.iter().any(|step| copy.starts_with(&step.dir)) {
+                    let copy = plan.path_of(copy)?;
+                    let doubt = "This file is among results, but is only a copy of another.";
+                    plan.doubts.entry(doubt.into()).or_default().push(copy);
+                }
             }
         }
         if options.with_interpreter {

@@ -66,7 +66,7 @@ fn results(description: &Description<'_>) -> String {
     let meaning = match study.verdict {
         Verdict::Witnessed => {
             "the owners of most of the machines that keep the network's ledger (its validators) \
-             got these results. The author cannot choose them"
+             got these results"
         }
         Verdict::Agreed if has_only_questions(description) => {
             "these results follow from totals that other owners signed, whom the author could choose"
@@ -130,7 +130,8 @@ fn checking(description: &Description<'_>) -> String {
         "1. Get a verifier that did not come from the author, because a changed one can say \
          anything. Build Polity {VERSION} or later from its source, or ask anybody who has \
          such a version for their `verify.html`, which is the same for all studies.\n\
-         2. Get the network's hash. The author says that it is `{network}`. {ask}.\n\
+         2. Get the network's hash. The author says that it is `{network}`. {ask}. \
+         Also ask for the network's current epoch, which you can give with `--epoch`.\n\
          3. Open `verify.html` in a browser, drop this folder or its zip file on it, and enter \
          the hash. Or run this here; neither needs a network connection:\n\n       polity \
          verify . --genesis HASH\n\n\
