@@ -26,7 +26,8 @@ fn lock(more: &[&str]) -> String {
     let files = files.map(|file| format!("conda conda-forge/linux-64 {file}"));
     let packages = files.iter().map(String::as_str).chain(more.iter().copied());
     let lines: Vec<_> = packages.map(|line| format!("{line} {} 1\n", "ab".repeat(32))).collect();
-    let start = "polity-lock 1 linux-64\nday 2021-03-01\nrequire conda r-lme4 >=1";
+    let start =
+        "polity-lock 1 linux-64\nday 2021-03-01\nrequire conda r-base\nrequire conda r-lme4 >=1";
     format!("{start}\n{}archives {}\n", lines.concat(), cid(""))
 }
 

@@ -127,7 +127,7 @@ impl Wording<'_> {
                 && !BASE_PACKAGES.split(' ').any(|base| base == name)
         };
         let mut main: Vec<_> = lock.packages.iter().map(Package::name_and_version).collect();
-        main.retain(|(name, _)| INTERPRETERS.contains(name) || is_requested(name));
+        main.retain(|(name, _)| is_requested(name));
         main.sort_by_key(|(name, _)| (!INTERPRETERS.contains(name), *name));
         let main = main
             .iter()
