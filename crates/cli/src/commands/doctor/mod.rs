@@ -11,6 +11,7 @@ mod history;
 mod holds;
 mod key_schedule;
 mod links;
+mod linux;
 mod machine;
 mod models;
 mod ports;
@@ -91,6 +92,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     checks.push(engine(context));
     checks.extend(python::check(context.launch));
     checks.extend(models::check(context.launch));
+    checks.push(linux::check(context.launch));
     let mut measured = Vec::new();
     if let Some(named) = &args.links {
         match links::measure(named, &mut checks, context).await {
