@@ -42,8 +42,7 @@ impl Preferences<'_> {
         self.as_of.map_or(0, |day| record.built_ms().saturating_sub(day.start().0) / DAY_MS)
     }
 
-    fn apply(&self, index: &Index, name: &str, records: &mut Vec<Record>) {
-        let established = latest_established(index, name, records);
+    fn apply(&self, established: &[(&str, Version)], name: &str, records: &mut Vec<Record>) {
         let locked = self.locked.iter().find(|package| package.name_and_version().0 == name);
         let locked = locked
             .and_then(|package| records.iter().find(|record| record.sha256 == package.sha256))
@@ -55,8 +54,7 @@ impl Preferences<'_> {
                 .days_late(record)
                 .checked_ilog2()
                 .map_or(0, |log| 2 * PENALTY + u64::from(log));
-            let is_too_new =
-                established.as_ref().is_some_and(|latest| Version::of(&record.version) > *latest);
+            let is_too_new = established.iter().any(|(name, latest)| exceeds(record, name, latest));
             let penalty = lateness
                 + PENALTY * (u64::from(is_mkl || is_too_new) + u64::from(locked.is_some()));
             let added = (0..penalty).map(|number| format!("p{number}"));
@@ -74,19 +72,33 @@ impl Preferences<'_> {
 
 /// Channels need months to rebuild their packages for a new Python or R, and a lock with it could
 /// not grow. An established series has a third as many packages as the best one.
-fn latest_established(index: &Index, name: &str, records: &[Record]) -> Option<Version> {
-    let counts = match name {
-        "python" => index.packages_by_series("py"),
-        "r-base" => index.packages_by_series("r"),
-        _ => return None,
-    };
-    let most = counts.values().max()?;
-    let is_established = |version: &Version| {
-        counts
-            .get(version.series().replace('.', "").as_str())
-            .is_some_and(|count| 3 * count >= *most)
-    };
-    records.iter().map(|record| Version::of(&record.version)).filter(is_established).max()
+fn latest_established(index: &Index) -> Result<Vec<(&'static str, Version)>, Error> {
+    let mut found = Vec::new();
+    for (name, tag) in [("python", "py"), ("r-base", "r")] {
+        let counts = index.packages_by_series(tag);
+        let most = counts.values().copied().max().unwrap_or(0);
+        let is_established = |version: &Version| {
+            let digits = version.series().replace('.', "");
+            counts.get(digits.as_str()).is_some_and(|count| 3 * count >= most)
+        };
+        let versions = index.records(name)?.into_iter().map(|record| Version::of(&record.version));
+        if let Some(latest) = versions.filter(is_established).max() {
+            found.push((name, latest));
+        }
+    }
+    Ok(found)
+}
+
+/// Whether a build is a later version of an interpreter, or needs one.
+fn exceeds(record: &Record, interpreter: &str, latest: &Version) -> bool {
+    if record.name == interpreter {
+        return Version::of(&record.version) > *latest;
+    }
+    let rests = record.depends.iter().filter_map(|spec| spec.strip_prefix(interpreter));
+    let bounds = rests.filter_map(|rest| rest.strip_prefix(" >=").or(rest.strip_prefix("_abi ")));
+    bounds
+        .filter_map(|bounds| bounds.split([',', ' ']).next())
+        .any(|lowest| Version::of(lowest) > *latest)
 }
 
 /// Returns each package after those that it depends on.
@@ -99,10 +111,11 @@ pub(crate) fn solve(
     (session.on_event)(Event::Step("choosing the versions of the packages"));
     let mut seen: BTreeSet<String> = specs.iter().map(|spec| name_in(spec).into()).collect();
     let mut pending: Vec<_> = seen.iter().cloned().collect();
+    let established = latest_established(index)?;
     let mut candidates = BTreeMap::new();
     while let Some(name) = pending.pop() {
         let mut records = index.records(&name)?;
-        preferences.apply(index, &name, &mut records);
+        preferences.apply(&established, &name, &mut records);
         // micromamba adds it to every Python.
         let pip = (name == "python").then_some("pip");
         for record in records {

@@ -167,7 +167,11 @@ fn an_interpreter_without_packages_is_chosen_only_when_stated() {
     user.conda("r-base-4.5.3-0", 2025, &[]);
     user.conda("r-base-4.6.0-0", 2026, &[]);
     user.conda("r-aa-1-r45h1_0", 2025, &["r-base 4.5.*"]);
+    user.conda("python-3.14.1-0", 2025, &[]);
+    user.conda("python-3.15.1-0", 2026, &[]);
+    user.conda("nlopt-1-py314h1_0", 2025, &["python >=3.14,<3.15"]);
+    user.conda("nlopt-2-0", 2026, &["python >=3.15,<3.16"]);
     user.write("fit.R", "print(1)");
-    check(&user.lock(Wanted::default()).unwrap(), "r-base-4.5.3");
+    check(&user.lock(adding("nlopt")).unwrap(), "python-3.14 r-base-4.5.3");
     check(&user.lock(adding("r-base=4.6")).unwrap(), "r-base-4.6.0");
 }
