@@ -495,7 +495,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Up(args) => up::run(args, context),
         Command::Status(args) => block_on(status::run(args, context)),
         Command::Down(args) => block_on(down::run(args, context)),
-        Command::Doctor(args) => block_on(doctor::run(args, context)),
+        Command::Doctor(args) => doctor::run(args, context),
         Command::Invite(args) => block_on(invite::run(args, context)),
         Command::Grant(args) => block_on(grant::run(args, context)),
         Command::Network(command) => block_on(network::run(command, context)),
