@@ -284,7 +284,7 @@ def test_a_killed_installation_leaves_nothing_and_two_at_once_build_once(account
     for process in both:
         finish(process)
     assert len(account.built() - before) == 1
-    assert os.listdir(account.environments / "scratch") == ["lock"]
+    assert [path.name for path in account.environments.glob("scratch/*")] == ["lock"]
 
 
 def test_a_failed_installation_names_its_cause(account):
@@ -298,7 +298,7 @@ def test_a_failed_installation_names_its_cause(account):
     ]:
         assert expected in account.polity("run", "a.sh", cwd=project, fails=True, before=before)
         assert account.built() == built
-        assert os.listdir(account.environments / "scratch") == ["lock"]
+        assert [path.name for path in account.environments.glob("scratch/*")] == ["lock"]
 
 
 def test_removal_spares_a_running_task_and_the_next_one_builds_again(account):
@@ -337,7 +337,7 @@ def test_wheels_and_r_sources_are_installed(new_user, environments, project):
         "seven_1.0.tar.gz": tar(source, "w:gz"),
     }
     (project / "a.sh").write_text("python -m tiny; Rscript -e 'cat(seven::seven())'")
-    unused = r"r-(?!base)|pandoc|gfortran|gxx|libstdcxx-devel|(?!pip-)\S*-py[h3]"
+    unused = r"r-(?!base)|pandoc|gfortran|gxx|libstdcxx-devel|(?!pip-|icu-|lib)\S*-py[h3]"
     lock = re.sub(rf"(?m)^conda \S+ ({unused}).*\n", "", LOCK.read_text())
     with tempfile.TemporaryDirectory(dir=environments.parent) as directory:
         own = Path(directory)
@@ -359,4 +359,6 @@ def test_tasks_start_with_the_caches_of_fonts_and_bytecode(user, project):
     """
     (project / "a.sh").write_text(script)
     user.polity("run", "a.sh", "-o", "out", cwd=project)
-    assert [line for line in results(project)["loaded"].splitlines() if ".pyc" not in line] == []
+    sources = [line for line in results(project)["loaded"].splitlines() if ".pyc" not in line]
+    # The installer writes the prefix into this source, so the package's bytecode must not count.
+    assert [Path(line).name for line in sources] == ["__config__.py"]
