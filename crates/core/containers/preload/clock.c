@@ -44,8 +44,19 @@ void advance_clock(int64_t ns) {
 }
 
 static struct timespec read_date(void) {
-    this_thread()->elapsed_ns += READING_NS;
+    struct thread *thread = this_thread();
+    thread->elapsed_ns += READING_NS + thread->polled_ns;
+    thread->polled_ns = 0;
     return task_time();
+}
+
+// With these two, src/linux/site_profile.R takes back the time that R has waited for its workers.
+EXPORT void polity_save_clock(int64_t *elapsed_ns) {
+    *elapsed_ns = this_thread()->elapsed_ns;
+}
+
+EXPORT void polity_restore_clock(const int64_t *elapsed_ns) {
+    this_thread()->elapsed_ns = *elapsed_ns;
 }
 
 static int64_t read_processor_ns(void) {

@@ -65,6 +65,8 @@ struct thread {
     uint64_t started_threads;
     uint64_t started_processes;
     int64_t elapsed_ns;
+    // Timeouts of `select` and `poll`, which count only once the thread reads the date.
+    int64_t polled_ns;
     int64_t processor_ns;
     // Its last reading of the monotonic clock, or zero.
     struct timespec monotonic_time;

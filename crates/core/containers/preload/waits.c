@@ -150,18 +150,28 @@ EXPORT unsigned sleep(unsigned seconds) {
     return nanosleep(&left, &left) == 0 ? 0 : left.tv_sec;
 }
 
+// Programs often wait for data in short steps. The number of these timeouts depends on the machine,
+// so the clock forgets them when the data arrives, unless the thread has read the date meanwhile.
+static void note_poll(bool has_files, int ready, int64_t timeout_ns) {
+    if (ready > 0)
+        this_thread()->polled_ns = 0;
+    else if (ready == 0 && has_files)
+        this_thread()->polled_ns += timeout_ns;
+    else if (ready == 0)
+        advance_clock(timeout_ns);
+}
+
 EXPORT int select(int count, fd_set *reads, fd_set *writes, fd_set *errors,
                   struct timeval *timeout) {
     struct timeval asked = timeout ? *timeout : (struct timeval){0};
     int ready = ORIGINAL(select)(count, reads, writes, errors, timeout);
-    if (ready == 0)
-        advance_clock(asked.tv_sec * SECOND_NS + asked.tv_usec * MICROSECOND_NS);
+    struct timespec duration = {asked.tv_sec, asked.tv_usec * MICROSECOND_NS};
+    note_poll(count > 0, ready, ns_of(duration));
     return ready;
 }
 
 EXPORT int poll(struct pollfd *files, nfds_t count, int timeout_ms) {
     int ready = ORIGINAL(poll)(files, count, timeout_ms);
-    if (ready == 0)
-        advance_clock(timeout_ms * MILLISECOND_NS);
+    note_poll(count > 0, ready, timeout_ms * MILLISECOND_NS);
     return ready;
 }

@@ -58,4 +58,17 @@ local({
       seed()
     }
   })
+
+  # R reads the date every second while it waits for forked workers. The machine's speed would so
+  # reach the clock, and the date in every later PDF.
+  replace("parallel", "selectChildren", function(original) {
+    box <- dyn.load("/polity/preload.so")
+    function(children = NULL, timeout = 0) {
+      if (isTRUE(timeout < 0)) {
+        saved <- .C(box$polity_save_clock, raw(8))[[1]]
+        on.exit(.C(box$polity_restore_clock, saved))
+      }
+      original(children, timeout)
+    }
+  })
 })
