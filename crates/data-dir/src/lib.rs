@@ -17,6 +17,5 @@ pub mod tls;
 pub mod whole_file;
 
 pub use data::DataDir;
-pub use machine::environments_dir;
 
 use offline::{exit, failure, text};

@@ -16,17 +16,14 @@ pub(super) enum Suite {
     Pages,
     /// The tests of the Python package that are marked `scientific`.
     Scientific,
-    /// Those of Linux tasks, in `python/tests/linux`.
-    Linux,
     /// Its other tests.
     Python,
 }
 
 impl Suite {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Filecoin, Self::Pages, Self::Scientific, Self::Linux, Self::Python];
+    pub(super) const ALL: [Self; 4] = [Self::Filecoin, Self::Pages, Self::Scientific, Self::Python];
 
-    pub(super) fn names() -> [String; 5] {
+    pub(super) fn names() -> [String; 4] {
         Self::ALL.map(|suite| suite.prefix().into())
     }
 
@@ -36,7 +33,6 @@ impl Suite {
             Self::Filecoin => "filecoin/",
             Self::Pages => "web/",
             Self::Scientific => "scientific/",
-            Self::Linux => "linux/",
             Self::Python => "python/",
         }
     }
@@ -45,7 +41,7 @@ impl Suite {
         match self {
             Self::Filecoin => "examples/filecoin",
             Self::Pages => "web",
-            Self::Scientific | Self::Linux | Self::Python => "python",
+            Self::Scientific | Self::Python => "python",
         }
     }
 
@@ -55,12 +51,6 @@ impl Suite {
             Self::Filecoin => &[Tool::Helia, Tool::FilecoinSdk],
             Self::Pages => &[Tool::Servers, Tool::SmallInterpreters, Tool::Browser],
             Self::Scientific => &[Tool::PythonTools, Tool::UsersInterpreter, Tool::Models],
-            Self::Linux => &[
-                Tool::Namespaces,
-                Tool::SmallInterpreters,
-                Tool::PythonTools,
-                Tool::LinuxEnvironment,
-            ],
             Self::Python => &[
                 Tool::Namespaces,
                 Tool::Servers,
@@ -75,7 +65,7 @@ impl Suite {
     pub(super) fn lint(self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         match self {
             Self::Pages => WebTools::installed(project)?.lint(steps),
-            Self::Filecoin | Self::Scientific | Self::Linux => {}
+            Self::Filecoin | Self::Scientific => {}
             Self::Python => python_package::lint(project, steps),
         }
         Ok(())
@@ -117,18 +107,12 @@ impl Suite {
                 })
             }
             Self::Scientific => (pytest("scientific"), |text| Self::Scientific.parse_pytest(text)),
-            Self::Linux => (pytest("linux"), |text| Self::Linux.parse_pytest(text)),
-            Self::Python => {
-                (pytest("not scientific and not linux"), |text| Self::Python.parse_pytest(text))
-            }
+            Self::Python => (pytest("not scientific"), |text| Self::Python.parse_pytest(text)),
         };
         command.envs(tools::environment(project)).env("POLITY", project.debug_polity());
         if self == Self::Scientific {
             // The program must find the users' interpreter by itself.
             command.env_remove("POLITY_PYTHON");
-        }
-        if self == Self::Linux {
-            command.env("POLITY_ENVIRONMENTS", tools::linux_environments(project));
         }
         if let (Self::Python, Some(path)) = (self, path) {
             eprintln!("\nTests marked `scientific` run with: cargo xtask test scientific/{path}");

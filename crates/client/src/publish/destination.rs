@@ -1,6 +1,5 @@
 //! The directory or zip file of a publication. It appears whole or not at all, and replaces nothing.
 
-use super::packages::is_package;
 use crate::{Failure, machine, text};
 use flate2::{Compression, write::DeflateEncoder};
 use rawzip::{
@@ -87,10 +86,7 @@ impl Destination {
                 builder = wide.map_err(io::Error::other)?;
             }
             let (mut entry, config) = builder.start().map_err(io::Error::other)?;
-            // Packages are compressed already. They are zip files too, so readers would find the
-            // marks of their entries in a stored one.
-            let level = if is_package(path) { Compression::none() } else { Compression::fast() };
-            let mut writer = config.wrap(DeflateEncoder::new(&mut entry, level));
+            let mut writer = config.wrap(DeflateEncoder::new(&mut entry, Compression::fast()));
             read_chunks(&file, |chunk| writer.write_all(chunk)).await?;
             let (encoder, descriptor) = writer.finish().map_err(io::Error::other)?;
             encoder.finish()?;

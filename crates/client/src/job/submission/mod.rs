@@ -3,7 +3,6 @@
 pub mod caps;
 pub mod deadline;
 pub mod eligibility;
-pub mod linux;
 pub mod order;
 pub mod private;
 pub mod program;

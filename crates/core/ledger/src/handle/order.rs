@@ -60,9 +60,7 @@ pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<
 }
 
 pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Result<(), Refusal> {
-    let is_mismatch =
-        ledger.rules() >= protocol::linux::LINUX_RULES && !job.has_engine_of_its_kind();
-    if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) || is_mismatch {
+    if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
         return Err(Refusal::UnknownKind(job.kind));
     }
     let expires = job.expires;

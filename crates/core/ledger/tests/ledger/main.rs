@@ -19,7 +19,6 @@ mod fleet;
 mod hostile_disputes;
 mod keys;
 mod kv;
-mod linux;
 mod parties;
 mod private_jobs;
 mod proofs;

@@ -3,7 +3,6 @@
 
 mod chain;
 mod ended;
-mod linux;
 pub(crate) mod machines;
 mod owners;
 mod placing;
