@@ -1,6 +1,6 @@
 """Advice for a script that failed.
 
-`polity run` gives the same advice, in origin.rs and missing_module.rs of
+`polity run` gives the same advice, in origin.rs, linux_advice.rs and missing_module.rs of
 crates/cli/src/ordering/job.
 """
 
@@ -18,6 +18,16 @@ from ._kv_errors import NOT_IN_TASKS
 _ENTRIES = 1000
 # Modules of Python's library that need a terminal, a screen or another system.
 _OF_PYTHON = re.compile(r"_.*|fcntl|grp|msvcrt|pwd|readline|resource|syslog|termios|tkinter|winreg")
+_NEEDS_LINUX = re.compile(
+    "a task cannot start other programs|the interpreter lacks pyarrow|need compiled packages"
+    "|PyTables is compiled"
+)
+_NEEDS_NETWORK = re.compile(
+    "Temporary failure in name resolution|Name or service not known|Network is unreachable"
+    "|t resolve host|cannot open URL|cannot open the connection to 'http"
+)
+_R_PACKAGE = re.compile(r"no package called \W([\w.]+)|The package \W([\w.]+)\W.* is required")
+_ADD = "polity install environment --add"
 
 
 @dataclass(frozen=True)
@@ -30,6 +40,7 @@ class Origin:
     drops_file_name: bool = False
     # The parameters that no argument passes to the script.
     parameters: tuple[str, ...] = ()
+    is_linux: bool = False
 
     def advice(self, printed: str) -> str | None:
         """Advice for a failed task, based on its stderr."""
@@ -38,6 +49,13 @@ class Origin:
         missing = re.findall(r"(?m)^ModuleNotFoundError: No module named '(\w{1,100})'", last)
         if missing:
             return self._module_advice(missing[-1])
+        if _NEEDS_LINUX.search(last):
+            return "a Linux task can use other programs and compiled packages; add: linux=True"
+        if self.is_linux and (found := _R_PACKAGE.search(printed)):
+            package = f"r-{found[1] or found[2]}".lower()
+            return f"the environment lacks {package}; add it with: {_ADD} {package}"
+        if self.is_linux and _NEEDS_NETWORK.search(printed):
+            return "the script needs the network, but a task has none; give its files in inputs="
         if self.drops_file_name:
             return (
                 "with args= the script gets only those arguments; "
@@ -54,17 +72,19 @@ class Origin:
                 f"the module {module} is on this machine, but the script did not get it; "
                 f"add: inputs=[{str(path)!r}]"
             )
+        if self.is_linux:
+            return f"the environment lacks the module {module}; add it with: {_ADD} PACKAGE"
         if _OF_PYTHON.fullmatch(module):
-            return f"the interpreter lacks the module {module}, and no package can add it"
+            return f"the interpreter lacks the module {module}; for all of Python, add: linux=True"
         if self.has_requirements:
             return (
                 f"neither the interpreter nor the required packages have the module {module}; add "
                 "its package to requirements=. If the package is there and was left out for its "
-                "compiled code, it cannot run in a task, and the script must do without it"
+                "compiled code, add: linux=True"
             )
         return (
             f"the interpreter lacks the module {module}; "
-            "if its package has no compiled code, add: requirements=['PACKAGE']"
+            "if its package has compiled code, add linux=True; else add: requirements=['PACKAGE']"
         )
 
     def _find_nearby(self, module: str) -> Path | None:

@@ -53,7 +53,8 @@ def check(
 ) -> None:
     """Checks an order's limits, and the sizes of its files. Small jobs cause no request."""
     limits = order.get("limits", {})
-    if limits.get("memory_bytes", 0) > _MEMORY_GIB << 30:
+    is_linux = order.get("kind") == "linux"
+    if limits.get("memory_bytes", 0) > _MEMORY_GIB << 30 and not is_linux:
         raise _refusal("memory= is too much for one task", f"the maximum is '{_MEMORY_GIB}G'")
     common = _sizes(shared)
     own = {name: _sizes(files.values()) for name, files in tasks.items()} or {"the task": {}}
@@ -64,7 +65,7 @@ def check(
             raise _refusal(*always)
         if not status.get("script_engine", {}).get("ready"):
             raise _refusal(f"{excess[0]} until all nodes of the network are updated", excess[1])
-    if limits.get("wall_ms", 0) > DEFAULT_WALL_MS:
+    if limits.get("wall_ms", 0) > DEFAULT_WALL_MS and not is_linux:
         _check_ceilings(node, order)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime
 import itertools
 import uuid
 from collections import Counter
@@ -9,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from . import _files, _limits, _notebook, _packages, _places, _samples, _script
+from . import _files, _limits, _linux, _notebook, _packages, _places, _samples, _script
 from ._advice import Origin
 from ._buckets import StoredFile
 from ._earlier import InputPolicy
@@ -48,6 +49,10 @@ def run(
     params: Mapping[str, object] | None = None,
     env: Mapping[str, object] | None = None,
     requirements: Requirements | None = None,
+    linux: bool = False,
+    as_of: str | datetime.date | None = None,
+    logs: FilePath | Iterable[FilePath] = (),
+    cpus: int | None = None,
     verify: str | None = None,
     memory: Size | None = None,
     output_limit: Size | None = None,
@@ -73,14 +78,15 @@ def run(
     progress: bool = True,
     network: str | None = None,
 ) -> Job:
-    """Runs a Python script, a notebook or a WebAssembly program on the machines of your network.
+    """Runs a script, a notebook or a program on the machines of your network.
 
     Returns at once. The job's tasks are one for each file of `each` and each combination of
     `params`. A task finds its files in its working directory, and the files that it writes there
     are its results.
 
     program: a file that ends with .py, .ipynb or .wasm. Modules beside a script or notebook that
-        it imports travel with it. A notebook's code cells run.
+        it imports travel with it. A notebook's code cells run. Files that end with .R, .Rmd,
+        .qmd or .sh run as Linux tasks.
     each: files or directories, or patterns such as 'data/*.csv', 'samples/*/' or
         's3://BUCKET/raw/*.csv'. A job gives the results of each of its tasks.
     samples: a sample sheet, instead of `each`. A row's task gets the files that the row names, and
@@ -98,6 +104,11 @@ def run(
     requirements: packages that a script imports: a file as pip reads it, or a list such as
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
         Python. A list from `pip freeze` works, too.
+    linux: runs a script, a notebook or a command at native speed on your own machines, with the
+        packages of polity.lock. The first call writes that file, and waits for the downloads.
+    as_of: for Linux tasks, locks the packages that existed on this day, such as '2021-03-01'.
+    logs: files or directories that Linux tasks write and that need not repeat.
+    cpus: the cores reserved for each task. A Linux task sees so many; by default, one.
     verify: how many replicas must agree, such as '2of3', or 'single'.
     time: how long each task may run, such as '3h'. It sets fuel, wall and timeout to match. A job
         that only your own machines can run has no limits, unless you set them.
@@ -121,6 +132,26 @@ def run(
     """
     path = Path(program).expanduser()
     _check_kinds(args, params=params, env=env)
+    if cpus is not None:
+        needs = {**(needs or {}), "cpus": cpus}
+    linux = linux or path.suffix in _linux.ENDINGS
+    if linux:
+        _linux.refuse(
+            private=private,
+            witness=witness,
+            verify=verify not in (None, "single", "1of1"),
+            segments=segments is not None,
+            state_limit=state_limit is not None,
+            fuel=fuel is not None,
+            gpus=bool((needs or {}).get("gpus")),
+            owners=bool(owners),
+            price=price is not None,
+            budget=budget is not None,
+            network=network is not None,
+        )
+        env = {**(env or {}), **_linux.variables((needs or {}).get("cpus", 1), logs)}
+    elif as_of or logs:
+        raise UsageError("as_of= and logs= need Linux tasks", "add linux=True")
     if witness and output is None:
         raise UsageError("witnesses need a directory for their receipts", "add output='out'")
     if witness and budget is not None:
@@ -152,19 +183,30 @@ def run(
         raise UsageError("each names no files", "leave it out to run the program once")
     if private and any(isinstance(it, StoredFile) for it in [*shared.values(), *files.values()]):
         raise UsageError("objects of buckets stay public", "give a private job local files")
-    is_script = path.suffix in (".py", ".ipynb")
+    is_script = path.suffix in (".py", ".ipynb", *_linux.ENDINGS)
+    has_program_file = not is_script and not linux
+    interpreter = PYTHON
+    command = [path.name] if is_script else []
     of_notebook = None
     listed: dict[str, str | None] = {}
-    if is_script:
+    if not has_program_file:
         listed |= _places.given_paths(given, shared)
         if "{" in path.name:
             raise UsageError(f"{path}: a script's name must not contain braces", "rename the file")
-        if path.suffix == ".ipynb":
+        if linux:
+            interpreter, command, modules = _linux.prepare(
+                path, as_of, requirements, progress=progress
+            )
+            # The input R/plots.R has the name plots.R, and is at its path already.
+            placed = {place for name, place in listed.items() if place != name}
+            modules = {name: file for name, file in modules.items() if name not in placed}
+        elif path.suffix == ".ipynb":
             of_notebook, modules = _notebook.script(path, has_parameters=bool(params))
             modules[path.name] = path
         else:
             modules = _script.files(path)
-        modules = _script.without_secrets(modules, shared)
+        if not linux:
+            modules = _script.without_secrets(modules, shared)
         if _script.CHECKPOINT_MODULE.name not in shared:
             modules = _script.with_checkpoint_module(modules)
         local = {name: file for name, file in shared.items() if file.exists()}
@@ -180,14 +222,13 @@ def run(
 
     arguments = [str(argument) for argument in args or ()]
     if args is None and files and is_script:
-        arguments = ["{}"]
+        arguments = ["-P", "each:{}"] if path.suffix == ".qmd" else ["{}"]
     names_file = any("{}" in argument or "{each}" in argument for argument in arguments)
     drops_file_name = is_script and bool(files) and not names_file
     # The name of a task also contains its parameters.
     if own_files:
         arguments = [argument.replace("{}", "{each}") for argument in arguments]
-    if is_script:
-        arguments = [path.name, *arguments]
+    arguments = [*command, *arguments]
 
     cases = _cases(params or {})
     variables = {name: str(value) for name, value in (env or {}).items()}
@@ -196,7 +237,7 @@ def run(
     if taken:
         raise UsageError(f"{taken[0]} has two values", "give this parameter another name")
 
-    if requirements is not None:
+    if requirements is not None and not linux:
         wheels = {f"{_PACKAGES_DIR}/{wheel.name}": wheel for wheel in _packages.fetch(requirements)}
         _refuse_same(wheels, shared)
         shared |= wheels
@@ -210,7 +251,7 @@ def run(
         places = {}
 
     order = execution_fields(
-        program=PYTHON,
+        program=interpreter,
         verify=verify,
         memory=memory,
         output_limit=output_limit,
@@ -227,6 +268,8 @@ def run(
         price=price,
         budget=budget,
     )
+    if linux:
+        order["kind"] = "linux"
     _limits.check(node, order, shared.values(), own_files)
     tasks: list[dict[str, Any]] = []
     parts = []
@@ -244,7 +287,7 @@ def run(
     _limits.check_count(tasks, names)
     # Rows of a sheet can have different files under one name.
     own_paths = [file for own in own_files.values() for file in own.values()]
-    paths = [*shared.values(), *own_paths, *([] if is_script else [path])]
+    paths = [*shared.values(), *own_paths, *([path] if has_program_file else [])]
     uploads = _files.store(node, [file for file in paths if of_notebook is None or file != path])
     if of_notebook is not None:
         uploads[path] = node.store(of_notebook)
@@ -253,7 +296,7 @@ def run(
     earlier = [after] if isinstance(after, Job | str) else [*(after or ())]
     order |= present(
         {
-            "program": None if is_script else uploads[path],
+            "program": uploads[path] if has_program_file else None,
             "kind": "private" if private else None,
             "upload": upload,
             "segments": None if segments is None else count("segments", segments),
@@ -277,7 +320,7 @@ def run(
     # `{}` is the name of the task, which contains all parameters.
     passed = " ".join(arguments)
     unpassed = [name for name in cases[0] if "{}" not in passed and f"{{{name}}}" not in passed]
-    origin = Origin(path.parent, requirements is not None, drops_file_name, tuple(unpassed))
+    origin = Origin(path.parent, requirements is not None, drops_file_name, tuple(unpassed), linux)
     return Job(
         node,
         ordered["job"],
@@ -306,7 +349,8 @@ def job(id: str | None = None, *, progress: bool = True, network: str | None = N
     order = node.request("GET", f"/v1/jobs/{found[0]}?from={_NO_TASKS}")["order"]
     if order["payload"].get("kind") == "private":
         node.files_path = f"/v1/jobs/{found[0]}/files"
-    return Job(node, found[0], progress=progress)
+    origin = Origin(is_linux=order["payload"].get("kind") == "linux")
+    return Job(node, found[0], progress=progress, origin=origin)
 
 
 def _check_kinds(args: object, **mappings: object) -> None:

@@ -252,6 +252,29 @@ with zipfile.ZipFile(sys.stdout.buffer, "w", zipfile.ZIP_DEFLATED) as packed:
   assert.match(await drop(page, zip), /paper.zip is damaged/);
 });
 
+test("it shows the script, the command and the environment of a Linux step", async (context) => {
+  // What `polity publish` wrote for one R script, without the unsigned pages and with one false package.
+  const zip = join(import.meta.dirname, "linux.zip");
+  const own = JSON.parse(world.polity("verify", zip, "--json").stdout).network;
+  const page = await trusting(context);
+  await page.getByLabel("Its hash").fill(own);
+  assert.match(await drop(page, zip), /^ONLY ITS AUTHOR.*the packages are unchecked/s);
+  await page.getByText("The whole report", { exact: true }).press("Enter");
+  const printed = world.polity("verify", zip, "--genesis", own, "--details").stdout;
+  assert.equal(words(await page.locator("details > pre").textContent()), words(printed));
+
+  const panel = page.getByRole("region", { name: "Selection" });
+  await page.getByRole("button", { name: "means/mean.csv" }).press("Enter");
+  assert.match(await panel.locator("figure pre").innerText(), /^write.csv\(colMeans/);
+  assert.match(
+    words(await panel.innerText()),
+    /Packages 164, including r-base .* Command Rscript mean.R Clock starts on 2027-01-02/,
+  );
+  await inspect(page, "linux");
+  await panel.getByText("All packages").press("Enter");
+  await panel.getByText("r-base 4.5.3 (conda-forge/linux-64)").waitFor();
+});
+
 test("it shows where each figure of a study comes from, and runs none of its files", async (context) => {
   const write = (path, content) => writeFileSync(join(world.dir, "study", path), content);
   const script = "<script>console.error('it ran')</script>";

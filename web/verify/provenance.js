@@ -20,6 +20,7 @@ const MEANINGS = {
   repeated: "This machine repeated every step to this file.",
 };
 const STALE = "An input of this step, or of one before it, has changed since it ran.";
+const LINUX_FACTS = ["Command", "Variables", "Clock", "Packages"];
 const DATA_CAVEAT = "The author supplied these files. No check shows that they are real.";
 
 /**
@@ -37,6 +38,7 @@ export function resultPanel(context, file, trace) {
   const stepItem = (/** @type {number} */ step) => [
     stepLine(context, step),
     linkList(context, step),
+    ...environmentView(study.steps[step]),
     ...(study.steps[step].task_count > 1
       ? [folded("What each task was given", () => [taskTable(study.steps[step])])]
       : []),
@@ -94,6 +96,7 @@ export function stepPanel(context, index) {
       element("h2", "", authorName(step.title), " → ", authorName(`${step.dir}/`)),
     ),
     overviewBanner(step.overview, step.is_stale ? [STALE] : [], hasDoubts),
+    ...environmentView(step),
     ...fileSection(context, "Raw data", step.data, DATA_CAVEAT),
     ...(step.task_count > 1 ? [element("h3", "", "Tasks"), taskTable(step)] : []),
     ...(step.links.length > 0
@@ -135,6 +138,19 @@ function linkList({ study }, step) {
     ({ from, text }) => ["From ", authorName(`${study.steps[from].dir}/`), `: ${text}`],
     3,
   );
+}
+
+/** What a Linux step ran, and with which packages. @param {import("./types").Step} step */
+function environmentView({ environment, overview }) {
+  if (!environment || overview.verdict === "failed") return [];
+  const [trust, ...others] = overview.facts;
+  const shown = others.filter(([label]) => LINUX_FACTS.includes(label));
+  const facts = factList({ ...overview, facts: [trust, ...shown] });
+  const names = (environment.packages ?? []).map(
+    ({ name, version, channel }) => `${name} ${version} (${channel})`,
+  );
+  const list = () => [growingList("packages", names, (name) => [authorName(name)], names.length)];
+  return names.length > 0 ? [facts, folded("All packages", list)] : [facts];
 }
 
 /** @param {import("./types").Step} step */

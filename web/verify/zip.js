@@ -38,6 +38,8 @@ const BOMB_RATIO = 200;
 const ENTRY_BYTES = 1024;
 const MAX_PATH_LENGTH = 4096;
 const MACOS_FILES = /^__MACOSX\/(.*\/)?\._[^/]*$|(^|\/)\.DS_Store$/;
+/** Only a rerun reads these archives, which would fill the memory of the page. */
+const LINUX_PACKAGES = /(^|\/)study\/\.polity\/packages\/[^/]+$/;
 /** The letters from byte 0x80 on that the Western code pages of Windows, 437 and 850, share. */
 const WINDOWS_LETTERS = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ\0£\0\0ƒáíóúñÑ".padEnd(0x61, "\0") + "ß";
 
@@ -84,7 +86,7 @@ async function readZip(zip) {
   const files = new Map();
   for (const entry of entries) {
     const content = await extract(entry);
-    if (!isIgnoredEntry(entry)) files.set(entry.path, content);
+    if (!isIgnoredEntry(entry) && !LINUX_PACKAGES.test(entry.path)) files.set(entry.path, content);
   }
   return files;
 }

@@ -84,6 +84,7 @@ pub(crate) const VERIFIER: Included = Included {
         "../python/interpreter/released",
         "../python/polity/_names.py",
         "../python/polity_checkpoint.py",
+        "../python/tools/execute_notebook.py",
         "../python/tools/notebook_parameters.py",
         "../python/tools/run_notebook.py",
     ],
@@ -156,8 +157,7 @@ impl Included {
         Ok(())
     }
 
-    /// A custom section of WebAssembly with a digest of the program's sources. The digest only has to
-    /// notice a forgotten build, so FNV-1a is enough.
+    /// A custom section of WebAssembly with a digest of the program's sources.
     fn digest_section(&self, root: &Path) -> anyhow::Result<Vec<u8>> {
         let directory = root.join(self.directory);
         let mut paths: Vec<_> = self.sources.iter().map(|name| directory.join(name)).collect();
@@ -172,10 +172,15 @@ impl Included {
                 bytes.extend(read(&path)?);
             }
         }
-        let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        let content = format!("\x07sources{:016x}", bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix));
+        let content = format!("\x07sources{}", source_digest(&bytes));
         Ok([&[0, u8::try_from(content.len())?], content.as_bytes()].concat())
     }
+}
+
+/// The digest only has to notice a forgotten build, so FNV-1a is enough.
+pub(crate) fn source_digest(bytes: &[u8]) -> String {
+    let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    format!("{:016x}", bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix))
 }
 
 pub fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
@@ -185,7 +190,7 @@ pub fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     fs::read(path).with_context(|| path.display().to_string())
 }
 

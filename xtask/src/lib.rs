@@ -27,6 +27,7 @@ mod models;
 mod npm;
 mod package;
 mod planted;
+mod preload;
 pub mod project;
 mod python;
 mod python_package;
@@ -58,6 +59,7 @@ Every project command.
     cargo xtask guests          builds examples/guests to Wasm and prints their directory
     cargo xtask stages          builds the ready-made stages of flows, which polity includes
     cargo xtask extensions      builds the modules that are linked into the Python interpreter
+    cargo xtask preload         builds the library that makes Linux tasks repeat
     cargo xtask verifier        builds the program inside verify.html, which polity includes
     cargo xtask verifier --check
                                 fails unless that program was built from the present sources
@@ -149,6 +151,7 @@ pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
         "features" => features::run(&project)?,
         "guests" => guests::run(&project, &mut steps)?,
         "stages" => included::STAGES.build(&project, &mut steps)?,
+        "preload" => preload::build(&project, &mut steps)?,
         "extensions" => {
             for extension in &included::EXTENSIONS {
                 extension.build(&project, &mut steps)?;

@@ -41,9 +41,9 @@ pub fn is_unlimited(
             && (needs.nodes.is_empty() || needs.nodes.contains(&node))
     };
     home.allows_large_tasks()
-        && job.kind.is_compared()
+        && job.kind.allows_large_tasks()
         && job.terms.price.is_none()
-        && !nodes.any(is_foreign_candidate)
+        && !(job.kind.may_run(false) && nodes.any(is_foreign_candidate))
 }
 
 /// The seed for a user's text. Without text it is all zeros.

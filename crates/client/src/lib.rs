@@ -52,7 +52,9 @@ pub mod training;
 pub mod unzip;
 pub mod witness;
 
-pub use data_dir::{DataDir, data, machine, private_dir, stall, text_file, tls, whole_file};
+pub use data_dir::{
+    DataDir, data, environments_dir, machine, private_dir, stall, text_file, tls, whole_file,
+};
 pub use offline::{Exit, Failure, exit, failure, lazy_json, text, thread_pool, verify};
 pub use session::Session;
 

@@ -17,5 +17,6 @@ pub mod tls;
 pub mod whole_file;
 
 pub use data::DataDir;
+pub use machine::environments_dir;
 
 use offline::{exit, failure, text};

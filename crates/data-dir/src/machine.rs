@@ -15,6 +15,14 @@ pub fn cache_dir() -> Option<PathBuf> {
     Some(xdg_dir("XDG_CACHE_HOME", ".cache")?.join("polity"))
 }
 
+/// The directory for the packages and the environments of Linux tasks. `None` without a home.
+pub fn environments_dir() -> Option<PathBuf> {
+    match env::var_os("POLITY_ENVIRONMENTS").filter(|dir| !dir.is_empty()) {
+        Some(dir) => std::path::absolute(dir).ok(),
+        None => Some(cache_dir()?.join("environments")),
+    }
+}
+
 /// A base directory of the XDG specification: the value of `variable`, or else `default` in the
 /// user's home directory. Relative paths do not count.
 #[doc(hidden)]

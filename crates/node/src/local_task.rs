@@ -3,15 +3,18 @@
 use anyhow::{Context, anyhow};
 use client::verify::RerunOrder;
 use concurrency::lock;
+use containers::{LinuxMachine, LinuxTasks};
 use execution::{Engine, GuestInterface, RunResult};
 use futures::StreamExt;
 use identity::Digest;
 use node_core::{
     engine_settings::{engine_fingerprint, with_packaged_programs},
+    measure,
     worker::OutputBlocks,
 };
 use protocol::{
     NoResult, Outcome,
+    linux::{Lock, linux_engine},
     port::{Preparation, RunOutput, Runtime},
 };
 use rustix::process::{Resource, getrlimit};
@@ -19,13 +22,16 @@ use std::{
     fs,
     io::Write,
     path::Path,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 /// Engines for tasks of receipts. They keep the programs that they have compiled, so that the next task
 /// starts at once.
 #[derive(Default)]
-pub struct LocalEngines(Mutex<Vec<(GuestInterface, Arc<Engine>)>>);
+pub struct LocalEngines {
+    wasm: Mutex<Vec<(GuestInterface, Arc<Engine>)>>,
+    linux: OnceLock<LinuxTasks>,
+}
 
 impl LocalEngines {
     /// # Errors
@@ -34,8 +40,21 @@ impl LocalEngines {
         Ok(self.get(GuestInterface::V5)?)
     }
 
+    /// It uses the environments of this user.
+    pub fn linux(&self) -> &LinuxTasks {
+        self.linux.get_or_init(|| {
+            LinuxTasks::new(LinuxMachine {
+                environment_dirs: client::environments_dir().into_iter().collect(),
+                tasks_dir: None,
+                cores: std::thread::available_parallelism().map_or(1, usize::from),
+                memory_bytes: measure::memory_bytes(),
+                store: None,
+            })
+        })
+    }
+
     fn get(&self, interface: GuestInterface) -> anyhow::Result<Arc<Engine>> {
-        let mut engines = lock(&self.0);
+        let mut engines = lock(&self.wasm);
         if let Some((_, engine)) = engines.iter().find(|(known, _)| *known == interface) {
             return Ok(engine.clone());
         }
@@ -56,6 +75,10 @@ pub async fn compile_task(
     order: &RerunOrder,
     on_progress: &dyn Fn(u16),
 ) -> anyhow::Result<()> {
+    if order.engine == linux_engine() {
+        engines.linux().build(&Lock::decode(&order.program)?, on_progress).await?;
+        return Ok(());
+    }
     let engine = engines.get(Engine::interface_of(order.engine).unwrap_or_default())?;
     if engine.prepared(order.program_cid).await.is_some() {
         return Ok(());
@@ -77,8 +100,6 @@ pub async fn compile_task(
 /// # Errors
 /// Why there is no comparable outcome, for instance that the wall time is over.
 pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Result<Outcome> {
-    let interface = Engine::interface_of(order.engine).unwrap_or_default();
-    let engine = engines.get(interface)?;
     let (job, task) = (order.job, order.task);
     let request = execution::RunRequest {
         program: order.program_cid,
@@ -93,18 +114,21 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         host: None,
         watcher: None,
     };
-    let outcome = match engine.run(request).await {
-        RunResult::Done(done) => {
-            if let Some(dir) = &order.outputs_dir {
-                write_outputs(&done, dir).with_context(|| dir.display().to_string())?;
-            }
-            OutputBlocks::new(job, task, done, Engine::fingerprint_with(interface))
-                .into_outcome()
-                .await
+    let is_linux = order.engine == linux_engine();
+    let (done, fingerprint) = if is_linux {
+        (engines.linux().execute(request).await?, order.engine)
+    } else {
+        let interface = Engine::interface_of(order.engine).unwrap_or_default();
+        let engine = engines.get(interface)?;
+        match engine.run(request).await {
+            RunResult::Done(done) => (done, Engine::fingerprint_with(interface)),
+            RunResult::NoResult(reason) => return Err(explain(reason)),
         }
-        RunResult::NoResult(reason) => Err(reason),
     };
-    outcome.map_err(explain)
+    if let Some(dir) = &order.outputs_dir {
+        write_outputs(&done, dir, is_linux).with_context(|| dir.display().to_string())?;
+    }
+    OutputBlocks::new(job, task, done, fingerprint).into_outcome().await.map_err(explain)
 }
 
 fn explain(reason: NoResult) -> anyhow::Error {
@@ -118,14 +142,22 @@ fn explain(reason: NoResult) -> anyhow::Error {
 }
 
 /// The files are numbered, because a rerun finds them by their content.
-fn write_outputs(done: &RunOutput, dir: &Path) -> anyhow::Result<()> {
+fn write_outputs(done: &RunOutput, dir: &Path, with_stdout: bool) -> anyhow::Result<()> {
     const PIECE_BYTES: usize = 1 << 20;
     fs::create_dir_all(dir)?;
-    for (number, (_, bytes)) in done.outputs.iter().enumerate() {
+    let mut in_memory: Vec<_> = done.outputs.iter().map(|(_, bytes)| bytes).collect();
+    let spilled = done.spilled.iter().flat_map(|spilled| &spilled.outputs);
+    let mut on_disk: Vec<_> = spilled.map(|(_, output)| output).collect();
+    if with_stdout {
+        match &done.spilled {
+            Some(spilled) => on_disk.push(&spilled.stdout),
+            None => in_memory.push(&done.stdout),
+        }
+    }
+    for (number, bytes) in in_memory.into_iter().enumerate() {
         fs::write(dir.join(number.to_string()), bytes)?;
     }
-    let spilled = done.spilled.iter().flat_map(|spilled| &spilled.outputs);
-    for (number, (_, output)) in spilled.enumerate() {
+    for (number, output) in on_disk.into_iter().enumerate() {
         let mut file = fs::File::create(dir.join(number.to_string()))?;
         for offset in (0..output.size_bytes).step_by(PIECE_BYTES) {
             let mut piece = vec![0; (output.size_bytes - offset).min(PIECE_BYTES as u64) as usize];

@@ -6,7 +6,7 @@ pub enum Exit {
     Success,
     /// The receipt verifies, but the user pinned no network.
     Unpinned,
-    /// A task was run again on another engine, so the outcomes cannot be compared.
+    /// A task was run again on another engine, or a Linux task did not repeat.
     NotComparable,
     /// The user's program ended with this code, which is not 0.
     Program(u32),

@@ -36,6 +36,8 @@ pub const OWN_DIR: &str = ".polity";
 
 /// The file below [`OWN_DIR`] that a command locks while it writes to the directory.
 pub const LOCK: &str = "lock";
+/// The file below [`OWN_DIR`] with the signed lock of a Linux job. The project's lock may change.
+pub const ENVIRONMENT_LOCK: &str = "environment.lock";
 /// The directory below [`OWN_DIR`] for receipts of earlier jobs.
 pub const RECEIPTS: &str = "receipts";
 /// The directory below [`OWN_DIR`] for files that may be cut off.
@@ -63,6 +65,10 @@ pub fn job_in(dir: &Path) -> Option<JobId> {
 /// The path in `dir` for the receipt of an earlier job.
 pub fn known_receipt(dir: &Path, job: &JobId) -> PathBuf {
     dir.join(OWN_DIR).join(RECEIPTS).join(format!("{job}.polity"))
+}
+
+pub fn environment_lock(dir: &Path) -> PathBuf {
+    dir.join(OWN_DIR).join(ENVIRONMENT_LOCK)
 }
 
 /// Whether a file is the page, of this version or another.

@@ -16,6 +16,7 @@ pub mod failure;
 pub mod joined;
 pub mod layout;
 pub mod lazy_json;
+pub mod linux_command;
 pub mod manifest;
 pub mod name_lists;
 pub mod notebook;

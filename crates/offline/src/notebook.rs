@@ -98,6 +98,10 @@ impl Notebook {
     /// # Errors
     /// If the text is not a notebook with code in Python.
     pub fn parse(json: &str) -> Result<Self, Failure> {
+        Self::parse_if(json, |language| language.to_lowercase().contains("python"))
+    }
+
+    fn parse_if(json: &str, is_supported: fn(&str) -> bool) -> Result<Self, Failure> {
         let save_again = "open it in Jupyter and save it again";
         let document: Document = serde_json::from_str(json).map_err(|error| {
             let reason = text::truncate(&error.to_string(), 200);
@@ -111,7 +115,7 @@ impl Notebook {
             ))
             .next(save_again));
         }
-        let is_other = |name: &String| !name.is_empty() && !name.to_lowercase().contains("python");
+        let is_other = |name: &String| !name.is_empty() && !is_supported(name);
         if let Some(language) = metadata.into_language().filter(is_other) {
             let language = text::truncate(&language, 40);
             return Err(Failure::usage(format!(
@@ -142,6 +146,21 @@ impl Notebook {
         }
         let bytes = read_bounded(path, FILE_BYTES)?;
         Ok(Self::parse(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}')).ok())
+    }
+
+    /// The notebook of a Linux task, in any language. `None` unless the file itself was signed.
+    pub(crate) fn signed_whole(path: &Path, signed: Cid) -> io::Result<Option<Self>> {
+        if Content::File(path.into()).compute_cids()?.root.cid != signed {
+            return Ok(None);
+        }
+        let bytes = read_bounded(path, FILE_BYTES)?;
+        let json = String::from_utf8_lossy(&bytes);
+        Ok(Self::parse_if(json.trim_start_matches('\u{feff}'), |_| true).ok())
+    }
+
+    /// The cells as a reviewer reads them.
+    pub(crate) fn listing(&self) -> String {
+        self.cells.iter().map(CodeCell::listing).collect::<Vec<_>>().join("\n\n")
     }
 
     /// The script that runs the cells.

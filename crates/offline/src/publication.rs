@@ -9,6 +9,9 @@ use std::{io::ErrorKind, path::Path};
 pub const FILE: &str = "publication.json";
 /// The directory with the author's files. The paths in the index are relative to it.
 pub const STUDY_DIR: &str = "study";
+/// The directory below [`STUDY_DIR`] with the archives of Linux environments, if they are included.
+/// It is hidden, so no check reads it.
+pub const PACKAGES_DIR: &str = ".polity/packages";
 pub const README: &str = "README.md";
 pub const GENESIS: &str = "genesis.polity";
 pub const RO_CRATE: &str = "ro-crate-metadata.json";

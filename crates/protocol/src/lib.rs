@@ -41,6 +41,7 @@ mod ids;
 mod jobs;
 pub mod kv;
 pub mod limits;
+pub mod linux;
 mod machine;
 mod members;
 mod message;

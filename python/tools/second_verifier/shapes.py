@@ -95,7 +95,7 @@ PAIR = (str, str)
 EMPTY_LIST = ()
 INCLUSION = {"index": UINT, "size": UINT, "path": [DIGEST]}
 
-RULES = range(1, 10)
+RULES = range(1, 11)
 GENESIS = {
     "version": 1,
     "name": str,

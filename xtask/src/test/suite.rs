@@ -16,14 +16,17 @@ pub(super) enum Suite {
     Pages,
     /// The tests of the Python package that are marked `scientific`.
     Scientific,
+    /// Those of Linux tasks, in `python/tests/linux`.
+    Linux,
     /// Its other tests.
     Python,
 }
 
 impl Suite {
-    pub(super) const ALL: [Self; 4] = [Self::Filecoin, Self::Pages, Self::Scientific, Self::Python];
+    pub(super) const ALL: [Self; 5] =
+        [Self::Filecoin, Self::Pages, Self::Scientific, Self::Linux, Self::Python];
 
-    pub(super) fn names() -> [String; 4] {
+    pub(super) fn names() -> [String; 5] {
         Self::ALL.map(|suite| suite.prefix().into())
     }
 
@@ -33,6 +36,7 @@ impl Suite {
             Self::Filecoin => "filecoin/",
             Self::Pages => "web/",
             Self::Scientific => "scientific/",
+            Self::Linux => "linux/",
             Self::Python => "python/",
         }
     }
@@ -41,7 +45,7 @@ impl Suite {
         match self {
             Self::Filecoin => "examples/filecoin",
             Self::Pages => "web",
-            Self::Scientific | Self::Python => "python",
+            Self::Scientific | Self::Linux | Self::Python => "python",
         }
     }
 
@@ -51,6 +55,12 @@ impl Suite {
             Self::Filecoin => &[Tool::Helia, Tool::FilecoinSdk],
             Self::Pages => &[Tool::Servers, Tool::SmallInterpreters, Tool::Browser],
             Self::Scientific => &[Tool::PythonTools, Tool::UsersInterpreter, Tool::Models],
+            Self::Linux => &[
+                Tool::Namespaces,
+                Tool::SmallInterpreters,
+                Tool::PythonTools,
+                Tool::LinuxEnvironment,
+            ],
             Self::Python => &[
                 Tool::Namespaces,
                 Tool::Servers,
@@ -65,7 +75,7 @@ impl Suite {
     pub(super) fn lint(self, project: &Project, steps: &mut Steps) -> anyhow::Result<()> {
         match self {
             Self::Pages => WebTools::installed(project)?.lint(steps),
-            Self::Filecoin | Self::Scientific => {}
+            Self::Filecoin | Self::Scientific | Self::Linux => {}
             Self::Python => python_package::lint(project, steps),
         }
         Ok(())
@@ -107,12 +117,18 @@ impl Suite {
                 })
             }
             Self::Scientific => (pytest("scientific"), |text| Self::Scientific.parse_pytest(text)),
-            Self::Python => (pytest("not scientific"), |text| Self::Python.parse_pytest(text)),
+            Self::Linux => (pytest("linux"), |text| Self::Linux.parse_pytest(text)),
+            Self::Python => {
+                (pytest("not scientific and not linux"), |text| Self::Python.parse_pytest(text))
+            }
         };
         command.envs(tools::environment(project)).env("POLITY", project.debug_polity());
         if self == Self::Scientific {
             // The program must find the users' interpreter by itself.
             command.env_remove("POLITY_PYTHON");
+        }
+        if self == Self::Linux {
+            command.env("POLITY_ENVIRONMENTS", tools::linux_environments(project));
         }
         if let (Self::Python, Some(path)) = (self, path) {
             eprintln!("\nTests marked `scientific` run with: cargo xtask test scientific/{path}");

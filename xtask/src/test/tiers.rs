@@ -49,6 +49,7 @@ const LONG: &[&str] = &[
     "consensus/lib/engine::tests::twins::twins_fork_nothing_",
     "consensus/lib/engine::tests::withheld_beacon::a_leader_that_",
     "dataflow/lib/source::files::tests::histories::",
+    "environments/lib/tests::solving::",
     "execution/integration/guests::file_system::the_rust_standard_",
     "execution/integration/verifier::the_committed_",
     "ledger/ledger/roster_history::agreements_and_",

@@ -30,6 +30,7 @@ pub(super) enum Tool {
     Browser,
     UsersInterpreter,
     Models,
+    LinuxEnvironment,
 }
 
 impl Tool {
@@ -48,6 +49,7 @@ impl Tool {
             Self::Browser => "the packages of web/package.json, from npm",
             Self::UsersInterpreter => "the interpreter with numpy and pandas, from PyPI",
             Self::Models => "the model programs, and small models from Hugging Face",
+            Self::LinuxEnvironment => "R and Python for Linux tasks, from conda-forge",
         })
     }
 
@@ -59,7 +61,7 @@ impl Tool {
             Self::Guests | Self::Helia | Self::FilecoinSdk => &[debian::NODE],
             Self::Browser => &[debian::NODE, debian::CHROMIUM],
             Self::UsersInterpreter => &[debian::MAKE],
-            Self::SmallInterpreters | Self::Grpcurl | Self::Models => &[],
+            Self::SmallInterpreters | Self::Grpcurl | Self::Models | Self::LinuxEnvironment => &[],
         }
     }
 
@@ -83,8 +85,20 @@ impl Tool {
             Self::Browser => WebTools::find_or_install(project, steps).map(drop),
             Self::UsersInterpreter => python::install_if_outdated(project, steps),
             Self::Models => models::install(project, steps),
+            Self::LinuxEnvironment => {
+                // The command does nothing if the environment is there.
+                let mut install = steps.command(project.debug_polity());
+                install.args(["install", "environment"]);
+                install.current_dir(project.root.join("python/tests/linux/environment"));
+                install.env("POLITY_ENVIRONMENTS", linux_environments(project));
+                steps.run("the environment for Linux tasks", &mut install)
+            }
         }
     }
+}
+
+pub(super) fn linux_environments(project: &Project) -> PathBuf {
+    project.target.join("environments")
 }
 
 /// Says what the tools need, and installs their Debian packages.

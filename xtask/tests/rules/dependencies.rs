@@ -31,7 +31,7 @@ fn may_depend(from: &str, to: &str) -> bool {
                         | ("cli", "anonymize" | "s3-endpoint" | "snapshot" | "statistics")
                         | ("client" | "data-dir" | "statistics", "offline")
                         | ("client", "data-dir")
-                        | ("cli", "inference" | "model-hub" | "model-import")
+                        | ("cli", "environments" | "inference" | "model-hub" | "model-import")
                         | ("gateway", "grpc-endpoint")
                         | ("inference", "client" | "model-import")
                 )

@@ -14,7 +14,7 @@ const OWNERS: [(&str, &[&str]); 23] = [
     ("wasmtime", &["execution"]),
     ("cranelift", &["execution"]),
     ("redb", &["storage"]),
-    ("reqwest", &["archive", "dataflow", "model-hub"]),
+    ("reqwest", &["archive", "dataflow", "environments", "model-hub"]),
     ("rumqttc", &["dataflow"]),
     ("rusty-s3", &["archive", "dataflow", "s3-credentials"]),
     ("tokio-postgres", &["dataflow"]),

@@ -1,12 +1,16 @@
-//! `polity install`: fetches the interpreters that run scripts, and compiles them ahead of time.
+//! `polity install`: fetches interpreters, model programs and the environments of Linux tasks.
 
 use crate::{
     context::{Context, block_on},
-    installing::{interpreters, model_sources, models},
+    installing::{
+        environment::{self, Wanted},
+        interpreters, model_sources, models,
+    },
 };
 use client::{exit::Exit, failure::Failure, text};
+use protocol::{DAY_MS, linux::Day};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 const AFTER: &str = "\
 Your own pip fetches the interpreter from PyPI. The one for Python has numpy,
@@ -24,17 +28,26 @@ need it for 'polity verify --rerun'.
 or from members of your network. Otherwise it builds them, which needs rustup.
 It accepts only the exact programs of this version.
 
+'polity install environment' locks the packages of all scripts in this project
+in polity.lock, and installs them for Linux tasks. The lock changes only on
+request or for a new package.
+
 Examples:
   polity install python
   polity install javascript
   polity install models
+  polity install environment --as-of 2021-03-01
+  polity install environment --add r-svglite --add pypi:pyabf
   polity install python@74de154    for receipts of that earlier release
   polity install models@0.2.1      the same for models";
 
-const LANGUAGES: [&str; 7] = [
+const DEFAULT_GRACE: Duration = Duration::from_millis(30 * DAY_MS);
+
+const LANGUAGES: [&str; 8] = [
     "python",
     "javascript",
     "models",
+    "environment",
     "python@7dd813f",
     "python@74de154",
     "python@f90a517",
@@ -45,12 +58,40 @@ const LANGUAGES: [&str; 7] = [
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(super) struct Args {
-    /// A script language, 'models', or an earlier version for reruns
+    /// A script language, 'models', 'environment', or an earlier version for reruns
     #[arg(value_name = "LANGUAGE", value_parser = LANGUAGES)]
     language: String,
     /// For models: a directory with llama.wasm and onnx.wasm
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
+    #[command(flatten)]
+    environment: EnvironmentOptions,
+}
+
+#[derive(Debug, Default, PartialEq, clap::Args)]
+struct EnvironmentOptions {
+    /// For an environment: prefer the versions of this day, such as 2021-03-01
+    #[arg(long, value_name = "DAY")]
+    as_of: Option<Day>,
+    /// For an environment: choose all versions anew
+    #[arg(long)]
+    update: bool,
+    /// For an environment: also lock NAME, NAME=VERSION, pypi:NAME or cran:NAME
+    #[arg(long, value_name = "PACKAGE")]
+    add: Vec<String>,
+    /// Remove this machine's unused environments and downloads instead
+    #[arg(long, conflicts_with_all = ["as_of", "update", "add"])]
+    remove_unused: bool,
+    /// With --remove-unused: keep what is more recent than this [default: 30d]
+    #[arg(long, value_name = "DURATION", requires = "remove_unused", value_parser = parse_grace)]
+    grace: Option<Duration>,
+}
+
+#[derive(Serialize)]
+struct RemovalReport {
+    environments: usize,
+    archives: usize,
+    freed_bytes: u64,
 }
 
 #[derive(Serialize)]
@@ -59,6 +100,11 @@ struct InstallReport {
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    let is_environment = args.language == "environment";
+    if !is_environment && args.environment != EnvironmentOptions::default() {
+        let message = "--as-of, --update, --add and --remove-unused are only for an environment";
+        return Err(Failure::usage(message).next("use them with: polity install environment"));
+    }
     let model_sources = match args.language.as_str() {
         "models" => Some(model_sources::CURRENT),
         "models@0.2.1" => Some(model_sources::RELEASED),
@@ -70,7 +116,61 @@ pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
     if args.from.is_some() {
         return Err(Failure::usage("--from is only for models").next("leave it out"));
     }
-    let report = InstallReport { path: interpreters::install(&args.language, context)? };
+    if args.environment.remove_unused {
+        return remove_unused(args.environment.grace.unwrap_or(DEFAULT_GRACE), context);
+    }
+    let path = match is_environment {
+        true => install_environment(&args.environment, context)?,
+        false => interpreters::install(&args.language, context)?,
+    };
+    let report = InstallReport { path };
     context.out.data(&report, || text::path(&report.path))?;
     Ok(Exit::Success)
+}
+
+/// Returns the file of the lock.
+fn install_environment(
+    options: &EnvironmentOptions,
+    context: &Context<'_>,
+) -> Result<PathBuf, Failure> {
+    let project = environment::project()?;
+    let wanted = Wanted {
+        scripts: project.scripts().map_err(environment::failure)?,
+        add: options.add.clone(),
+        as_of: options.as_of,
+        update: options.update,
+        ..Wanted::default()
+    };
+    // A login node may refuse boxes, and still lock for the machines that run the tasks.
+    if let Err(reason) = context.launch.check_linux() {
+        context.out.print_message(format!("Only locking and downloading: {reason:#}"));
+        environment::lock(&wanted, context)?;
+    } else {
+        environment::prepare(&wanted, context)?;
+    }
+    Ok(project.lock_path())
+}
+
+fn remove_unused(grace: Duration, context: &Context<'_>) -> Result<Exit, Failure> {
+    let (archives, archive_bytes) =
+        environment::archives()?.remove_unused(grace).map_err(environment::failure)?;
+    let (environments, built_bytes) =
+        context.launch.remove_unused_environments(grace).map_err(environment::internal)?;
+    let report = RemovalReport { environments, archives, freed_bytes: archive_bytes + built_bytes };
+    context.out.data(&report, || {
+        format!(
+            "Removed {} and {} ({}).",
+            text::plural(environments, "environment"),
+            text::plural(archives, "archive"),
+            text::format_size(report.freed_bytes)
+        )
+    })?;
+    Ok(Exit::Success)
+}
+
+fn parse_grace(value: &str) -> Result<Duration, String> {
+    match value {
+        "0" | "0s" => Ok(Duration::ZERO),
+        _ => text::parse_duration(value),
+    }
 }

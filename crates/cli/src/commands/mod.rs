@@ -29,6 +29,7 @@ mod network;
 mod node;
 mod notebook;
 mod pin;
+mod prepare_linux;
 mod proof;
 mod publish;
 mod put;
@@ -236,6 +237,9 @@ enum JobCommand {
     /// Check the inputs of a job for the Python package
     #[command(hide = true)]
     SelectInputs(crate::ordering::input_options::InputOptions),
+    /// Prepare a Linux job for the Python package
+    #[command(hide = true)]
+    PrepareLinux(prepare_linux::Args),
 }
 
 impl Cli {
@@ -491,7 +495,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Up(args) => up::run(args, context),
         Command::Status(args) => block_on(status::run(args, context)),
         Command::Down(args) => block_on(down::run(args, context)),
-        Command::Doctor(args) => block_on(doctor::run(args, context)),
+        Command::Doctor(args) => doctor::run(args, context),
         Command::Invite(args) => block_on(invite::run(args, context)),
         Command::Grant(args) => block_on(grant::run(args, context)),
         Command::Network(command) => block_on(network::run(command, context)),
@@ -528,6 +532,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Storage(command) => block_on(storage::run(command, context)),
         Command::S3(args) => block_on_several(s3::run(args, context)),
         Command::Job(JobCommand::SelectInputs(options)) => select_inputs::run(options, context),
+        Command::Job(JobCommand::PrepareLinux(args)) => prepare_linux::run(&args, context),
         Command::Job(JobCommand::Manage(command)) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
         Command::Account(command) => block_on(account::run(command, context)),

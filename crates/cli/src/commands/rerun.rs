@@ -4,9 +4,11 @@ use super::EXIT_CODES;
 use crate::{
     context::Context,
     fleet::{self, WaveOptions, rerun::FollowUpOptions},
+    installing::environment,
     local_node::connect,
     ordering::{
         job::{limit_options, origin::RunOrigin, select},
+        linux_options,
         order_job::{OrderRequest, order},
         run_options::{ExecutionOptions, ResultOptions},
     },
@@ -18,6 +20,7 @@ use client::{
     fleet::Remaining,
     job::engine::EngineNeed,
     job::{
+        linux,
         order::{self as orders, Plan},
         results,
         run_history::{LastEnd, RunHistory},
@@ -25,7 +28,7 @@ use client::{
     run::Reuse,
     text,
 };
-use protocol::JobId;
+use protocol::{JobId, Kind, TaskTable, linux::CPUS_VARIABLE};
 use std::path::Path;
 
 /// `polity rerun`
@@ -124,7 +127,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     let limits = execution.limits(ordered.limits);
     limit_options::warn_of_tiny_memory(execution.memory, context.out);
-    limit_options::check(&limits)?;
+    let lock = linux::lock_of(ordered, &node).await?;
+    limit_options::check_for(if lock.is_some() { Kind::Linux } else { Kind::Sweep }, &limits)?;
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
     }
@@ -138,9 +142,16 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.print_message("All tasks of this job have succeeded.");
         return Ok(Exit::Success);
     }
+    if let Some(lock) = &lock {
+        linux_options::check_supported(&execution, &result_options, false)?;
+        check_cpus(execution.needs.cpus, &table)?;
+        if !dry_run && !linux::has_archives(lock, &node).await? {
+            environment::fetch(lock, context)?;
+        }
+    }
     let plan = Plan::of_table(ordered.program, table, limits, ordered.seed)?;
-    let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == protocol::Kind::Box);
-    let plan = Plan { box_arch, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
+    let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == Kind::Box);
+    let plan = Plan { box_arch, lock, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
     let old_verification = execution.verify.is_none();
     execution.verify = execution.verify.or(Some(ordered.verification));
     // The old deadline does not apply to the new job.
@@ -199,6 +210,17 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         dry_run,
     };
     order(request, &data, context.out).await
+}
+
+/// The number of cores is part of a Linux task, because results can depend on it.
+fn check_cpus(asked: Option<u16>, table: &TaskTable) -> Result<(), Failure> {
+    let signed = table.common().env.iter().find(|(name, _)| name == CPUS_VARIABLE);
+    let signed = signed.map_or("1", |(_, cpus)| cpus.as_str());
+    if asked.is_none_or(|cpus| cpus.max(1).to_string() == signed) {
+        return Ok(());
+    }
+    Err(Failure::usage("a rerun cannot change the --cpus of Linux tasks")
+        .next("repeat your 'polity run' command with that option"))
 }
 
 fn no_checkpoints() -> Failure {

@@ -11,7 +11,7 @@ use crate::{
             collect::{self, Collect},
             job_file,
         },
-        named_files, private_job,
+        linux_job, linux_options, named_files, private_job,
         run_options::{RunFlags, RunOptions},
         sweep,
     },
@@ -40,6 +40,11 @@ given. It finds the file in its working directory, where it writes its results.
 
 For a notebook (.ipynb), the code cells run. Lines that need IPython or a shell
 are skipped and reported. Stored outputs stay on this machine.
+
+R and shell scripts, and any program with --linux, run as Linux tasks: once, on
+your own machines, without a network. The first run writes polity.lock and
+downloads the packages, even with --dry-run. With --linux, Jupyter runs the
+whole notebook, and writes NAME.executed.ipynb.
 
 The command writes results to the directory DIR of -o as they become final:
   DIR/PATH            from a single task: its file PATH
@@ -79,6 +84,9 @@ they return, until --timeout. Exit code 120 means that some have no result yet.
 Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
+  polity run fit.R --each 'data/*.csv' -o fits/
+  polity run train.py --linux --cpus 8 --memory 32G --log timings.txt
+  polity run --linux octave --input fit.m --arg fit.m
   polity run count.py --samples samplesheet.csv --time 3h
   polity run analysis.ipynb --input data/ --requirements requirements.txt
   polity run sweep.wasm --each 'data/*.csv' -o out/
@@ -107,6 +115,15 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let out = context.out;
     let job_path = Some(args.options.program.clone()).filter(|path| job_file::is_job_file(path));
     let mut options = args.options.resolved()?;
+    match options.linux.first_given() {
+        Some(_) if args.fleet.all_nodes => {
+            return Err(linux_options::refusal("--all-nodes", "devices have no environments"));
+        }
+        Some(option) if !options.is_linux() => {
+            return Err(Failure::usage(format!("{option} needs Linux tasks")).next("add --linux"));
+        }
+        _ => {}
+    }
     if options.private {
         private_job::refuse_with([
             ("--all-nodes", args.fleet.all_nodes),
@@ -131,8 +148,13 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
 
     args.fleet.waves.refuse_for_sweep()?;
     collect::check_inputs_are_kept(&options.result_options.collect, job_path.as_deref())?;
-    interpreters::offer(&options.program, context)?;
-    let plan = sweep::check(&options, context.launch, out)?;
+    let (plan, environment) = if options.is_linux() {
+        let (plan, wanted) = linux_job::check(&options, out)?;
+        (plan, Some(wanted))
+    } else {
+        interpreters::offer(&options.program, context)?;
+        (sweep::check(&options, context.launch, out)?, None)
+    };
     if let Some(path) = &args.flags.save {
         typed.save(path)?;
         out.print_message(format!("Saved the job file {}", text::path(path)));
@@ -142,6 +164,9 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     }
     print_warnings(&options, &plan.table, out);
 
+    if let Some(wanted) = environment {
+        return linux_job::order_and_wait(options, &args.flags, &plan, wanted, context);
+    }
     block_on(sweep::order_and_wait(options, &args.flags, plan, &context.data()?, out))
 }
 

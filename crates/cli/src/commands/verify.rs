@@ -7,7 +7,7 @@ use crate::{
     local_node::launch::rerun,
     terminal::{out::Out, step_display::StepDisplay},
     verifying::{
-        proofs,
+        linux_reruns, proofs,
         report::{print_headline, write_page},
         rerun_files, source_paths,
         trusted_networks::{data_dirs, load_pins},
@@ -21,8 +21,8 @@ use client::{
     job::{interpreter, manifest::Manifest},
     text,
     verify::{
-        self, Checked, Expectation, NetworkPins, OnProgress, Overview, ProofCheck, QuestionCheck,
-        RerunInputs, RerunOrder, Review, RunTask, Sample, Summary, Verdict,
+        self, Checked, Environment, Expectation, NetworkPins, OnProgress, Overview, ProofCheck,
+        QuestionCheck, RerunInputs, RerunOrder, Review, RunTask, Sample, Summary, Verdict,
         statement::StatementCheck,
         study::{Step, Study},
     },
@@ -30,6 +30,7 @@ use client::{
 use identity::{NetworkId, PublicKey};
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
 const AFTER: &str = "\
 The report of a job begins with a verdict, which says whom you have to trust:
@@ -82,11 +83,17 @@ they may have been renamed. If it lacks the interpreter of a script, it names
 the command that installs that version. For the job of a model, it asks your
 node for the files that you do not name.
 
+Linux tasks run again only with --allow-linux, because nothing but the kernel
+confines them. The command then fetches their packages, and looks them up in
+your own channels. A task that does not repeat refutes nobody.
+
 Exit codes:
   0    every check succeeded, however weak the verdict is; see --require
   1    the checks succeeded, but no network was named or known
   2    the checks succeeded, but --rerun could not compare the results, because
-       this machine has a different version of Polity's engine
+       this machine has a different version of Polity's engine; or a Linux task
+       did not repeat
+  121  --allow-linux is refused, because you have keys of a network here
   123  a check failed, as the lines with FAIL say, or --require is not met
   125  the file or the directory cannot be read, or --rerun needs more files
 
@@ -95,6 +102,7 @@ Examples:
   polity verify paper.zip --genesis HASH
   polity verify paper.zip --genesis HASH --require witnessed
   polity verify . --rerun --sample 20
+  polity verify fits --rerun --allow-linux
   polity verify receipt.polity --outputs results/ --details
   polity verify out/ --genesis HASH --inputs .
   polity verify out/ --rerun --program sweep.wasm --inputs data/ --task 17.csv
@@ -132,6 +140,9 @@ pub(super) struct Args {
     /// Also run the tasks on this machine, and compare the results
     #[arg(long)]
     rerun: bool,
+    /// For --rerun: also run the author's Linux programs, in a box
+    #[arg(long, requires = "rerun")]
+    allow_linux: bool,
     /// For --rerun: the program
     #[arg(long, value_name = "FILE", requires = "rerun")]
     program: Option<PathBuf>,
@@ -214,6 +225,19 @@ impl Args {
         })
     }
 
+    /// The returned directory must outlive the rerun.
+    fn prepare_linux(
+        &self,
+        environments: Vec<&mut Environment>,
+        dir: &Path,
+        context: &Context<'_>,
+    ) -> Result<Option<TempDir>, Failure> {
+        if !self.allow_linux {
+            return Ok(None);
+        }
+        linux_reruns::allow(environments, dir, self.program.as_deref(), context)
+    }
+
     /// Other files must not seem to pass the checks that only the results of jobs have.
     fn refuse_review(&self) -> Result<(), Failure> {
         if self.require.is_some() || self.epoch.is_some() {
@@ -282,6 +306,7 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
             ..args.rerun_options()?
         };
         let _temporary = rerun_files::prepare(&checked, results, &mut inputs, context)?;
+        let _outputs = args.prepare_linux(checked.environments_mut(), results, context)?;
         let unit = if inputs.state_dir.is_some() { "segment" } else { "task" };
         with_engine(unit, context, |run_task, on_progress| {
             checked.rerun(&inputs, run_task, on_progress)
@@ -326,7 +351,7 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     if args.file.is_dir() && checked.compared_files().is_empty() {
         caveats.push("the receipt covers no file in this directory".into());
     }
-    print_headline(exit, &caveats, out);
+    print_last_line(exit, summary.as_ref().is_some_and(Summary::has_diverged), &caveats, out);
     Ok(exit)
 }
 
@@ -351,7 +376,9 @@ fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     let mut review = args.review()?;
     review.inputs.extend(args.program.clone());
     let mut study = Study::check(&roots, pins, &review, statistics::check_sum)?;
-    if args.rerun {
+    if args.rerun && study.exit != Exit::Unverified {
+        let root = study.root.clone();
+        let _outputs = args.prepare_linux(study.environments_mut(), &root, context)?;
         let mut options = args.rerun_options()?;
         options.interpreters.extend(args.program.clone());
         let prepare = |step: &Step, inputs: &mut RerunInputs| {
@@ -377,8 +404,16 @@ fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     }
     let mut caveats = Vec::new();
     add_caveat(&overview, &mut caveats);
-    print_headline(exit, &caveats, out);
+    print_last_line(exit, study.has_diverged(), &caveats, out);
     Ok(exit)
+}
+
+fn print_last_line(exit: Exit, has_diverged: bool, caveats: &[String], out: Out) {
+    if exit == Exit::NotComparable && has_diverged {
+        out.print_message("The checks succeeded, but tasks did not repeat on this machine");
+    } else {
+        print_headline(exit, caveats, out);
+    }
 }
 
 /// Lets `repeat` run tasks on this machine, with a progress bar.

@@ -117,5 +117,5 @@ fn prepare(
         let name = opened.1.as_ref().map(|script| script.name().to_string());
         (opened, name.map_or(Launch::Wasm, Launch::Script))
     };
-    Ok((plan_of(options, program, script, context.out)?, launch))
+    Ok((plan_of(options, protocol::Kind::Sweep, program, script, context.out)?, launch))
 }

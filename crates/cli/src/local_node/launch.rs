@@ -15,8 +15,8 @@ use client::{
 use futures::future::LocalBoxFuture;
 use identity::Digest;
 use objects::Cid;
-use protocol::{Outcome, port::Runtime};
-use std::{net::SocketAddr, path::Path, sync::Arc};
+use protocol::{Outcome, linux::Lock, port::Runtime};
+use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 /// The file in the data directory with the error that ended the node, until its next start.
 pub(crate) const LAST_ERROR: &str = "last-error";
@@ -114,6 +114,37 @@ pub trait Launch: Sync {
     /// # Errors
     /// Why there is no comparable outcome, for instance that the wall time is over.
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome>;
+
+    /// Checks that this machine runs Linux tasks.
+    ///
+    /// # Errors
+    /// Why it does not, and what would change that.
+    fn check_linux(&self) -> anyhow::Result<()> {
+        anyhow::bail!("this program runs no Linux tasks")
+    }
+
+    /// Builds the environment of a lock from the archives on this machine, unless it is built.
+    /// `on_progress` gets thousandths. Returns the file names of the packages that overwrite files of
+    /// others.
+    ///
+    /// # Errors
+    /// Why there is no environment. No part of one is left.
+    fn build_environment(
+        &self,
+        _lock: &Lock,
+        _on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<Vec<String>> {
+        anyhow::bail!("this program builds no environments")
+    }
+
+    /// Removes the environments that nothing has used for some time, but no archives. Returns their
+    /// number, and the bytes that became free.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    fn remove_unused_environments(&self, _unused_for: Duration) -> anyhow::Result<(usize, u64)> {
+        anyhow::bail!("this program has no environments")
+    }
 
     /// The engine with kernels, for programs that run on this machine without a node.
     ///

@@ -17,7 +17,7 @@ use client::{
     },
     text,
 };
-use protocol::Limits;
+use protocol::{Kind, Limits};
 use std::{
     borrow::Cow,
     mem,
@@ -30,6 +30,7 @@ const MANY_SINGLE_FILES: usize = 1_000;
 /// The plan for the program of these options, which has already been read.
 pub(crate) fn plan_of(
     options: &RunOptions,
+    kind: Kind,
     program: Program,
     script: Option<Script>,
     out: Out,
@@ -72,7 +73,7 @@ pub(crate) fn plan_of(
     }
     let limits = execution.limits(Limits::default());
     limit_options::warn_of_tiny_memory(execution.memory, out);
-    limit_options::check(&limits)?;
+    limit_options::check_for(kind, &limits)?;
     let seed = order::seed(tasks.seed.as_deref());
     let plan = Plan::of(program, tasks.args.0, inputs, limits, seed)?;
     let single = plan.table.common().inputs.iter().filter(|input| !input.name.contains('/'));
@@ -136,9 +137,13 @@ fn program_file(path: &Path) -> Result<Cow<'_, Path>, Failure> {
 /// What to do about a file that is not a program.
 fn advice_for(path: &Path) -> &'static str {
     match path.extension().and_then(|extension| extension.to_str()) {
-        Some("R" | "r" | "jl" | "m" | "sh" | "pl") => {
-            "Polity runs scripts in Python and JavaScript; write other programs in a language that \
+        Some("R" | "r" | "sh") => {
+            "devices run scripts in Python and JavaScript; write other programs in a language that \
              compiles to WebAssembly, such as Rust or C"
+        }
+        Some("jl" | "m" | "pl") => {
+            "name the command that reads it, such as julia, octave or perl: polity run --linux \
+             COMMAND --input FILE --arg FILE"
         }
         Some("txt" | "json" | "yaml" | "yml") => {
             "if this is a job file that --save wrote, its name must end in .toml"
@@ -147,8 +152,8 @@ fn advice_for(path: &Path) -> &'static str {
             "compile the program for WASI, for example with: rustc --target wasm32-wasip1"
         }
         _ => {
-            "scripts must end in .py or .js, and notebooks in .ipynb; compile other programs for \
-             WASI, for example with: rustc --target wasm32-wasip1"
+            "scripts must end in .py, .js, .R or .sh, and notebooks in .ipynb; compile other \
+             programs for WASI, for example with: rustc --target wasm32-wasip1"
         }
     }
 }

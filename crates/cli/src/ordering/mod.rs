@@ -4,6 +4,8 @@ pub(crate) mod conclude;
 pub(crate) mod input_options;
 pub(crate) mod job;
 pub(crate) mod job_plan;
+pub(crate) mod linux_job;
+pub(crate) mod linux_options;
 pub(crate) mod named_files;
 pub(crate) mod order_job;
 pub(crate) mod private_job;

@@ -41,8 +41,9 @@ pub(crate) fn replace_by_copies(
             block_on_several(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
         names.push(std::mem::replace(&mut options.program, copy));
     }
+    let is_command = options.names_command();
     let program = Some(&mut options.program)
-        .filter(|path| path.to_str().and_then(Interpreter::named).is_none());
+        .filter(|path| !is_command && path.to_str().and_then(Interpreter::named).is_none());
     for path in program.into_iter().chain(&mut options.tasks.input) {
         let typed = dir.and_then(|dir| path.strip_prefix(dir).ok()).unwrap_or(path);
         let is_missing = path.symlink_metadata().is_err() && typed != Path::new("-");

@@ -2,8 +2,11 @@
 //! file applies the user's options and shows what happens.
 
 use super::{
-    conclude::{RunContext, announce, conclude},
-    job::{collect, cost::CostEstimate, limit_options, origin::RunOrigin, program_names, select},
+    conclude::{Ending, RunContext, announce, conclude},
+    job::{
+        collect, cost::CostEstimate, limit_options, origin::RunOrigin, packages, program_names,
+        select,
+    },
     private_job,
     run_options::{ExecutionOptions, ResultOptions},
 };
@@ -65,7 +68,7 @@ pub(crate) async fn order(
     data: &DataDir,
     out: Out,
 ) -> Result<Exit, Failure> {
-    Ok(order_with_dir(request, data, out).await?.0)
+    Ok(order_with_dir(request, data, out).await?.exit)
 }
 
 /// As [`order()`], and returns where the results are, if all tasks have theirs.
@@ -73,7 +76,7 @@ pub(crate) async fn order_with_dir(
     request: OrderRequest,
     data: &DataDir,
     mut out: Out,
-) -> Result<(Exit, Option<PathBuf>), Failure> {
+) -> Result<Ending, Failure> {
     let OrderRequest {
         plan,
         has_default_limits,
@@ -111,7 +114,9 @@ pub(crate) async fn order_with_dir(
         missing.remove(&table);
         missing.insert(plan.table_block.cid);
     }
-    let title = origin.files.first().map_or_else(|| name_base.clone(), |file| text::path(file));
+    let title = origin.command.clone().or_else(|| Some(text::path(origin.files.first()?)));
+    let title = title.unwrap_or_else(|| name_base.clone());
+    let lock = plan.lock.clone();
     let request = run_request(&session, data, plan, &title, &execution, old_verification, out);
     let mut request = RunRequest { missing, ..request.await? };
     settle_limits(&mut request, &execution, has_default_limits, &session, data, out).await?;
@@ -136,10 +141,13 @@ pub(crate) async fn order_with_dir(
             results::check_output_dir(dir, &run)?;
             results::check_no_user_files(dir, &run)?;
         }
-        return Ok((describe(draft.request(), draft.known(), out)?, None));
+        return describe(draft.request(), draft.known(), out).map(Ending::from);
     }
     remember_sources(&draft.request().plan, &origin.files, data, out);
     let (mut run, remaining) = draft.decide(&mut out).await?;
+    if let Some(lock) = lock.as_ref().filter(|_| run.waits) {
+        packages::send(lock, data, out).await?;
+    }
     program_names::send(program_name, &session.node, data).await;
     let results = open_results(&session, &mut run, &result_options, &name_base, out).await?;
     let followed = match remaining.start(&session, results.as_ref(), &mut out).await {
@@ -152,13 +160,14 @@ pub(crate) async fn order_with_dir(
     select::remember_run(run.job, data, out);
     let mut results = match results {
         Some(results) if !(result_options.detach && run.waits) => results,
-        results => return Ok((detach_from(run.job, results, data, out)?, None)),
+        results => return detach_from(run.job, results, data, out).map(Ending::from),
     };
     let run_context = RunContext {
         data,
         origin: &origin,
         table: &run.table,
         limits: run.limits,
+        lock: lock.as_ref(),
         known: run.known_results(),
         receipt: run.main_receipt().cloned(),
         // The labels begin with the number of replicas, and the lowest one counts.
@@ -172,8 +181,7 @@ pub(crate) async fn order_with_dir(
     };
     let node = &session.node;
     let genesis = &session.home.genesis;
-    let (exit, has_results) =
-        conclude(node, genesis, run_context, followed, wait_options, out).await?;
+    let ending = conclude(node, genesis, run_context, followed, wait_options, out).await?;
     if result_options.detach && !out.json {
         out.bytes(format!("{}\n", run.job).as_bytes())?;
     }
@@ -182,13 +190,13 @@ pub(crate) async fn order_with_dir(
     }
     let dir = results.dir().to_path_buf();
     // Results are only spread if the run succeeded.
-    if let (Some(durability), Exit::Success) = (result_options.durability, exit) {
+    if let (Some(durability), Exit::Success) = (result_options.durability, ending.exit) {
         let node = Arc::new(connect::node(data)?);
         // The lock file is not one of the results.
         drop(results);
         put_and_spread(node, &dir, durability, out).await?;
     }
-    Ok((exit, has_results.then_some(dir)))
+    Ok(ending)
 }
 
 /// The names of a private job's files must not outlast the job.
@@ -258,7 +266,8 @@ async fn run_request(
     if plan.box_arch.is_some() {
         check_box(execution, &session.node).await?;
     }
-    let asked = execution.verify.or(plan.box_arch.as_ref().map(|_| Verification::SINGLE));
+    let runs_once = plan.box_arch.is_some() || plan.lock.is_some();
+    let asked = execution.verify.or(runs_once.then_some(Verification::SINGLE));
     let online = client::nodes::parties_online(node, &home.status, asked).await?;
     let is_private = plan.table.private().is_some();
     let found = match is_private {
@@ -289,6 +298,7 @@ async fn run_request(
     };
     let how =
         if plan.box_arch.is_some() { "none: a box is one machine's word".into() } else { how };
+    let how = if plan.lock.is_some() { "single (Linux tasks run once)".into() } else { how };
     let how = if old_verification { format!("{verification}, as before") } else { how };
     let placement = execution.placement.unwrap_or(Placement::Fast);
     let count = text::plural(plan.table.len(), "task");

@@ -7,6 +7,7 @@ use super::{
         job_file::{file_path_text, path_text},
         wait,
     },
+    linux_options::LinuxOptions,
     program_args::ProgramArgs,
     scheduling_options::SchedulingOptions,
 };
@@ -20,9 +21,11 @@ use client::{
         files,
         grid::{self, Grid},
         inputs::{self, Inputs},
+        interpreter::Interpreter,
         job_progress::Wait,
         path_list::ListBase,
         pattern, samples,
+        script::ScriptKind,
         stored::StoredInputs,
     },
     text,
@@ -96,7 +99,8 @@ pub(crate) struct TaskOptions {
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) env: Vec<String>,
     /// A pip requirements file with the packages that the script imports. Your pip fetches those
-    /// that the interpreter lacks and that are pure Python. A list from 'pip freeze' works, too
+    /// that the interpreter lacks and that are pure Python. A list from 'pip freeze' works, too.
+    /// Linux tasks get all of them
     #[arg(long, value_name = "FILE")]
     pub(crate) requirements: Option<PathBuf>,
     /// Text that seeds the program's random numbers, together with the script's bytes and each
@@ -399,9 +403,9 @@ impl Args for TypedArgs {
 pub(crate) struct RunOptions {
     #[command(flatten)]
     pub(crate) typed: TypedArgs,
-    /// A script in Python (.py) or JavaScript (.js); a notebook (.ipynb); a program, as a
-    /// WebAssembly file for WASI; python or javascript, for the interpreter alone; or a job file
-    /// that --save wrote
+    /// A script in Python (.py), JavaScript (.js), R (.R) or bash (.sh); a notebook (.ipynb, .Rmd,
+    /// .qmd); a program, as a WebAssembly file for WASI; python or javascript, for the interpreter
+    /// alone; a command, with --linux; or a job file that --save wrote
     #[arg(value_name = "PROGRAM|JOB.toml")]
     pub(crate) program: PathBuf,
     #[command(flatten)]
@@ -414,6 +418,14 @@ pub(crate) struct RunOptions {
     pub(crate) private: bool,
     #[command(flatten)]
     pub(crate) result_options: ResultOptions,
+    #[command(flatten)]
+    pub(crate) linux: LinuxOptions,
+}
+
+impl RunOptions {
+    pub(crate) fn is_script(&self) -> bool {
+        Interpreter::of(&self.program).is_some() || ScriptKind::of(&self.program).is_some()
+    }
 }
 
 /// Also reads Slurm's `H:M:S` and `D-H[:M[:S]]`. Its `M` and `M:S` are too easily meant as hours.

@@ -158,7 +158,7 @@ impl RunOptions {
         let line = GivenOptions::of(&self);
         let mut words: Vec<_> = GivenOptions::of(&file).replaced_by(line.clone()).words().collect();
         // The directory may begin with a dash.
-        let program = match names_interpreter(&file.program) {
+        let program = match names_interpreter(&file.program) || file.names_command() {
             true => file.program,
             false => dir.join(file.program),
         };
@@ -218,11 +218,13 @@ impl RunOptions {
             )));
         }
         let dir = job_file::dir_of(path);
-        let program =
-            match names_interpreter(&self.program) || self.tasks.names.contains(&self.program) {
-                true => self.program.to_string_lossy().into_owned(),
-                false => path_text(&self.program, dir)?,
-            };
+        let is_name = names_interpreter(&self.program)
+            || self.names_command()
+            || self.tasks.names.contains(&self.program);
+        let program = match is_name {
+            true => self.program.to_string_lossy().into_owned(),
+            false => path_text(&self.program, dir)?,
+        };
         let mut lines = vec![("program".into(), Value::from(program))];
         let given = GivenOptions::of(self);
         for option in JobFileArgs::command().get_opts() {
@@ -246,7 +248,7 @@ impl RunOptions {
             lines.push(("result-files".into(), Value::from(if is_all { "all" } else { "only" })));
         }
         // A script finds its inputs under their paths from here, wherever the job file is.
-        let has_paths = Interpreter::of(&self.program).is_some()
+        let has_paths = (self.is_script() || self.is_linux())
             && self.tasks.input.iter().any(|path| path.is_relative());
         let has_paths = has_paths || self.tasks.samples.is_some();
         let here = has_paths.then(|| path_text(Path::new("."), dir)).transpose()?;
@@ -302,9 +304,9 @@ impl RunOptions {
     /// Whether both describe the same job, however their options were written.
     fn is_same(&self, other: &Self) -> bool {
         let parts = |options: &Self| {
-            let Self { program, tasks, execution, private, result_options, typed: _ } =
+            let Self { program, tasks, execution, private, result_options, linux, typed: _ } =
                 options.clone();
-            (program, tasks, execution, private, result_options)
+            (program, tasks, execution, private, result_options, linux)
         };
         parts(self) == parts(other)
     }

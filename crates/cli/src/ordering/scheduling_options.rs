@@ -29,7 +29,8 @@ pub(crate) struct SchedulingOptions {
     /// Use only nodes with this processor: x86_64, aarch64
     #[arg(long, value_name = "A")]
     pub(crate) arch: Option<String>,
-    /// Processor cores reserved for each task. Default: tasks share the cores
+    /// Processor cores reserved for each task. Default: tasks share the cores, and a Linux task
+    /// sees one
     #[arg(long, value_name = "N")]
     pub(crate) cpus: Option<u16>,
     /// GPUs reserved for each task. Default: 0

@@ -11,18 +11,16 @@ use client::{
     data::DataDir,
     exit::Exit,
     failure::Failure,
-    job::{
-        interpreter::{Interpreter, is_published},
-        order::Plan,
-    },
+    job::{interpreter::is_published, order::Plan},
     run::Reuse,
 };
+use protocol::Kind;
 use std::path::{Path, PathBuf};
 
 /// Checks everything that needs no node, and builds the plan.
 pub(crate) fn check(options: &RunOptions, launch: &dyn Launch, out: Out) -> Result<Plan, Failure> {
     let (program, script) = open_program(&options.program, launch)?;
-    let plan = plan_of(options, program, script, out)?;
+    let plan = plan_of(options, Kind::Sweep, program, script, out)?;
     let has_public_program = is_published(plan.program);
     if options.private { plan.into_private(has_public_program) } else { Ok(plan) }
 }
@@ -35,13 +33,21 @@ pub(crate) async fn order_and_wait(
     data: &DataDir,
     out: Out,
 ) -> Result<Exit, Failure> {
+    order(request(options, flags, plan), data, out).await
+}
+
+pub(super) fn request(options: RunOptions, flags: &RunFlags, plan: Plan) -> OrderRequest {
+    let is_script = options.is_script();
+    let names_command = options.names_command();
     let RunOptions { program, tasks, execution, result_options, .. } = options;
-    let has_script_per_file = Interpreter::of(&program).is_some() && !tasks.each.is_empty();
+    let has_script_per_file = is_script && !tasks.each.is_empty();
     let is_result = |path: &str| {
         result_options.output.as_ref().is_some_and(|dir| Path::new(path).starts_with(dir))
     };
     let origin = RunOrigin {
-        files: source_files(&program, &plan),
+        files: source_files(&program, &plan).split_off(usize::from(names_command)),
+        command: names_command.then(|| client::text::path(&program)),
+        adds_packages: false,
         script_dir: program.parent().unwrap_or(Path::new("")).into(),
         has_requirements: tasks.requirements.is_some(),
         drops_file_name: has_script_per_file && RunOrigin::omit_file_name(&tasks.args.0),
@@ -51,7 +57,7 @@ pub(crate) async fn order_and_wait(
     let reuse = if flags.fresh { Reuse::Nothing } else { Reuse::Known };
     let name_base = stem(&program);
     let program_name = program_names::request_for(&program, &plan);
-    let request = OrderRequest {
+    OrderRequest {
         plan,
         has_default_limits: true,
         execution,
@@ -62,8 +68,7 @@ pub(crate) async fn order_and_wait(
         program_name,
         reuse,
         dry_run: flags.dry_run,
-    };
-    order(request, data, out).await
+    }
 }
 
 /// The script or program, and then the inputs. An interpreter is not among them.

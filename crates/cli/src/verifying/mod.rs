@@ -1,6 +1,7 @@
 //! Steps of `polity verify` and `polity witness` that other commands take too.
 
 pub(crate) mod evidence;
+pub(crate) mod linux_reruns;
 pub(crate) mod proofs;
 pub(crate) mod report;
 pub(crate) mod rerun_files;

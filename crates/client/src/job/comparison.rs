@@ -4,7 +4,7 @@
 use crate::{Exit, Failure, text};
 use identity::{Digest, PublicKey};
 use objects::Cid;
-use protocol::{JobId, Kind, Outcome, Receipt, Report, TaskIndex};
+use protocol::{JobId, Kind, Outcome, Receipt, Report, TaskIndex, TaskTable, linux};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +26,8 @@ struct TaskRun<'a> {
     seed: Digest,
     /// With the node that signed it.
     result: Option<(&'a Outcome, PublicKey)>,
+    /// The table of a Linux job, which names the logs.
+    logs: Option<&'a TaskTable>,
 }
 
 impl JobComparison {
@@ -36,7 +38,7 @@ impl JobComparison {
     pub fn of(first: &(Receipt, Report), second: &(Receipt, Report)) -> Result<Self, Failure> {
         let jobs = [first.1.job, second.1.job];
         let orders = [first, second].map(|(receipt, _)| &receipt.body.order.payload);
-        if let Some(other) = orders.iter().find(|order| order.kind != Kind::Box) {
+        if let Some(other) = orders.iter().find(|order| !order.kind.runs_in_box()) {
             let message = format!("job …{} did not run a box", text::short_id(other.id()));
             return Err(Failure::usage(message).next("check it with: polity verify DIR --rerun"));
         }
@@ -80,9 +82,11 @@ impl JobComparison {
         if first.seed != second.seed {
             return Err("its inputs, arguments or seeds differ");
         }
+        let is_log = |path: &str| first.logs.is_some_and(|table| linux::is_log(table, path));
         let ((first, first_node), (second, second_node)) =
             first.result.zip(second.result).ok_or("a job has no result for it")?;
-        let parts = differences(first, second);
+        let mut parts = differences(first, second);
+        parts.retain(|part| !part.strip_prefix("/out/").is_some_and(is_log));
         if parts.is_empty() {
             self.equal += 1;
             self.equal_on_same_node += usize::from(first_node == second_node);
@@ -100,7 +104,8 @@ fn task_runs((receipt, report): &(Receipt, Report)) -> BTreeMap<String, TaskRun<
         let executor = report.settled.get(&task).and_then(|settled| settled.executors.first());
         let result = report.result_of(body, task).zip(executor.map(|(node, _)| *node));
         let seed = body.table.seed_of_row(&body.order.payload.seed, &row);
-        (row.name.clone(), TaskRun { seed, result })
+        let logs = (body.order.payload.kind == Kind::Linux).then_some(&body.table);
+        (row.name.clone(), TaskRun { seed, result, logs })
     })
     .collect()
 }

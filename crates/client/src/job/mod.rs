@@ -21,5 +21,7 @@ pub use progress::{compilation, downloads, follow, job_progress, names, receipt,
 pub(crate) use reuse::{duplicate_order, stored_run, used_limits};
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
-pub use submission::{caps, deadline, eligibility, order, private, program, standing, upload};
+pub use submission::{
+    caps, deadline, eligibility, linux, order, private, program, standing, upload,
+};
 pub use tasks::{argument, earlier_results, files, inputs, path_list, pattern, samples, stored};

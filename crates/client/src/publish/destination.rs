@@ -1,5 +1,6 @@
 //! The directory or zip file of a publication. It appears whole or not at all, and replaces nothing.
 
+use super::packages::is_package;
 use crate::{Failure, machine, text};
 use flate2::{Compression, write::DeflateEncoder};
 use rawzip::{
@@ -86,7 +87,10 @@ impl Destination {
                 builder = wide.map_err(io::Error::other)?;
             }
             let (mut entry, config) = builder.start().map_err(io::Error::other)?;
-            let mut writer = config.wrap(DeflateEncoder::new(&mut entry, Compression::fast()));
+            // Packages are compressed already. They are zip files too, so readers would find the
+            // marks of their entries in a stored one.
+            let level = if is_package(path) { Compression::none() } else { Compression::fast() };
+            let mut writer = config.wrap(DeflateEncoder::new(&mut entry, level));
             read_chunks(&file, |chunk| writer.write_all(chunk)).await?;
             let (encoder, descriptor) = writer.finish().map_err(io::Error::other)?;
             encoder.finish()?;

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// Other code, such as a pickled function, may contain data.
-const SOURCE_SUFFIXES: [&str; 3] = [".py", ".js", ".mjs"];
+const SOURCE_SUFFIXES: [&str; 8] = [".py", ".js", ".mjs", ".R", ".r", ".Rmd", ".qmd", ".sh"];
 
 pub(super) fn decide(
     plan: &mut PublishPlan,

@@ -5,6 +5,7 @@
 mod description;
 mod destination;
 mod disclosure;
+mod packages;
 mod plan;
 mod readme;
 mod ro_crate;
@@ -13,6 +14,7 @@ mod tro;
 mod writer;
 
 pub use destination::Destination;
+pub use packages::packages_above;
 pub use plan::{FileRole, PlannedFile, PlannedStep, PublishPlan};
 pub use writer::write;
 

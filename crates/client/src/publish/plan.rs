@@ -16,8 +16,8 @@ use crate::{
     },
 };
 use objects::Cid;
-use offline::{joined::CollectRecord, publication::WithheldReason};
-use protocol::{Genesis, JobId, TaskIndex, Witnesses};
+use offline::{joined::CollectRecord, linux_command::ScriptCommand, publication::WithheldReason};
+use protocol::{Genesis, JobId, TaskIndex, Witnesses, linux::Lock};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,6 +25,8 @@ use std::{
 };
 
 const MAX_LISTED_FAILURES: usize = 10;
+const LINUX_STEPS: &str = "Linux steps have no witnesses, so results that depend on them rest on \
+    your word until a reviewer reruns them. Their stderr and logs stay out.";
 
 /// Paths in strings are relative to the publication's directory `study`.
 #[derive(Debug, Serialize)]
@@ -41,6 +43,8 @@ pub struct PublishPlan {
     pub(super) genesis: Genesis,
     #[serde(skip)]
     pub(super) root: PathBuf,
+    #[serde(skip)]
+    pub(super) locks: BTreeMap<Cid, Lock>,
 }
 
 #[derive(Debug, Serialize)]
@@ -74,7 +78,7 @@ pub struct PlannedFile {
     /// For a notebook with stored outputs: the copy without them.
     #[serde(skip)]
     pub(super) stripped: Option<Vec<u8>>,
-    /// Known once the file is written.
+    /// Known once the file is written. A package has it from its lock.
     #[serde(skip)]
     pub(super) sha256: Option<String>,
 }
@@ -120,6 +124,7 @@ impl PublishPlan {
             doubts: BTreeMap::new(),
             genesis: genesis.expect("a step that verifies has a receipt").clone(),
             root,
+            locks: BTreeMap::new(),
         };
         for at in study.order.iter().filter(|at| steps.contains(at)) {
             plan.add_step(&study, &study.steps[*at], trace.tasks.get(at))?;
@@ -194,8 +199,9 @@ impl PublishPlan {
                 self.add_in_place(&source, FileRole::Checkpoint, Some(file.cid))?;
             }
         }
+        self.add_lock(step)?;
         let mut tasks: Vec<_> = traced.into_iter().flatten().map(|at| &step.tasks[*at]).collect();
-        tasks.retain(|task| task.verdict < Verdict::Witnessed);
+        tasks.retain(|task| task.verdict < Verdict::Witnessed && step.environment().is_none());
         if !tasks.is_empty() {
             tasks.extend(step.tasks.iter().filter(|task| task.verdict >= Verdict::Witnessed));
         }
@@ -219,6 +225,23 @@ impl PublishPlan {
             local_inputs,
         });
         Ok(())
+    }
+
+    fn add_lock(&mut self, step: &Step) -> Result<(), Failure> {
+        let Some(environment) = step.environment() else { return Ok(()) };
+        let source = layout::environment_lock(&step.dir);
+        let lock = environment.lock().ok_or_else(|| {
+            let message =
+                format!("nothing was published, because {} is missing", text::path(&source));
+            Failure::new(Exit::Unverified, message).next(
+                "copy the polity.lock that the step ran with to that path, or repeat the step",
+            )
+        })?;
+        if self.locks.is_empty() {
+            self.notes.push(LINUX_STEPS.into());
+        }
+        self.locks.insert(environment.cid, lock.clone());
+        self.add_in_place(&source, FileRole::Receipt, None)
     }
 
     /// Returns the paths of the inputs that are on this machine.
@@ -318,7 +341,11 @@ impl PublishPlan {
 }
 
 impl PlannedFile {
-    fn new(role: FileRole, cid: Option<Cid>, source: Option<&Path>) -> Result<Self, Failure> {
+    pub(super) fn new(
+        role: FileRole,
+        cid: Option<Cid>,
+        source: Option<&Path>,
+    ) -> Result<Self, Failure> {
         let mut size_bytes = None;
         let mut stamp = None;
         if let Some(path) = source {
@@ -468,7 +495,8 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
 /// The program that runs a step's script or model.
 pub(super) fn interpreter_of(step: &Step) -> Option<Cid> {
     let has_script = step.inputs.iter().any(|input| input.kind == FileKind::Script);
-    step.program.filter(|_| has_script || step.program_name.is_some())
+    let program = step.program.filter(|_| step.environment().is_none());
+    program.filter(|_| has_script || step.program_name.is_some())
 }
 
 pub(super) fn program_path(cid: Cid) -> String {
@@ -481,7 +509,12 @@ pub(super) fn commands_of(step: &Step) -> BTreeSet<String> {
     let tables = bodies.flat_map(|body| body.added.iter().chain([&body.table]));
     let commands = tables.map(|table| {
         let variables = table.common().env.iter().map(|(name, value)| format!("{name}={value}"));
-        let words: Vec<_> = variables.chain(table.args.iter().cloned()).collect();
+        let args = match step.environment().and(ScriptCommand::recognize(&table.args)) {
+            // As for other scripts, without the words that Polity puts before them.
+            Some(command) => &table.args[table.args.len() - command.args.len() - 1..],
+            None => &table.args[..],
+        };
+        let words: Vec<_> = variables.chain(args.iter().cloned()).collect();
         text::shell_args(&words).trim_start().to_string()
     });
     commands.filter(|command| !command.is_empty()).collect()

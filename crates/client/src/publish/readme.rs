@@ -161,10 +161,30 @@ fn rerunning(description: &Description<'_>) -> String {
         };
         format!("You need {}. {source}.", name.unwrap_or("the author's own interpreter"))
     }));
+    let (option, linux) = match description.plan.locks.is_empty() {
+        true => ("", String::new()),
+        false => (" --allow-linux", linux_steps(description)),
+    };
     format!(
         "This repeats the jobs on your machine, so that you need not trust those who ran them. \
          Add `--sample 10` to repeat only ten random tasks.\n\n    polity verify . --genesis \
-         HASH --rerun\n\n{programs}"
+         HASH --rerun{option}\n\n{linux}{programs}"
+    )
+}
+
+fn linux_steps(description: &Description<'_>) -> String {
+    let steps = description.steps().filter(|(_, step)| step.environment().is_some());
+    let steps = listed(steps.map(|(_, step)| code(&description.name(&step.dir))));
+    let source = match description.plan.has_packages() {
+        true => {
+            "They are included in `.polity/packages`, and stay unchecked if you have no network"
+        }
+        false => "The command downloads them, and looks them up in your own channels",
+    };
+    format!(
+        "`--allow-linux` runs the author's native code for {steps}, and needs Linux on x86-64. Only \
+         your kernel confines that code, so use a machine without secrets. Each such step lists \
+         its packages in `.polity/environment.lock`. {source}.\n\n"
     )
 }
 

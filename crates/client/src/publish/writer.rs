@@ -134,7 +134,11 @@ async fn copy_and_hash(
         .next("run the command again"));
     }
     file.size_bytes = Some(source.metadata().map_err(failed)?.len());
-    file.sha256 = Some(HEXLOWER.encode(&hasher.finish()));
+    let sha256 = HEXLOWER.encode(&hasher.finish());
+    if *file.sha256.get_or_insert_with(|| sha256.clone()) != sha256 {
+        let message = format!("nothing was published, because {} is damaged", text::path(path));
+        return Err(Failure::usage(message).next("remove it, and run the command again"));
+    }
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use crate::{DataDir, Exit, Failure, Session, nodes};
 use api::NodeApi;
 use identity::PublicKey;
-use protocol::{Class, Job, ValidatorOwners};
+use protocol::{Class, Job, Kind, ValidatorOwners};
 
 /// # Errors
 /// If nobody could witness this job of the session's owner.
@@ -35,7 +35,12 @@ pub(super) fn check(
     me: PublicKey,
     validators: &ValidatorOwners,
 ) -> Result<(), Failure> {
-    let (message, next) = if !job.kind.is_compared() {
+    let (message, next) = if job.kind == Kind::Linux {
+        (
+            "no node runs the Linux tasks of another owner, so nobody can witness this job",
+            "let reviewers run: polity verify DIR --rerun --allow-linux",
+        )
+    } else if !job.kind.is_compared() {
         (
             "this job is not deterministic, so nobody can witness it",
             "use a script or a WebAssembly program instead of a box",

@@ -54,10 +54,14 @@ impl Work {
     fn is_poison(&self, job: &JobId, task: TaskIndex) -> bool {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
+        let order = &record.order.payload;
+        let has_memory_limit = order.kind == protocol::Kind::Linux
+            && order.limits.memory_bytes != protocol::Limits::UNLIMITED.memory_bytes;
         // Another executor in the same process would reach the same limit.
         let would_repeat = self.one_process
             && attempts.replicas.iter().any(|replica| {
                 matches!(replica.no_result, Some(NoResult::WallTime | NoResult::StackOverflow))
+                    || (has_memory_limit && replica.no_result == Some(NoResult::HostOutOfMemory))
             });
         let enough = would_repeat || attempts.failures() >= self.config.poison.max(1) as usize;
         let k = usize::from(record.order.payload.verification.k);

@@ -2,7 +2,7 @@
 //! regularly, fetch damaged blocks again, and delete unneeded ones.
 
 mod losses;
-mod roots;
+pub(crate) mod roots;
 mod shortage;
 mod transient;
 

@@ -7,7 +7,7 @@ use node_core::{
     home::Home,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Body, JobId, Outcome, TaskTable, limits, port::Blobs};
+use protocol::{Body, Job, JobId, Kind, Outcome, TaskTable, limits, linux::Lock, port::Blobs};
 use std::collections::BTreeSet;
 
 impl Maintenance {
@@ -48,20 +48,26 @@ impl Maintenance {
             let live = work
                 .jobs()
                 .filter(|(_, record)| !record.order().payload.kind.is_private())
-                .map(|(job, record)| (*job, of_job(record)));
+                .map(|(job, record)| (*job, of_job(record), lock_of(&record.order().payload)));
             let receipts = work
                 .finished()
                 .filter(|summary| summary.private.is_none())
                 .map(|summary| (summary.job, summary.receipt, summary.of_flow));
             (live.collect::<Vec<_>>(), receipts.collect::<Vec<_>>())
         };
-        let (mut jobs, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
+        let (live, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
+        let mut jobs = Vec::new();
+        for (job, mut roots, lock) in live {
+            roots.extend(archives_of(home, lock).await?);
+            jobs.push((job, roots));
+        }
         for (job, receipt, of_flow) in receipts {
             let mut roots = BTreeSet::from([receipt]);
             // A job without its receipt needs no other object: only the receipt names them.
             if !of_flow && let Some(body) = read_receipt(home, receipt).await? {
                 let order = &body.order.payload;
                 roots.extend([order.program, order.table]);
+                roots.extend(archives_of(home, lock_of(order)).await?);
                 roots.extend(body.added.iter().map(TaskTable::cid));
                 roots.extend(body.outcomes.iter().flat_map(Outcome::objects));
                 roots.extend(body.contested_outcomes().flat_map(Outcome::objects));
@@ -70,6 +76,28 @@ impl Maintenance {
         }
         Ok(jobs)
     }
+}
+
+fn lock_of(order: &Job) -> Option<Cid> {
+    (order.kind == Kind::Linux).then_some(order.program)
+}
+
+/// A lock is text, so no link leads from it to its packages.
+async fn archives_of(home: &Home, lock: Option<Cid>) -> Result<Option<Cid>, ApiError> {
+    let Some(lock) = lock else { return Ok(None) };
+    Ok(read_lock(home, lock).await?.map(|lock| lock.archives))
+}
+
+/// `None` if a block is missing, or if the content is not a lock.
+pub(crate) async fn read_lock(home: &Home, root: Cid) -> Result<Option<Lock>, ApiError> {
+    let mut walker = FileWalker::new(root, Lock::MAX_BYTES as u64);
+    let mut content = Vec::new();
+    while let Some(cid) = walker.wanted() {
+        let block = home.store.get(cid).await.map_err(blob_error)?;
+        let Some(Ok(part)) = block.map(|block| walker.give(cid, block)) else { return Ok(None) };
+        content.extend_from_slice(&part);
+    }
+    Ok(Lock::decode(&content).ok())
 }
 
 /// Reads a receipt from the store; `None` if a block of it is missing.

@@ -15,12 +15,13 @@ use futures::future::LocalBoxFuture;
 use identity::Digest;
 use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, compile_ahead};
 use objects::Cid;
-use protocol::{Outcome, port::Runtime};
+use protocol::{Outcome, linux::Lock, port::Runtime};
 use std::{
     io::IsTerminal,
     net::SocketAddr,
     path::Path,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 use tokio::{
     io::AsyncReadExt,
@@ -111,6 +112,22 @@ impl Launch for NodeLauncher {
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(node::run_task(&self.engines, order))
+    }
+
+    fn check_linux(&self) -> anyhow::Result<()> {
+        Ok(offline_runtime()?.block_on(self.engines.linux().check())?)
+    }
+
+    fn build_environment(
+        &self,
+        lock: &Lock,
+        on_progress: &dyn Fn(u16),
+    ) -> anyhow::Result<Vec<String>> {
+        Ok(offline_runtime()?.block_on(self.engines.linux().build(lock, on_progress))?)
+    }
+
+    fn remove_unused_environments(&self, unused_for: Duration) -> anyhow::Result<(usize, u64)> {
+        Ok(offline_runtime()?.block_on(self.engines.linux().remove_unused(unused_for))?)
     }
 
     fn runtime(&self) -> anyhow::Result<Arc<dyn Runtime>> {

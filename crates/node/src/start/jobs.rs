@@ -13,7 +13,7 @@ use node_core::{
     rules_upgrade::RulesUpgrade,
     worker::{self, Executor},
 };
-use protocol::ToWorker;
+use protocol::{ToWorker, linux::linux_engine, port::Runtime};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use work::Work;
@@ -42,8 +42,18 @@ pub(super) fn create_executor(
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
         (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
-    let is_own = move |home: &_| accept.includes(true) && chain.has_same_owner(home, &me);
-    Ok(Arc::new(executor.with_boxes(Arc::new(boxes), Arc::new(is_own))))
+    let cores = startup.config.execution.threads();
+    let boxes = boxes.with_linux_tasks(client::environments_dir(), cores, measure::memory_bytes());
+    // A Slurm worker accepts no images, but it exists to run the tasks of its owner.
+    let only_linux = match startup.config.slurm_worker {
+        Some(_) if !accept.includes(true) => boxes.other_engine(linux_engine()).ok(),
+        _ => None,
+    };
+    let accepts = accept.includes(true) || only_linux.is_some();
+    let is_own = move |home: &_| accepts && chain.has_same_owner(home, &me);
+    Ok(Arc::new(
+        executor.with_boxes(only_linux.unwrap_or_else(|| Arc::new(boxes)), Arc::new(is_own)),
+    ))
 }
 
 /// Starts the tasks by which this node, and each further executor, serves others: replicas of their

@@ -1,5 +1,6 @@
 //! Compares result files on disk with the CIDs that executors signed.
 
+use super::linux;
 use crate::{
     content::Content,
     failure::Failure,
@@ -9,9 +10,9 @@ use crate::{
     thread_pool::ThreadPool,
 };
 use objects::Cid;
-use protocol::{Body, Witnesses, port::Parallel};
+use protocol::{Body, Kind, Witnesses, port::Parallel};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
 };
@@ -60,6 +61,8 @@ pub struct Files {
     pub partial: Vec<PathBuf>,
     /// Files in the directory that the receipt does not mention.
     pub unknown: Vec<PathBuf>,
+    /// The stderr and logs of Linux tasks, which may be changed or absent.
+    pub(super) logs: BTreeMap<PathBuf, Cid>,
 }
 
 impl Files {
@@ -103,10 +106,30 @@ impl Files {
             }
         };
         placed.extend(crate::segments::present(&dir, optional));
-        let compared = Self::compare(&dir, &placed);
-        drop(placed);
-        let unknown = unknown_files(&dir, receipt, &compared.known_paths());
+        let is_linux = body.order.payload.kind == Kind::Linux;
+        let mut logs = Vec::new();
+        for outcome in body.outcomes.iter().filter(|_| is_linux) {
+            logs.extend(linux::logs_among(body, outcome, &layout::files(&body.table, outcome)));
+        }
+        let compared = Self::compare_without(&dir, placed, &logs);
+        let mut known = compared.known_paths();
+        if is_linux {
+            known.insert(layout::environment_lock(&dir));
+        }
+        let unknown = unknown_files(&dir, receipt, &known);
         Ok(Some(Self { unknown, ..compared }))
+    }
+
+    /// As [`Self::compare`], for all files but the `logs` among them.
+    pub(super) fn compare_without(
+        dir: &Path,
+        mut placed: Vec<ResultFile>,
+        logs: &[ResultFile],
+    ) -> Self {
+        let paths: BTreeSet<_> = logs.iter().map(|log| &log.path).collect();
+        placed.retain(|file| !paths.contains(&file.path));
+        let logs = logs.iter().map(|log| (dir.join(&log.path), log.cid)).collect();
+        Self { logs, ..Self::compare(dir, &placed) }
     }
 
     /// Compares the given files in a directory and ignores all others.
@@ -130,13 +153,17 @@ impl Files {
             }
         }
         let (dir, signed, unknown) = (dir.into(), placed.len(), Vec::new());
-        Self { dir, signed, intact, wrong, likely_causes, partial, unknown }
+        Self { dir, signed, intact, wrong, likely_causes, partial, unknown, logs: BTreeMap::new() }
     }
 
     /// Where the signed files are or should be.
     pub(super) fn known_paths(&self) -> BTreeSet<PathBuf> {
         let wrong = self.wrong.iter().map(|(path, _)| path);
-        self.intact.iter().chain(wrong).cloned().collect()
+        self.intact.iter().chain(wrong).chain(self.logs.keys()).cloned().collect()
+    }
+
+    pub(super) fn unchanged_logs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.logs.iter().filter(|(path, cid)| compare(path, cid).is_none()).map(|(path, _)| path)
     }
 
     pub fn is_wrong(&self) -> bool {

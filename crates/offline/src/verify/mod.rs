@@ -9,6 +9,7 @@ mod evidence;
 mod file_index;
 mod files;
 mod joined_tables;
+mod linux;
 mod local_reader;
 mod owners;
 mod pins;
@@ -34,6 +35,7 @@ pub use description::Description;
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use joined_tables::JoinedTable;
+pub use linux::{Environment, PackageListing};
 pub use pins::NetworkPins;
 pub use proof::{Expectation, ProofCheck};
 pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
@@ -130,6 +132,7 @@ pub struct ValidReceipt {
     pub rerun: Option<Rerun>,
     /// Whether another step of its study goes on from its checkpoints.
     is_resumed: bool,
+    environment: Option<Environment>,
 }
 
 /// The result of checking a file or directory.
@@ -319,10 +322,10 @@ impl Checked {
             .collect()
     }
 
-    /// The result files that have the signed content.
+    /// The result files and logs that have the content which their tasks wrote.
     pub fn intact_files(&self) -> BTreeSet<PathBuf> {
         let files = self.valid_receipts().into_iter().filter_map(|valid| valid.files.as_ref());
-        files.flat_map(|files| files.intact.iter().cloned()).collect()
+        files.flat_map(|files| files.intact.iter().chain(files.unchanged_logs()).cloned()).collect()
     }
 
     /// Whether the program of any task ended with 0.
@@ -383,7 +386,17 @@ fn check_results(
         Ok((receipt, report, pinned_by)) => {
             let of_segments = segments::files_in(&receipt.body, &report, true);
             let files = Files::check_with(&receipt.body, of_segments, path, outputs)?;
-            Ok(ValidReceipt { receipt, report, pinned_by, files, rerun: None, is_resumed: false })
+            let dir = outputs.or(path.parent()).unwrap_or(Path::new(""));
+            let environment = Environment::of(&receipt.body, dir);
+            Ok(ValidReceipt {
+                receipt,
+                report,
+                pinned_by,
+                files,
+                rerun: None,
+                is_resumed: false,
+                environment,
+            })
         }
         Err(error) => Err(error),
     };

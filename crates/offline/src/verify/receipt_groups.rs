@@ -6,7 +6,7 @@ use super::{
     receipt_set::{CoveredTask, ReceiptPart},
     row,
 };
-use crate::text;
+use crate::{linux_command::ScriptCommand, text};
 use identity::{NetworkId, PublicKey};
 use objects::Cid;
 use protocol::{Kind, Placement, Verification, Warning};
@@ -90,15 +90,20 @@ fn code_of(part: &ReceiptPart, valid: &ValidReceipt) -> BTreeSet<TaskCode> {
     let (program, tables) = (body.order.payload.program_for(&body.table), body.tables());
     let script = |covered: &CoveredTask| {
         let (table, _) = tables.find(covered.task)?;
-        let name = table.args.iter().find(|arg| !arg.starts_with('-'))?;
-        // A task is named after its data, which can be a source file too.
-        if !SCRIPT_ENDINGS.iter().any(|it| name.ends_with(it)) || *name == covered.run_name {
-            return None;
-        }
+        let name = if body.order.payload.kind == Kind::Linux {
+            ScriptCommand::recognize(&table.args)?.script
+        } else {
+            let name = table.args.iter().find(|arg| !arg.starts_with('-'))?;
+            // A task is named after its data, which can be a source file too.
+            if !SCRIPT_ENDINGS.iter().any(|it| name.ends_with(it)) || *name == covered.run_name {
+                return None;
+            }
+            name
+        };
         let task = tables.row(covered.task)?;
         // Clients add the script after the other common files.
         let mut inputs = task.inputs.iter().chain(table.common().inputs.iter().rev());
-        inputs.find(|input| input.name == *name).map(|input| input.cid)
+        inputs.find(|input| input.name == name).map(|input| input.cid)
     };
     part.covered.iter().map(|covered| TaskCode { program, script: script(covered) }).collect()
 }

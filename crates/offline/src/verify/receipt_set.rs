@@ -2,7 +2,7 @@
 //! the run's own job.
 
 use super::{
-    Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, Verify, files,
+    Environment, Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, Verify, files, linux,
     receipt_groups::{self, ReceiptGroup},
     rerun::{self, OnProgress, RunTask},
     rerun_report::Rerun,
@@ -138,6 +138,7 @@ impl ReceiptPart {
             }
         };
         let (mut covered, mut placed) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
         for (task, run_name) in named(&receipt, known) {
             // A later segment alone would say nothing about its state.
             if report.segments.task_of(task) != task {
@@ -158,11 +159,17 @@ impl ReceiptPart {
                 settled: report.settled.contains_key(&task),
             });
             if let Some(outcome) = outcome {
-                placed.extend(layout::files_of(&run_name, manifest.has_one_task(), outcome));
+                let files = layout::files_of(&run_name, manifest.has_one_task(), outcome);
+                logs.extend(linux::logs_among(&receipt.body, outcome, &files));
+                placed.extend(files);
             }
         }
-        let files = Files::compare(dir, &placed);
-        let paths = files.known_paths();
+        let files = Files::compare_without(dir, placed, &logs);
+        let mut paths = files.known_paths();
+        let environment = Environment::of(&receipt.body, dir);
+        if environment.is_some() {
+            paths.insert(layout::environment_lock(dir));
+        }
         let result = ValidReceipt {
             receipt,
             report,
@@ -170,6 +177,7 @@ impl ReceiptPart {
             files: Some(files),
             rerun: None,
             is_resumed: false,
+            environment,
         };
         Ok((Self { check: check(Ok(result)), covered }, paths))
     }

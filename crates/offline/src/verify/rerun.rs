@@ -3,6 +3,7 @@
 use super::{
     Sample, ValidEvidence, ValidReceipt,
     file_index::{CommonFiles, FileIndex, NeededFile},
+    linux::{self, Divergence},
     rerun_report::{Comparison, LISTED, Rerun, RerunTask},
 };
 use crate::{exit::Exit, failure::Failure, text};
@@ -10,8 +11,8 @@ use bytes::Bytes;
 use identity::Digest;
 use objects::Cid;
 use protocol::{
-    Checkpoints, Input, Job, JobId, JobTables, Limits, Outcome, Proof, SizeCaps, StatementIds,
-    TaskIndex, TaskSpec, TaskTable,
+    Checkpoints, Input, Job, JobId, JobTables, Kind, Limits, Outcome, Proof, SizeCaps,
+    StatementIds, TaskIndex, TaskSpec, TaskTable,
     port::{SpillDir, StoredInputs},
 };
 use std::{borrow::Cow, collections::BTreeMap, fs, mem, path::PathBuf, ptr, sync::Arc};
@@ -117,7 +118,10 @@ impl<'a> RerunContext<'a> {
         })?;
         let mut files = FileIndex::of(inputs.program.as_deref(), &inputs.inputs)?;
         files.add_interpreter(&job.program, &inputs.interpreters);
-        let mut needed: Vec<NeededFile> = vec![("the program".into(), job.program)];
+        let mut needed: Vec<NeededFile> = Vec::new();
+        if job.kind != Kind::Linux {
+            needed.push(("the program".into(), job.program));
+        }
         let mut last_table = None;
         for (table, index) in tasks.iter().filter_map(|task| tables.find(*task)) {
             let Some(spec) = table.row_of(index.0 as usize) else { continue };
@@ -245,7 +249,7 @@ impl<'a> RerunContext<'a> {
             stdin,
             stored,
             env: table.request_env_of(&spec),
-            seed: table.seed_of_row(&self.job.seed, &spec),
+            seed: self.job.random_seed_of(table, &spec),
             task,
             outputs_dir,
         };
@@ -314,6 +318,9 @@ pub(super) fn receipt(
     let by_task: BTreeMap<_, _> = body.all_outcomes().map(|ran| (ran.task, ran)).collect();
     let drawn = tasks.iter().filter(|task| is_drawn(**task));
     let outcomes: Vec<_> = drawn.filter_map(|task| by_task.get(task).copied()).collect();
+    if valid.environment.is_some() {
+        return linux_receipt(valid, &tasks, &outcomes, inputs, run_task, on_progress);
+    }
     // A sample needs the files of all tasks, or an author could withhold those of a false one.
     let state_dir = inputs.state_dir.as_ref().filter(|_| inputs.sample.is_none());
     tasks.retain(|task| state_dir.is_none() || segments.task_of(*task) == *task);
@@ -372,6 +379,55 @@ pub(super) fn receipt(
     Ok(Rerun(all))
 }
 
+/// Runs the Linux tasks with these `outcomes` again, if the reviewer has allowed it.
+fn linux_receipt(
+    valid: &ValidReceipt,
+    tasks: &[TaskIndex],
+    outcomes: &[&Outcome],
+    inputs: &RerunInputs,
+    run_task: RunTask<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Rerun, Failure> {
+    let environment = valid.environment().expect("the caller found an environment");
+    let dir = environment.rerun_dir.as_ref().ok_or_else(linux::needs_consent)?.join("outputs");
+    let lock = environment.lock().ok_or_else(|| {
+        Failure::usage("the lock of these tasks, .polity/environment.lock, is missing or changed")
+            .next("ask the author for it, or name the polity.lock that ran with --program FILE")
+    })?;
+    let body = &valid.receipt.body;
+    let job = &body.order.payload;
+    let mut context =
+        RerunContext::prepare(run_task, inputs, job, body.tables(), body.statement_ids(), tasks)?;
+    context.loaded.insert(job.program, lock.to_string().into());
+    let mut all = Vec::new();
+    let mut explained = 0;
+    for (done, signed) in outcomes.iter().enumerate() {
+        on_progress(done, outcomes.len());
+        let outputs_dir = (explained < LISTED).then_some(&dir);
+        let here = context.run(signed.task, outputs_dir.cloned())?;
+        let found = match context.compare(&here) {
+            Some(other_engine) => other_engine,
+            None if protocol::linux::repeats(&body.table, signed, &here) => Comparison::Same,
+            None => {
+                explained += 1;
+                Comparison::NotRepeated(Divergence::of(valid, signed, &here, outputs_dir)?.into())
+            }
+        };
+        if dir.exists() {
+            fs::remove_dir_all(&dir).map_err(|error| Failure::file(&dir, &error))?;
+        }
+        all.push(RerunTask {
+            task: signed.task,
+            name: context.spec(signed.task)?.name.clone(),
+            expected: signed.digest(),
+            here: here.digest(),
+            found,
+            others: Vec::new(),
+        });
+    }
+    Ok(Rerun(all))
+}
+
 /// The parts in which two outcomes of the same task and engine differ.
 fn differences(expected: &Outcome, here: &Outcome) -> Vec<&'static str> {
     let parts = [
@@ -403,6 +459,13 @@ pub(super) fn evidence(
     let dispute =
         dispute.ok_or_else(|| Failure::new(Exit::Unverified, "the file has no dispute"))?;
     let job = &dispute.payload.order.payload;
+    // Validators of an invented network could sign this to have native code run without consent.
+    if job.kind == Kind::Linux || !job.has_engine_of_its_kind() {
+        return Err(Failure::new(
+            Exit::Unverified,
+            "the file disputes a Linux task, which no honest network does",
+        ));
+    }
     let addition = dispute.payload.addition.as_ref();
     let tables = JobTables::only(addition, &decided.table);
     let named = named(&tables, &inputs.tasks)?;

@@ -1,6 +1,6 @@
 //! What a rerun found, as text and as JSON.
 
-use super::row;
+use super::{linux::Divergence, row};
 use crate::exit::Exit;
 use identity::{Digest, PublicKey};
 use protocol::{OutcomeDigest, TaskIndex};
@@ -20,6 +20,8 @@ pub enum Comparison {
     },
     /// The outcome that this node claimed, although the verdict refutes it.
     Claimed(PublicKey),
+    /// A Linux task had another outcome, which refutes nobody.
+    NotRepeated(Box<Divergence>),
     /// Not comparable: the job requires an engine that this machine does not have.
     OtherEngine {
         /// The engine of the job.
@@ -53,7 +55,9 @@ impl Rerun {
         let any = |is: fn(&Comparison) -> bool| self.0.iter().any(|task| is(&task.found));
         if any(|found| matches!(found, Comparison::Other { .. } | Comparison::Claimed(_))) {
             Exit::Unverified
-        } else if any(|found| matches!(found, Comparison::OtherEngine { .. })) {
+        } else if any(|found| {
+            matches!(found, Comparison::OtherEngine { .. } | Comparison::NotRepeated(_))
+        }) {
             Exit::NotComparable
         } else {
             Exit::Success
@@ -103,6 +107,7 @@ impl Rerun {
             match &task.found {
                 Comparison::Same => {}
                 Comparison::Other { differs } => value["differs"] = json!(differs),
+                Comparison::NotRepeated(how) => value["not_repeated"] = json!(how),
                 Comparison::Claimed(node) => value["claimed_by"] = json!(node),
                 Comparison::OtherEngine { theirs, ours } => {
                     value["engine"] = json!({ "theirs": theirs, "ours": ours });
@@ -121,6 +126,7 @@ impl RerunTask {
             || [format!("          expected {expected}"), format!("          here     {here}")];
         match &self.found {
             Comparison::Same => Vec::new(),
+            Comparison::NotRepeated(how) => vec![row("??", &how.text(name, false))],
             Comparison::Other { differs } => {
                 let what = if differs.is_empty() { "" } else { ": it differs in " };
                 let differs = differs.join(", ");

@@ -1,6 +1,7 @@
 //! Studies of honest authors, and of those who want to fool a reviewer.
 
 mod forms;
+mod linux;
 mod project;
 
 use crate::fixture;

@@ -151,6 +151,7 @@ impl Project {
                     cid: cid(content),
                     size_bytes: content.len() as u64,
                 }],
+                fingerprint: self.order.engine,
                 stdout: cid(""),
                 stderr: cid(self.stderr),
                 ..fixture::outcome(index)

@@ -21,10 +21,11 @@ use serde::{Deserialize, Serialize};
 /// kernels. Private jobs ([`crate::Kind::Private`]) and keys ([`crate::kv`]) belong to 8, too. 9:
 /// stricter draws, disputes and admissions, tasks that the validators' owners settle, the engine
 /// for scripts, large files, tasks without limits, and tasks in segments ([`crate::Checkpoints`]).
-/// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]).
+/// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]). 10: Linux tasks
+/// ([`crate::linux`]).
 ///
-/// Version 0.3.0 was released with rules 9, so a new rule needs a higher number.
-pub const RULES: u32 = 9;
+/// Version 0.3.0 was released with rules 9. All rules until the next release share the number 10.
+pub const RULES: u32 = 10;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and
 /// commits to the members.

@@ -130,7 +130,8 @@ pub struct Job {
     pub network: NetworkId,
     /// The node that coordinates the job.
     pub home: PublicKey,
-    /// The program: a Wasm module. A private job has its program and its seed in its table.
+    /// The program: a Wasm module, or the lock of a Linux job. A private job has its program and its
+    /// seed in its table.
     pub program: Cid,
     /// Its tasks: the CID of a [`TaskTable`].
     pub table: Cid,
@@ -257,6 +258,10 @@ impl Job {
         if !job.kind.is_compared() && job.verification != Verification::SINGLE {
             return wrong("several replicas, whose outcomes are not compared".into());
         }
+        // Earlier rules allow other kinds any engine, so the ledger checks those.
+        if job.kind == Kind::Linux && !job.has_engine_of_its_kind() {
+            return wrong("Linux tasks for a different engine".into());
+        }
         let max_tasks = job.most_tasks();
         if job.tasks > max_tasks {
             let tasks = job.tasks;
@@ -296,7 +301,7 @@ impl Job {
 impl Job {
     /// The digest of everything that the result of a task depends on, in whichever job it is:
     /// program, seed, inputs and their places, arguments, parameters, engine, and every limit but
-    /// wall time.
+    /// wall time. A Linux task has no outcome if it lacks memory, and uses no fuel.
     pub fn key_of(&self, table: &TaskTable, task: &TaskSpec) -> TaskKey {
         self.key_of_seed(table, table.seed_of(&self.seed, task))
     }
@@ -304,6 +309,10 @@ impl Job {
     /// As [`Self::key_of`], for a task whose seed is known.
     pub fn key_of_seed(&self, table: &TaskTable, seed: Digest) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
+        if self.kind == Kind::Linux {
+            let all = (self.program, seed, self.engine, output_bytes, &table.common().places);
+            return TaskKey(Digest::of("polity linux task key", &[&canonical::encode(&all)]));
+        }
         let all = (self.program, seed, self.engine, fuel, memory_bytes, output_bytes);
         let encoded = match table.common().places.as_slice() {
             [] => canonical::encode(&all),

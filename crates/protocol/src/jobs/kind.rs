@@ -28,6 +28,9 @@ pub enum Kind {
     /// A sweep whose content reaches only the nodes of the submitter and of the owners that it
     /// names.
     Private,
+    /// Runs each task once, in a locked environment on a node of the submitter. Anybody can rerun it,
+    /// but a different outcome refutes nobody.
+    Linux,
 }
 
 /// Everything in which kinds differ.
@@ -116,6 +119,9 @@ impl Kind {
                 private: true,
                 ..Self::Sweep.answers()
             },
+            Self::Linux => {
+                Answers { rules: crate::linux::LINUX_RULES, reusable: true, ..Self::Box.answers() }
+            }
             Self::Box => Answers {
                 rules: crate::service::SERVICE_RULES,
                 only_in_demonstrations: false,
@@ -148,6 +154,16 @@ impl Kind {
     /// Whether the outcomes of several replicas are compared. If not, a task has one replica.
     pub fn is_compared(self) -> bool {
         self.answers().compared
+    }
+
+    /// Whether its tasks are native programs, which may give another outcome each time.
+    pub fn runs_in_box(self) -> bool {
+        matches!(self, Self::Box | Self::Linux)
+    }
+
+    /// Whether its tasks may be long, and have files that do not fit into memory.
+    pub fn allows_large_tasks(self) -> bool {
+        self.is_compared() || self == Self::Linux
     }
 
     /// Whether validators and auditors may run its tasks again.

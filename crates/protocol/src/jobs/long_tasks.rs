@@ -9,6 +9,9 @@ pub const LONG_TASK_RULES: u32 = 9;
 /// profile with a new field.
 pub const MAX_TASK_LABEL: &str = "polity.max_task_ms";
 
+/// More than any machine has.
+const LINUX_MEMORY_BYTES: u64 = 1 << 50;
+
 impl Limits {
     /// Limits that a task does not reach before those of its machine, of WebAssembly, or of its
     /// job's lifetime. They are part of the keys of tasks, so they must not change.
@@ -24,7 +27,8 @@ impl Limits {
     /// The highest limits that an order of this kind may have.
     pub fn max_for(kind: Kind, has_long_task_rules: bool) -> Self {
         let output_bytes = SizeCaps::of(kind, has_long_task_rules).output_bytes;
-        let (memory_bytes, wall_ms) = match has_long_task_rules && kind.is_compared() {
+        let (memory_bytes, wall_ms) = match has_long_task_rules && kind.allows_large_tasks() {
+            true if kind == Kind::Linux => (LINUX_MEMORY_BYTES, Self::UNLIMITED.wall_ms),
             true => (Self::UNLIMITED.memory_bytes, Self::UNLIMITED.wall_ms),
             false => (limits::TASK_MEMORY_BYTES, limits::TASK_WALL_MS),
         };

@@ -33,7 +33,11 @@ impl SizeCaps {
     };
 
     pub fn of(kind: Kind, has_large_file_rules: bool) -> Self {
-        if has_large_file_rules && kind.is_compared() { Self::LARGE } else { Self::IN_MEMORY }
+        if has_large_file_rules && kind.allows_large_tasks() {
+            Self::LARGE
+        } else {
+            Self::IN_MEMORY
+        }
     }
 
     /// Checks the sizes that a table states. It does not state those of stdin.

@@ -86,7 +86,7 @@ pub struct RunRequest {
     pub inputs: Vec<(String, Bytes)>,
     /// Standard input; empty if `None`.
     pub stdin: Option<Bytes>,
-    /// More inputs, and a disk for large outputs. Only for the runtime of WebAssembly.
+    /// More inputs, and a disk for large outputs. Only for WebAssembly and Linux tasks.
     pub stored: Option<StoredInputs>,
     /// Environment variables, in this order, and the places of the inputs
     /// ([`crate::InputPlace::to_variable`]).

@@ -219,6 +219,9 @@ impl Receipt {
             return Err(ReceiptError::OtherNetwork { pinned, found: network });
         }
         Job::check(&body.order, network)?;
+        if !body.order.payload.has_engine_of_its_kind() {
+            return Err(Error::invalid("job", "only a Linux job can have its engine").into());
+        }
         let job = &body.order.payload;
         body.table.check()?;
         if body.table.cid() != job.table

@@ -19,6 +19,7 @@ use protocol::{
     fleet::{CommandReceipt, GrantChain, HolderProof, JournalEntry},
     kv::KvTx,
     limits,
+    linux::Lock,
     merkle::Inclusion,
     port::read_frame,
     proofs::{LogReply, LogRequest, ProofFile},
@@ -92,6 +93,7 @@ pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("kv_write", kv_tx),
     ("licence_order", licence_order),
     ("links", links),
+    ("lock", lock),
     ("manifest", manifest),
     ("outcome", outcome),
     ("peer_report", decodes::<PeerReport>),
@@ -258,6 +260,12 @@ fn certificate(bytes: &[u8]) -> bool {
         assert!(certificate.verify(NETWORK, &validators).is_err(), "by strangers");
     }
     true
+}
+
+fn lock(bytes: &[u8]) -> bool {
+    let Ok(lock) = String::from_utf8_lossy(bytes).parse::<Lock>() else { return false };
+    assert_eq!(Lock::decode(lock.to_string().as_bytes()).ok(), Some(lock));
+    Lock::decode(bytes).is_ok()
 }
 
 fn cid(bytes: &[u8]) -> bool {

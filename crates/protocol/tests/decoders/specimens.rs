@@ -128,6 +128,13 @@ pub(crate) fn specimen(decoder: &str) -> Vec<u8> {
         }
         "kv_write" => canonical::encode(&Signed::new(kv_write(), sample.network, &key(101))),
         "links" => canonical::encode(&vec![sample.order.payload.table; 3]),
+        "lock" => format!(
+            "polity-lock 1 linux-64\nday 2021-03-01\nrequire conda r-base\n\
+             conda conda-forge/linux-64 r-base-4.0.3-0.conda {} 1\narchives {}\n",
+            "ab".repeat(32),
+            sample.order.payload.table
+        )
+        .into_bytes(),
         "manifest" => canonical::encode(&protected_object::manifest()),
         "outcome" => canonical::encode(&sample.outcome(TaskIndex(0))),
         "placement" => canonical::encode(&protected_object::placement()),

@@ -11,6 +11,7 @@ mod history;
 mod holds;
 mod key_schedule;
 mod links;
+mod linux;
 mod machine;
 mod models;
 mod ports;
@@ -22,7 +23,10 @@ mod store;
 mod tiers;
 mod trust;
 
-use crate::{context::Context, ordering::job::explain::capitalized};
+use crate::{
+    context::{Context, block_on},
+    ordering::job::explain::capitalized,
+};
 use api::{ClusterApi, ClusterInfo, Code, FlowInfo, NodeApi, NodeInfo, Status};
 use check::{Check, Severity};
 use client::{
@@ -82,7 +86,13 @@ struct NodeAnswers {
     flows: Vec<FlowInfo>,
 }
 
-pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
+    // This check starts an async runtime of its own.
+    let linux = linux::check(context.launch);
+    block_on(report(args, linux, context))
+}
+
+async fn report(args: Args, linux: Check, context: &Context<'_>) -> Result<Exit, Failure> {
     let mut checks = machine::checks();
     match context.data() {
         Ok(data) => checks.extend(check_node(&data, context).await),
@@ -91,6 +101,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     checks.push(engine(context));
     checks.extend(python::check(context.launch));
     checks.extend(models::check(context.launch));
+    checks.push(linux);
     let mut measured = Vec::new();
     if let Some(named) = &args.links {
         match links::measure(named, &mut checks, context).await {

@@ -18,7 +18,7 @@ use client::{
     job::{
         follow::{FollowedJob, WaitOptions},
         job_progress::Wait,
-        kept, known,
+        kept, known, linux,
         manifest::Manifest,
         order, private,
         results::{self, ResultsDir},
@@ -75,7 +75,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let sealed = ordered.placement == Placement::Sealed;
     let all = table.clone();
     let followed = FollowedJob { job, table, sealed, events };
+    let lock = linux::lock_of(&ordered, &node).await?;
     let run = RunContext {
+        lock: lock.as_ref(),
         data: &data,
         origin: &RunOrigin::default(),
         table: &all,
@@ -91,5 +93,5 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         witness: None,
     };
     let wait_options = WaitOptions { wait: args.wait, timeout: None };
-    Ok(conclude(&node, &genesis, run, Some(followed), wait_options, context.out).await?.0)
+    Ok(conclude(&node, &genesis, run, Some(followed), wait_options, context.out).await?.exit)
 }

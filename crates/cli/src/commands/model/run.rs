@@ -8,6 +8,7 @@ use crate::{
     local_node::connect,
     options::local_path,
     ordering::{
+        conclude::Ending,
         input_options::InputOptions,
         job::{limit_options, origin::RunOrigin},
         job_plan::stem,
@@ -196,7 +197,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     // The answers take the place of the job's own JSON.
     let mut messages_only = out;
     messages_only.json = false;
-    let (exit, dir) = order_with_dir(request, &data, messages_only).await?;
+    let Ending { exit, dir, .. } = order_with_dir(request, &data, messages_only).await?;
     if let Some(dir) = dir {
         answers::print(&model, &dir, &AnswerFile::all(&table, &dir), out)?;
     }

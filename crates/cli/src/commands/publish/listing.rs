@@ -39,6 +39,9 @@ pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {
         notes.push(GUESSES);
     }
     notes.extend(plan.included().any(|(path, _)| path.ends_with(".ipynb")).then_some(NOTEBOOKS));
+    if notes.contains(&NOTEBOOKS) && plan.locks().next().is_some() {
+        notes.push("The notebook of a Linux step keeps them, because its whole file is signed.");
+    }
     notes.push(RECEIPTS);
     listing += &format!("\n{}\n", text::wrap_words(&notes.join(" "), text::COLUMNS).join("\n"));
     if plan.steps.iter().any(|step| !step.commands.is_empty()) {

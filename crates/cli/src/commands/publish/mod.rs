@@ -7,6 +7,7 @@ mod witnessing;
 use crate::{
     content::bar::Bar,
     context::Context,
+    installing::environment,
     local_node::connect,
     terminal::{advice::path_arg, confirm::confirmed, interruption::Interruption},
 };
@@ -29,6 +30,9 @@ Process Run Crate with a TRACE declaration. Nothing is uploaded.
 
 The data and results of private jobs stay out, and so do files that are too
 large. The publication names them by their hashes.
+
+Linux steps have no witnesses. Their locks are included, and --with-packages
+adds the packages themselves.
 
 Exit codes:
   0    the publication is complete and verifies; otherwise nothing is written
@@ -73,6 +77,9 @@ pub(super) struct Args {
     /// Include the interpreter, so that reviewers need not install it
     #[arg(long)]
     with_interpreter: bool,
+    /// Include the packages of Linux steps, so that reviewers can rerun them without a network
+    #[arg(long)]
+    with_packages: bool,
     /// The study's title. Default: the name of the output
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
@@ -113,6 +120,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         check_sum: statistics::check_sum,
     };
     let mut plan = PublishPlan::new(&options)?;
+    if args.with_packages {
+        plan.add_packages(&client::environments_dir().ok_or_else(|| {
+            Failure::usage("there is no directory for packages")
+                .next("set HOME or POLITY_ENVIRONMENTS")
+        })?)?;
+    }
     let witnesses = WitnessPlan::new(&plan, args.witnesses, context).await?;
     let listing = listing::text(&plan, args.details) + &witnesses.text();
     let output = text::path(&destination.path);
@@ -133,6 +146,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     }
     if !confirmed(args.yes, &format!("Write this to {output}?"), out)? {
         return Err(Failure::usage("nothing was published"));
+    }
+    if args.with_packages {
+        plan.locks().try_for_each(|lock| environment::fetch(lock, context))?;
     }
     witnesses.ask(&mut plan, context).await?;
 
@@ -158,7 +174,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     out.print_message(format!(
         "Wrote and verified {output}. Its README.md has a paragraph for your methods."
     ));
-    if plan.steps.iter().any(|step| !step.unwitnessed.is_empty())
+    if (plan.locks().next().is_some() || plan.steps.iter().any(|step| !step.unwitnessed.is_empty()))
         && overview.verdict < Verdict::Witnessed
     {
         out.print_advice(rerun_advice(&plan, &options, &destination));
@@ -169,11 +185,16 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Destination) -> String {
     let quoted = |path: &PathBuf| text::shell_args(&[path_arg(path)]);
     let mut command = format!("polity verify{} --rerun", quoted(&destination.path));
+    let mut place = "";
+    if plan.locks().next().is_some() {
+        command += " --allow-linux";
+        place = ", on a machine that has not joined a network";
+    }
     if plan.files.values().any(|file| file.withheld.is_some()) {
         command += " --inputs";
         command.extend([&options.root].into_iter().chain(&options.inputs).map(quoted));
     }
     format!(
-        "Without witnesses, reviewers have to repeat the tasks. Try that yourself:\n  {command}"
+        "Without witnesses, reviewers have to repeat the tasks. Try that yourself{place}:\n  {command}"
     )
 }

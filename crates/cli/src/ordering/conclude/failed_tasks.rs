@@ -4,7 +4,7 @@ use super::run_context::RunContext;
 use crate::{
     ordering::job::{
         explain::{Explanation, JobFacts},
-        limit_options, traceback,
+        limit_options, linux_advice, traceback,
     },
     terminal::{
         advice::{self, command_line, path_arg},
@@ -81,7 +81,7 @@ pub(super) async fn print(
     // A program in Rust reports an error with a trap. No advice helps one that hit a limit.
     let has_error = failed.iter().any(|(_, end)| matches!(end, End::Exit(_) | End::Trap(_)));
     let printed = printed.map(|(_, printed)| printed).unwrap_or_default();
-    let advice = has_error.then(|| run.origin.advice(&printed, !has_advice)).flatten();
+    let advice = has_error.then(|| run.origin.advice(&printed, run.lock, !has_advice)).flatten();
     if let Some(advice) = &advice {
         out.print_message(advice);
     }
@@ -98,6 +98,19 @@ pub(super) async fn print(
         out.print_message(suggestion);
     }
     advice
+}
+
+/// The first task that lacked a package, and that package, if the command can add it.
+pub(super) fn missing_package(
+    followed_result: &FollowResult,
+    run: &RunContext<'_>,
+) -> Option<(String, String)> {
+    let lock = run.lock.filter(|_| run.origin.adds_packages)?;
+    failed(followed_result).into_iter().take(ENDED).find_map(|(name, _)| {
+        let printed = printed_error(run, &name)?;
+        let package = linux_advice::missing_package(&printed, lock, &run.origin.script_dir)?;
+        Some((name.into_owned(), package))
+    })
 }
 
 /// What a task printed to stderr, such as the traceback of a script. `None` if it printed nothing.
@@ -172,7 +185,7 @@ fn suggestions(
     if !options.is_empty() {
         advice.push(retry_advice(run, job, &options.join(" ")));
     }
-    if ends.contains(&Checkpoints::END) {
+    if ends.contains(&Checkpoints::END) && run.lock.is_none() {
         advice.push("If exit code 85 marks a checkpoint, add: --segments 100".into());
     }
     let reads_a_file = run.table.rows().iter().all(|task| task.inputs.len() == 1);

@@ -55,6 +55,21 @@ use std::{
 /// The maximum number of task names in one line.
 const NAMED: usize = 3;
 
+/// How a run ended, for the command that started it.
+pub(crate) struct Ending {
+    pub(crate) exit: Exit,
+    /// Where the results are, if all tasks have theirs, whatever the witnesses say.
+    pub(crate) dir: Option<PathBuf>,
+    /// The package with which the command must start again. No summary was printed then.
+    pub(crate) missing_package: Option<String>,
+}
+
+impl From<Exit> for Ending {
+    fn from(exit: Exit) -> Self {
+        Self { exit, dir: None, missing_package: None }
+    }
+}
+
 /// The result of a run.
 struct Conclusion {
     followed_result: FollowResult,
@@ -79,7 +94,7 @@ impl Conclusion {
 }
 
 /// Follows the job, if there is one, stores all results, verifies the receipt, and prints how the
-/// run ended. Also returns whether all tasks have results, whatever the witnesses say.
+/// run ended.
 pub(crate) async fn conclude<N: NodeApi>(
     node: &N,
     genesis: &Genesis,
@@ -87,7 +102,12 @@ pub(crate) async fn conclude<N: NodeApi>(
     followed: Option<FollowedJob>,
     wait_options: WaitOptions,
     out: Out,
-) -> Result<(Exit, bool), Failure> {
+) -> Result<Ending, Failure> {
+    if let Some(lock) = run.lock {
+        let path = layout::environment_lock(run.results.dir());
+        client::whole_file::write_over(&path, lock.to_string().as_bytes())
+            .map_err(|error| Failure::file(&path, &error))?;
+    }
     // The files of earlier segments are saved with the receipt.
     let wait = if run.table.has_checkpoints() { Wait::Final } else { wait_options.wait };
     let wait_options = WaitOptions { wait, ..wait_options };
@@ -141,6 +161,17 @@ pub(crate) async fn conclude<N: NodeApi>(
         if let Err(failure) = rerun_files::save(&files, run.table, run.results.dir()).await {
             out.print_message(format!("The prompts are not saved for reruns: {}", failure.message));
         }
+    }
+    if conclusion.is_complete()
+        && let Some((task, package)) =
+            failed_tasks::missing_package(&conclusion.followed_result, &run)
+    {
+        out.print_message(format!(
+            "{} failed, because it needs {package}. The job starts again with it.",
+            text::escape(&task)
+        ));
+        let dir = Some(run.results.requested_dir().into());
+        return Ok(Ending { exit: conclusion.exit, dir, missing_package: Some(package) });
     }
     let has_other_owners = conclusion.usage.iter().any(|owner| !owner.is_submitter);
     let names_owners =
@@ -209,7 +240,10 @@ pub(crate) async fn conclude<N: NodeApi>(
     } else if prints_output && !has_failed {
         print_single_output(&run, &live, out)?;
     }
-    Ok((conclusion.exit, has_results))
+    Ok(Ending {
+        dir: has_results.then(|| run.results.dir().into()),
+        ..Ending::from(conclusion.exit)
+    })
 }
 
 /// Carries out `--witness`. A failure changes the exit code, but the results stay.

@@ -7,7 +7,7 @@ use client::{
     job::results::{ResultsDir, TaskResult},
     witness::WitnessOptions,
 };
-use protocol::{Limits, TaskTable};
+use protocol::{Limits, TaskTable, linux::Lock};
 
 /// A run with its known results and options.
 pub(crate) struct RunContext<'a> {
@@ -18,6 +18,8 @@ pub(crate) struct RunContext<'a> {
     pub(crate) table: &'a TaskTable,
     /// The limits of each task.
     pub(crate) limits: Limits,
+    /// The environment of Linux tasks.
+    pub(crate) lock: Option<&'a Lock>,
     /// Results of earlier jobs.
     pub(crate) known: Vec<TaskResult>,
     /// The only receipt, if nothing was ordered and there is exactly one.

@@ -28,11 +28,15 @@ pub(crate) const ENDLESS_LOOP_ADVICE: &str =
 
 /// Refuses limits that no network allows. The maximum wall time depends on the network.
 pub(crate) fn check(limits: &Limits) -> Result<(), Failure> {
+    check_for(Kind::Sweep, limits)
+}
+
+pub(crate) fn check_for(kind: Kind, limits: &Limits) -> Result<(), Failure> {
     if limits.fuel == 0 || limits.memory_bytes == 0 || limits.wall_ms == 0 {
         return Err(Failure::usage("a task cannot run with a limit of zero")
             .next("leave out the option to get the default"));
     }
-    caps::check_limits(limits, &Limits { wall_ms: u64::MAX, ..Limits::max_for(Kind::Sweep, true) })
+    caps::check_limits(limits, &Limits { wall_ms: u64::MAX, ..Limits::max_for(kind, true) })
 }
 
 /// `--memory 4000` means megabytes in Slurm, but bytes here.
@@ -70,13 +74,18 @@ pub(crate) async fn is_unlimited(
 }
 
 /// The limits that a task can reach.
-pub(crate) fn describe(limits: &Limits) -> String {
+pub(crate) fn describe(kind: Kind, limits: &Limits) -> String {
+    let is_linux = kind == Kind::Linux;
     let Limits { fuel, memory_bytes, output_bytes, wall_ms } = *limits;
     let none = Limits::UNLIMITED;
     let wall = text::format_duration(Duration::from_millis(wall_ms));
     let parts = [
-        (fuel != none.fuel).then(|| format!("{} fuel", short_count(fuel))),
-        Some(format!("{} memory", text::format_size(memory_bytes))),
+        (fuel != none.fuel && !is_linux).then(|| format!("{} fuel", short_count(fuel))),
+        Some(if is_linux && memory_bytes == none.memory_bytes {
+            "the machine's memory".into()
+        } else {
+            format!("{} memory", text::format_size(memory_bytes))
+        }),
         Some(format!("{} output", text::format_size(output_bytes))),
         Some(if wall_ms == none.wall_ms {
             "no time limit".into()

@@ -8,6 +8,9 @@ use std::{
 };
 
 const ERROR: &str = "ModuleNotFoundError: No module named '";
+/// What the interpreter notes if pandas or xarray miss a compiled package.
+const COMPILED_NOTES: [&str; 3] =
+    ["the interpreter lacks pyarrow", "need compiled packages", "PyTables is compiled"];
 /// The maximum number of entries that are read from one directory.
 const ENTRIES: usize = 1000;
 /// Modules of Python's library that need a terminal, a screen or another system. Those that begin
@@ -17,41 +20,57 @@ const OF_PYTHON: [&str; 10] = [
     "winreg",
 ];
 
-/// What to do about the module that the last traceback misses.
+/// What to do about the module or the program that a script in WebAssembly misses.
 pub(crate) fn advice(printed: &str, script_dir: &Path, has_requirements: bool) -> Option<String> {
+    if printed.contains("a task cannot start other programs") {
+        return Some("A Linux task can start other programs. Add: --linux".into());
+    }
+    let Some(module) = module_in(printed) else {
+        let lacks_package = COMPILED_NOTES.iter().any(|note| printed.contains(note));
+        return lacks_package
+            .then(|| "A Linux task can use compiled packages. Add: --linux".into());
+    };
+    Some(if let Some(advice) = local_advice(printed, script_dir) {
+        advice
+    } else if module.starts_with('_') || OF_PYTHON.contains(&module) {
+        format!("The interpreter lacks the module {module}. For the whole of Python, add: --linux")
+    } else if has_requirements {
+        format!(
+            "Neither the interpreter nor the packages of --requirements have the module {module}. \
+             Add its package to that file. If the package is there and was left out for its compiled \
+             code, add: --linux"
+        )
+    } else {
+        format!(
+            "The interpreter lacks the module {module}. If its package has compiled code, add \
+             --linux. Otherwise name it in a file and add: --requirements FILE"
+        )
+    })
+}
+
+/// The module that the last traceback misses.
+fn module_in(printed: &str) -> Option<&str> {
     let last = printed.rsplit(traceback::HEADER).next()?;
     let (module, _) =
         last.lines().rev().find_map(|line| line.strip_prefix(ERROR))?.split_once('\'')?;
     // A program of somebody else can print any name, even a path. A name with a dot is that of a
     // part which its package lacks, and Python's own message says so.
     let is_name = module.chars().all(|c| c.is_alphanumeric() || c == '_');
-    if !is_name || module.is_empty() || module.len() > 100 {
-        return None;
-    }
+    (is_name && (1..=100).contains(&module.len())).then_some(module)
+}
+
+/// The advice for a missing module that no package should supply.
+pub(super) fn local_advice(printed: &str, script_dir: &Path) -> Option<String> {
+    let module = module_in(printed)?;
     if module == "polity" {
         let advice = "A task cannot reach a node or its live keys. Read the key before you start the \
                       job, and pass the value as an input or an argument.";
         return Some(advice.into());
     }
-    Some(if let Some(path) = find_nearby(module, script_dir) {
-        format!(
-            "The module {module} is on this machine, but the script did not get it. Add: --input {}",
-            shell_path(&path)
-        )
-    } else if module.starts_with('_') || OF_PYTHON.contains(&module) {
-        format!("The interpreter lacks the module {module}, and no package can add it.")
-    } else if has_requirements {
-        format!(
-            "Neither the interpreter nor the packages of --requirements have the module {module}. \
-             Add its package to that file. If the package is there and was left out for its compiled \
-             code, it cannot run in a task, and the script must do without it."
-        )
-    } else {
-        format!(
-            "The interpreter lacks the module {module}. If its package has no compiled code, name \
-             it in a file and add: --requirements FILE"
-        )
-    })
+    let path = shell_path(&find_nearby(module, script_dir)?);
+    Some(format!(
+        "The module {module} is on this machine, but the script did not get it. Add: --input {path}"
+    ))
 }
 
 /// The module's file or directory: beside the script, in the working directory, above the script,
@@ -108,7 +127,9 @@ mod tests {
             assert!(of(module).unwrap().ends_with("add: --requirements FILE"), "{module}");
         }
         assert!(of("polity").unwrap().contains("pass the value as an input"));
-        assert!(of("_ctypes").unwrap().ends_with("no package can add it."));
+        assert!(of("_ctypes").unwrap().ends_with("add: --linux"));
+        let of_program = advice("OSError: a task cannot start other programs", &script_dir, false);
+        assert!(of_program.unwrap().ends_with("Add: --linux"));
         assert!(advice(&printed("zmq"), &script_dir, true).unwrap().contains("was left out"));
         assert_eq!([of("sklearn.cross_validation"), of("../lib/helper")], [None, None]);
         let handled = printed("xarray") + traceback::HEADER + "\nKeyError: 'a'";

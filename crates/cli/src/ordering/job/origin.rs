@@ -1,7 +1,8 @@
 //! What a command line says about a job beyond its order, for messages and advice.
 
-use super::{missing_input, missing_module};
+use super::{linux_advice, missing_input, missing_module};
 use client::job::{argument::Argument, grid::EACH};
+use protocol::linux::Lock;
 use std::{
     io::{self, IsTerminal},
     path::PathBuf,
@@ -15,6 +16,10 @@ const STDIN_ADVICE: &str =
 pub(crate) struct RunOrigin {
     /// The script or program as the user named it, and then the inputs.
     pub(crate) files: Vec<PathBuf>,
+    /// The program, if it is a command of an environment and not among the files.
+    pub(crate) command: Option<String>,
+    /// Whether the command starts again with a package that a Linux task lacked.
+    pub(crate) adds_packages: bool,
     /// The directory of the program. Empty for the working directory.
     pub(crate) script_dir: PathBuf,
     pub(crate) has_requirements: bool,
@@ -47,7 +52,12 @@ impl RunOrigin {
     }
 
     /// What may help a task that ended with an error after it printed this.
-    pub(crate) fn advice(&self, printed: &str, may_guess: bool) -> Option<String> {
+    pub(crate) fn advice(
+        &self,
+        printed: &str,
+        lock: Option<&Lock>,
+        may_guess: bool,
+    ) -> Option<String> {
         if missing_input::is_failed_write(printed) {
             return None;
         }
@@ -55,7 +65,11 @@ impl RunOrigin {
         let mut args = self.args.iter().filter(|_| may_guess).map(Argument::text);
         let file_name = "With --arg the script gets only those arguments. If it expects the name of \
                          its file too, add: --arg {}";
-        missing_module::advice(printed, &self.script_dir, self.has_requirements)
+        let of_environment = match lock {
+            Some(lock) => linux_advice::advice(printed, lock, &self.script_dir),
+            None => missing_module::advice(printed, &self.script_dir, self.has_requirements),
+        };
+        of_environment
             .or_else(|| missing_input::advice(printed, &self.script_dir))
             .or_else(|| lacks_stdin.then(|| STDIN_ADVICE.into()))
             .or_else(|| args.find_map(|arg| missing_input::argument_advice(arg, &self.files)))
@@ -71,9 +85,9 @@ mod tests {
     fn the_result_of_a_failed_write_is_not_offered_as_an_input() {
         let origin = RunOrigin { args: vec!["src/lib.rs".into()], ..RunOrigin::default() };
         let error = "FileNotFoundError: [Errno 44] No such file or directory: 'src/lib.rs'";
-        assert!(origin.advice(error, true).unwrap().ends_with("Add: --input src"));
+        assert!(origin.advice(error, None, true).unwrap().ends_with("Add: --input src"));
         let write = format!("{error}\npolity: the task has no directory 'src' to write to");
-        assert_eq!(origin.advice(&write, true), None);
+        assert_eq!(origin.advice(&write, None, true), None);
     }
 
     #[test]

@@ -52,6 +52,10 @@ impl FromIterator<JobProgram> for ProgramNames {
 /// The request that names the program in this file. The node finds the name of a script in the task
 /// table, and must not keep that of a private program.
 pub(crate) fn request_for(file: &Path, plan: &Plan) -> Option<NameProgram> {
+    // Many commands share one lock.
+    if plan.lock.is_some() {
+        return Some(NameProgram { program: plan.program, name: "Linux command".into() });
+    }
     let name = file.file_name()?.to_string_lossy().into_owned();
     let is_interpreted = Interpreter::of(file).is_some() || Interpreter::named(&name).is_some();
     let is_useful = !is_interpreted && name.parse::<Cid>().is_err();

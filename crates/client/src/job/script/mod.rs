@@ -1,5 +1,6 @@
 //! Scripts: the interpreter that runs them, and the modules that travel with them.
 
+mod companions;
 mod modules;
 mod names;
 pub mod notebook;
@@ -16,6 +17,7 @@ use super::{
 };
 use crate::{failure::Failure, text};
 use notebook::Notebook;
+pub use offline::linux_command::{ScriptCommand, ScriptKind};
 use offline::segments::{PYTHON_MODULE, PYTHON_SOURCE};
 use requirements::Wheel;
 use std::{
@@ -32,8 +34,10 @@ pub(crate) const PYTHONPATH: &str = "PYTHONPATH";
 /// A script with everything that it needs to run.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Script {
+    /// Empty for a Linux task, whose environment has the interpreter.
     pub interpreter: PathBuf,
-    options: &'static [&'static str],
+    /// The words before the user's arguments.
+    command: Vec<String>,
     /// The script's name in the directory in which it runs.
     name: String,
     /// The script and the modules beside it that it imports, by their paths there.
@@ -69,10 +73,7 @@ impl Script {
         interpreter: &Interpreter,
         program: PathBuf,
     ) -> Result<Self, Failure> {
-        let name = path.file_name().and_then(|name| name.to_str()).ok_or_else(|| {
-            let path = text::path(path);
-            Failure::usage(format!("{path}: the name of a script must be UTF-8; rename it"))
-        })?;
+        let name = name_of(path)?;
         let (Modules { files, withheld }, notebook) = if Notebook::is_at(path) {
             let notebook = Notebook::read(path)?;
             syntax::check_notebook(path, &notebook.script())?;
@@ -88,9 +89,33 @@ impl Script {
             let modules = files.iter().filter(|(name, _)| is_module(name));
             syntax::check(modules.map(|(_, file)| file.as_path()))?;
         }
-        let options = interpreter.options;
+        let command = interpreter.options.iter().copied().chain([name]).map(Into::into).collect();
         let name = name.into();
-        Ok(Self { interpreter: program, options, name, files, withheld, notebook })
+        Ok(Self { interpreter: program, command, name, files, withheld, notebook })
+    }
+
+    /// The script of a Linux task. A notebook travels as it is.
+    ///
+    /// # Errors
+    /// What cannot be read or sent.
+    pub fn for_linux(path: &Path, kind: ScriptKind) -> Result<Self, Failure> {
+        let name = name_of(path)?.to_string();
+        let command = kind.command(&name);
+        if ScriptCommand::recognize(&command).is_none() {
+            let message = format!("{}: its interpreter would misread this name", text::path(path));
+            return Err(Failure::usage(message).next("begin the name with a letter or a digit"));
+        }
+        let Modules { files, withheld } = companions::of(path, &name)?;
+        Ok(Self { interpreter: PathBuf::new(), command, name, files, withheld, notebook: None })
+    }
+
+    /// The script and the code that travels with it, by their names among the inputs.
+    pub fn files(&self) -> &BTreeMap<String, PathBuf> {
+        &self.files
+    }
+
+    fn linux_kind(&self) -> Option<ScriptKind> {
+        ScriptCommand::recognize(&self.command).map(|command| command.kind)
     }
 
     /// Whether the script is in Python, as every notebook is.
@@ -106,9 +131,13 @@ impl Script {
     /// The interpreter's arguments. Without arguments of its own, the script gets the name of its
     /// file if each task has one.
     pub fn args(&self, given: Vec<Argument>, each: bool) -> Vec<Argument> {
-        let own = if given.is_empty() && each { vec!["{}".into()] } else { given };
-        let options = self.options.iter().map(|option| (*option).into());
-        options.chain([Argument::Literal(self.name.clone())]).chain(own).collect()
+        let own = match self.linux_kind() {
+            _ if !given.is_empty() || !each => given,
+            // Quarto would take the name of a file for a second document.
+            Some(ScriptKind::Quarto) => vec!["-P".into(), "each:{}".into()],
+            _ => vec!["{}".into()],
+        };
+        self.command.iter().cloned().map(Argument::Literal).chain(own).collect()
     }
 
     /// Gives packages to every task, and tells the interpreter where they are.
@@ -153,7 +182,7 @@ impl Script {
         inputs: &Inputs,
         args: &[Argument],
     ) -> Result<Vec<String>, Failure> {
-        if self.is_python() {
+        if self.is_python() || self.linux_kind().is_some() {
             return Ok(Vec::new());
         }
         let given = inputs.contents.iter().filter_map(Content::path);
@@ -197,7 +226,14 @@ impl Script {
     ///
     /// # Errors
     /// If a task has another file of the same name.
-    pub fn add_to(self, inputs: &mut Inputs) -> Result<(), Failure> {
+    pub fn add_to(mut self, inputs: &mut Inputs) -> Result<(), Failure> {
+        if self.linux_kind().is_some() {
+            // The input R/plots.R has the name plots.R, and is at its path already.
+            let placed = inputs.paths.iter().filter(|(name, path)| path.as_ref() != Some(*name));
+            for path in placed.filter_map(|(_, path)| path.as_ref()) {
+                self.files.remove(path);
+            }
+        }
         let of_tasks = inputs.tasks.iter().flat_map(|task| &task.inputs);
         for (name, at) in of_tasks.chain(&inputs.common) {
             let Some(own) = self.files.get(name) else { continue };
@@ -242,6 +278,13 @@ impl Script {
         }
         Ok(())
     }
+}
+
+fn name_of(path: &Path) -> Result<&str, Failure> {
+    path.file_name().and_then(|name| name.to_str()).ok_or_else(|| {
+        let path = text::path(path);
+        Failure::usage(format!("{path}: the name of a script must be UTF-8; rename it"))
+    })
 }
 
 /// The modules beside the notebook at `path` that travel with it, by their paths from there.

@@ -57,7 +57,7 @@ fn run_pip(requirements: &Path, interpreter: &Path, cache: &Path) -> Result<Path
         Ok(done) if done.status.success() => Ok(OsString::from_vec(done.stdout).into()),
         Ok(_) => Err(Failure::usage(format!("{name}: pip could not get these packages")).next(
             "its reason is above; packages that are not pure Python work only if the interpreter has \
-             them",
+             them, or with --linux",
         )),
         Err(error) => Err(Failure::usage(format!("python3 cannot be run: {error}"))
             .next("install Python with pip, which fetches the packages")),

@@ -21,7 +21,9 @@ const SPLIT_ADVICE: &str = "split the data, and run one task for each part: --ea
 pub fn check_limits(limits: &Limits, max: &Limits) -> Result<(), Failure> {
     let time = |ms| text::duration_arg(Duration::from_millis(ms));
     let (option, given, most) = if limits.memory_bytes > max.memory_bytes {
-        ("--memory", text::size_arg(limits.memory_bytes), text::size_arg(limits::TASK_MEMORY_BYTES))
+        // Whole gibibytes, without the page that marks a task without limits.
+        let max_bytes = max.memory_bytes - max.memory_bytes % (1 << 30);
+        ("--memory", text::size_arg(limits.memory_bytes), text::size_arg(max_bytes))
     } else if limits.output_bytes > max.output_bytes {
         ("--output-limit", text::size_arg(limits.output_bytes), text::size_arg(max.output_bytes))
     } else if limits.wall_ms > max.wall_ms {

@@ -91,6 +91,9 @@ fn reason_against(
     if !needs.nodes.is_empty() && !needs.nodes.contains(&node.node) {
         return Some(selection.reason().into());
     }
+    if job.kind == protocol::Kind::Linux && node.owner != *submitter {
+        return Some("of other owners, which run none of your Linux tasks".into());
+    }
     match needs.excludes_owner(submitter, &node.owner) {
         Some(Ineligible::Class) => {
             Some(format!("of other owners, which may not see {} data", needs.class))

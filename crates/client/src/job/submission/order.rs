@@ -23,6 +23,7 @@ use objects::{Block, Cid, Codec, FileRoot};
 use protocol::{
     Common, Distinct, Genesis, Input, InputPlace, Job, Limits, Placement, TaskSpec, TaskTable,
     Verification, limits,
+    linux::{self, Lock},
     service::{Service, box_engine},
 };
 use std::{
@@ -31,7 +32,7 @@ use std::{
 };
 
 /// Content with the CIDs of its blocks.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct NamedContent {
     pub content: Content,
     pub cids: ContentCids,
@@ -53,7 +54,7 @@ fn unreadable(content: &Content, error: std::io::Error) -> Failure {
 }
 
 /// All parts of a job that do not depend on the node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Plan {
     pub program: Cid,
     pub table: TaskTable,
@@ -64,6 +65,8 @@ pub struct Plan {
     pub seed: Digest,
     /// The processor that the program needs, if it is a box.
     pub box_arch: Option<String>,
+    /// The program, if the tasks are Linux tasks.
+    pub lock: Option<Lock>,
     pub engine: EngineNeed,
     /// The places of the inputs, until [`Self::with_places_for`] puts them into the table.
     pub places: Vec<InputPlace>,
@@ -191,6 +194,7 @@ impl Plan {
             limits,
             seed,
             box_arch: None,
+            lock: None,
             engine: EngineNeed::Plain,
             places: Vec::new(),
         })
@@ -199,7 +203,8 @@ impl Plan {
     /// Puts the places of the inputs into the table, if the job gets the engine for scripts. Nodes
     /// without that engine cannot read such a table.
     pub fn with_places_for(self, home: &Status) -> Result<Self, Failure> {
-        if self.places.is_empty() || !self.engine.gets_script_engine(home) {
+        let has_places = self.lock.is_some() || self.engine.gets_script_engine(home);
+        if self.places.is_empty() || !has_places {
             return Ok(self);
         }
         let common = Common { places: self.places, ..self.table.common().clone() };
@@ -223,7 +228,12 @@ impl Plan {
     /// indexes into the table.
     pub fn with_tasks(&self, indexes: &[usize]) -> Result<Self, Failure> {
         let part = Self::of_table(self.program, self.table.only(indexes), self.limits, self.seed)?;
-        Ok(Self { engine: self.engine, box_arch: self.box_arch.clone(), ..part })
+        Ok(Self {
+            engine: self.engine,
+            box_arch: self.box_arch.clone(),
+            lock: self.lock.clone(),
+            ..part
+        })
     }
 
     /// Moves the content that `part` needs into it.
@@ -269,6 +279,10 @@ impl Plan {
         scheduling.needs.arch = self.box_arch.clone().or(scheduling.needs.arch);
         let (kind, engine) = match self.box_arch {
             Some(_) => (protocol::Kind::Box, box_engine()),
+            None if self.lock.is_some() => {
+                scheduling.needs.arch = Some(linux::ARCH.into());
+                (protocol::Kind::Linux, linux::linux_engine())
+            }
             None => (protocol::Kind::Sweep, self.engine.choose(&home.status)?),
         };
         caps::check(&self.table, &self.limits, kind, &home.status)?;

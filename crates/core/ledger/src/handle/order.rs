@@ -60,7 +60,9 @@ pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<
 }
 
 pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Result<(), Refusal> {
-    if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) {
+    let is_mismatch =
+        ledger.rules() >= protocol::linux::LINUX_RULES && !job.has_engine_of_its_kind();
+    if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) || is_mismatch {
         return Err(Refusal::UnknownKind(job.kind));
     }
     let expires = job.expires;

@@ -10,7 +10,7 @@ use protocol::{
 fn nobody_is_sanctioned_for_a_job_whose_outcomes_are_never_compared() {
     let mut polity = Polity::with(|params| params.rules = ACCUSED_JOB_RULES);
     let sweep = polity.order(2, 3);
-    for kind in [Kind::Box, Kind::Trial, Kind::Service, Kind::Fleet] {
+    for kind in [Kind::Box, Kind::Linux, Kind::Trial, Kind::Service, Kind::Fleet] {
         let mut order = sweep.clone();
         order.payload.kind = kind;
         let id = order.payload.id();

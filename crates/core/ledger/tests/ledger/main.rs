@@ -19,6 +19,7 @@ mod fleet;
 mod hostile_disputes;
 mod keys;
 mod kv;
+mod linux;
 mod parties;
 mod private_jobs;
 mod proofs;

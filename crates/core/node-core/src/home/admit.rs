@@ -134,6 +134,10 @@ impl OrderChecker<'_> {
             let message = format!("this network accepts no jobs of the kind {:?}", job.kind);
             return Err(ApiError::new(Code::Refused, message));
         }
+        if !job.has_engine_of_its_kind() {
+            return Err(refused("the order names the engine for Linux tasks, but another kind")
+                .next("give it the kind linux"));
+        }
         self.check_rules(job.rules())
     }
 
@@ -410,7 +414,8 @@ impl Home {
                 return Err(refused("the order allows segments, but its task table has no state"));
             }
         }
-        if !table.common().places.is_empty() && job.engine != script_fingerprint() {
+        let knows_places = job.engine == script_fingerprint() || job.kind == protocol::Kind::Linux;
+        if !table.common().places.is_empty() && !knows_places {
             return Err(refused(
                 "the task table gives inputs other paths, which only the engine for scripts does",
             ));

@@ -89,7 +89,7 @@ impl CommonFiles {
 
     /// A seed hashes the names of all files, so the executors of one process compute it once.
     pub(super) fn seed_of(&self, job: &Job, table: &TaskTable, row: &TaskSpec) -> Digest {
-        let compute = || table.seed_of_row(&job.seed_for(table), row);
+        let compute = || job.random_seed_of(table, row);
         if self.stored.files.is_empty() {
             return compute();
         }

@@ -98,7 +98,7 @@ impl RunPool {
 pub struct Executor {
     replicas: RunPool,
     reruns: Option<RunPool>,
-    /// The runtime for boxes, and the homes whose tasks it takes.
+    /// The runtime for boxes, whose other engine runs Linux tasks, and the homes that may use it.
     boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
     fetcher: Fetcher,
     /// A fetcher that never reads from tiers, and the homes whose jobs get it.
@@ -234,8 +234,9 @@ impl Executor {
 
     fn runtime_of(&self, pool: &RunPool, job: &Job) -> Result<Arc<dyn Runtime>, NoResult> {
         let runtime = match (job.kind, &self.boxes) {
-            (Kind::Box, Some((boxes, takes))) if takes(&job.home) => boxes,
-            (Kind::Box, _) => return Err(NoResult::Refused),
+            _ if !job.has_engine_of_its_kind() => return Err(NoResult::OtherEngine),
+            (Kind::Box | Kind::Linux, Some((boxes, takes))) if takes(&job.home) => boxes,
+            (Kind::Box | Kind::Linux, _) => return Err(NoResult::Refused),
             _ => &pool.runtime,
         };
         match job.engine == runtime.fingerprint() {
@@ -350,7 +351,7 @@ impl Executor {
         let (done, fingerprint) =
             self.run(&self.replicas, &source, replica.task, from, edit).await?;
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
-        let is_short = order.kind != Kind::Box && done.fuel_used < SHORT_TASK_FUEL;
+        let is_short = !order.kind.runs_in_box() && done.fuel_used < SHORT_TASK_FUEL;
         let blocks = OutputBlocks::new(replica.job, replica.task, done, fingerprint);
         outputs.store(blocks, private, is_sweep && is_short).await
     }
@@ -423,7 +424,7 @@ impl Executor {
         drop(waiting);
         let load = || self.load(pool, job, &table, &row, &inputs, from);
         let with_fingerprint = |done: RunOutput| (done, job.fingerprint_for(&table));
-        let turn = if job.kind == Kind::Box { None } else { Some(pool.turn.read().await) };
+        let turn = if job.kind.runs_in_box() { None } else { Some(pool.turn.read().await) };
         match run_loaded(run, load().await, edit).await {
             Err(NoResult::Busy) if turn.is_some() => drop(turn),
             result => return result.map(with_fingerprint),

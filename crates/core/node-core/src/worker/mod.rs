@@ -404,8 +404,10 @@ impl Worker {
             return Err("it is private, and closed to this node or to its home");
         }
         let owner = roster.owner_of(&self.parts.key.public());
-        if self.parts.control.serves_only_owner() && owner != Some(Job::submitter(order)) {
-            return Err("this node runs only the jobs of its owner");
+        let is_for_owner =
+            self.parts.control.serves_only_owner() || order.payload.kind == Kind::Linux;
+        if is_for_owner && owner != Some(Job::submitter(order)) {
+            return Err("this node runs such jobs only for its owner");
         }
         let is_too_long = order.payload.limits.wall_ms > self.parts.control.max_task_ms();
         if is_too_long && owner != Some(Job::submitter(order)) {
@@ -480,7 +482,7 @@ impl Worker {
         let Parts { fault_injection, executor, box_outcomes, unrevealed, clock, .. } = &self.parts;
         self.check_account(&replica.order)?;
         // All other kinds run in the deterministic engine.
-        if replica.order.payload.kind != Kind::Box {
+        if !replica.order.payload.kind.runs_in_box() {
             return fault_injection.execute(replica, executor).await;
         }
         // The replica may have waited until its first outcome was pruned.

@@ -5,7 +5,7 @@
 use super::Worker;
 use concurrency::lock;
 use identity::{PublicKey, Signed};
-use protocol::{DAY_MS, Job, JobId, Kind, Time};
+use protocol::{DAY_MS, Job, JobId, Time};
 use std::collections::BTreeMap;
 
 /// For each party. A study needs about one order for each step.
@@ -47,7 +47,8 @@ impl Worker {
         let has_validator = roster.owner_of(&self.parts.key.public()).is_some_and(|owner| {
             ledger.validators().iter().any(|node| roster.owner_of(node) == Some(owner))
         });
-        if !has_validator || !job.is_for_witness() || job.kind == Kind::Box || job.has_additions() {
+        if !has_validator || !job.is_for_witness() || job.kind.runs_in_box() || job.has_additions()
+        {
             return Err("this node has quarantined its submitter or its home");
         }
         let party = roster.party_of_node(&from).unwrap_or(from);

@@ -361,6 +361,29 @@ async fn a_worker_repeats_its_commitment_for_a_box_after_a_close_and_after_a_res
 }
 
 #[tokio::test]
+async fn a_linux_task_of_another_owner_is_refused_although_its_home_may_use_boxes() {
+    let world = world().await;
+    let table = TaskTable::of(Vec::new(), Vec::new());
+    let sweep = world.order(Cid::of(Codec::Raw, b"lock"), &table).payload;
+    let job = Job { kind: Kind::Linux, engine: protocol::linux::linux_engine(), ..sweep };
+    let order = Signed::new(job.clone(), job.network, &key(2));
+    let (home, mut queues) = Messenger::new(world.mesh.node(job.home));
+    let receiving = tokio::spawn(home.receive(Arc::new(|_| true)));
+    let (sender, inbound) = mpsc::channel(1);
+    let working = tokio::spawn(run(world.parts, inbound));
+    let replicas = vec![(TASK, Attempt(0))];
+    let message = ToWorker::Assign { order, drawn: Height(0), replicas, addition: None };
+    let (done, _handled) = oneshot::channel();
+    sender.send(InboundMessage { from: job.home, message, done }).await.unwrap();
+    let answer = queues.for_home.recv().await.unwrap();
+    let ToHome::NoResult { replicas, .. } = &answer.message else { panic!("{:?}", answer.message) };
+    assert_eq!(replicas[..], [(TASK, Attempt(0), NoResult::Refused)]);
+    drop(sender);
+    working.await.unwrap();
+    receiving.abort();
+}
+
+#[tokio::test]
 async fn a_replica_ends_although_the_first_messages_of_each_kind_are_lost() {
     let counts = Arc::new(Mutex::new(BTreeMap::<MessageKind, u32>::new()));
     let counting = counts.clone();

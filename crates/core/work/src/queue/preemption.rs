@@ -10,7 +10,7 @@ use crate::{
     step::StepContext,
 };
 use identity::PublicKey;
-use protocol::{JobId, Kind, Priority, TaskIndex, ToWorker, draw::SkipReason};
+use protocol::{JobId, Priority, TaskIndex, ToWorker, draw::SkipReason};
 
 impl Work {
     /// Frees cores on the nodes for which critical jobs have begun to wait.
@@ -78,7 +78,7 @@ impl Work {
         let mut replicas = Vec::new();
         // A box that runs again may commit to another outcome, which would prove a lie.
         let records = jobs.iter().filter_map(|job| self.jobs.get(job));
-        for record in records.filter(|record| record.order.payload.kind != Kind::Box) {
+        for record in records.filter(|record| !record.order.payload.kind.runs_in_box()) {
             for (task, replica) in self.uncommitted(node, record) {
                 let is_ordinary = record.attempts(task).is_some_and(|attempts| {
                     !attempts.dissent && attempts.copy.is_none() && attempts.probe.is_none()

@@ -40,7 +40,7 @@ impl Work {
         let order = &record.order.payload;
         let [first] = record.tasks.assigned(task)[..] else { return None };
         // Where no verdict is possible, a lying probe would spoil the task and go unpunished.
-        let allows_verdict = order.kind.is_reusable() && order.limits.fuel <= self.verdict_fuel();
+        let allows_verdict = order.kind.is_audited() && order.limits.fuel <= self.verdict_fuel();
         if order.verification.k > 1 || !allows_verdict || record.is_of_flow() {
             return None;
         }

@@ -117,7 +117,7 @@ fn check_kind(kind: Kind) -> Result<(), ApiError> {
     if matches!(kind, Kind::Sweep | Kind::Standing) {
         return Ok(());
     }
-    Err(refused("a guest cannot order private jobs, boxes, services or commands")
+    Err(refused("a guest cannot order private jobs, Linux tasks, boxes, services or commands")
         .next("run a script or a WebAssembly program, without --private"))
 }
 

@@ -1,7 +1,10 @@
 //! Completes an order for a job, signs it with the key of this machine's owner, and submits it.
 
 use super::{keyed_orders, private_jobs};
-use crate::api_service::{ApiService, guests::GuestView};
+use crate::{
+    api_service::{ApiService, guests::GuestView},
+    maintenance::roots::read_lock,
+};
 use api::{
     ApiError, Code, JobOrder, JobPaths, OrderedJob, Submission, TaskOrder, Totals, blobs_of,
     defaults,
@@ -16,7 +19,10 @@ use node_core::{
     home::table_block,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Checkpoints, Job, JobId, Limits, Scheduling, TaskIndex, TaskTable, port::Blobs};
+use protocol::{
+    Checkpoints, Job, JobId, Kind, Limits, Scheduling, TaskIndex, TaskTable, Verification, linux,
+    port::Blobs,
+};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
@@ -27,9 +33,15 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
 impl ApiService {
     pub(crate) async fn order_job(
         &self,
-        order: JobOrder,
+        mut order: JobOrder,
         guest: Option<&GuestView>,
     ) -> Result<OrderedJob, ApiError> {
+        let is_linux = order.kind == Kind::Linux;
+        if is_linux {
+            self.home().require_rules(linux::LINUX_RULES).await?;
+            order.verify.get_or_insert(Verification::SINGLE);
+            order.needs.arch.get_or_insert_with(|| linux::ARCH.into());
+        }
         let (owner, key) = self.context.owner_key()?;
         // The nonce goes on the ledger, and must not confirm a guess of a private order.
         let content = match order.kind.is_private() {
@@ -55,7 +67,11 @@ impl ApiService {
                 self.private_table(&order, program, upload, salt).await?
             }
             None => {
-                self.context.check_program(program).await?;
+                if is_linux {
+                    self.check_lock(program).await?;
+                } else {
+                    self.context.check_program(program).await?;
+                }
                 let tasks = order.tasks.as_deref().unwrap_or_default();
                 let sizes = self.input_sizes(&order.inputs, tasks).await?;
                 (order.table(|cid| sizes[cid])?, self.context.engine_need(program).await?)
@@ -66,6 +82,7 @@ impl ApiService {
                 table.with_checkpoints(),
                 EngineNeed::AsBefore(self.home().script_engine().fingerprint),
             ),
+            None if is_linux => (table, engine),
             None => (self.without_unusable_places(table, engine), engine),
         };
         let table_block = table_block(&table)?;
@@ -159,6 +176,14 @@ impl ApiService {
         admitted
     }
 
+    async fn check_lock(&self, program: Cid) -> Result<(), ApiError> {
+        file_size(&self.home().store, program, "the program").await?;
+        read_lock(self.home(), program).await?.map(drop).ok_or_else(|| {
+            ApiError::new(Code::Refused, "the program of a Linux job must be a lock")
+                .next("store polity.lock without its comments, or use: polity run --linux")
+        })
+    }
+
     /// The job that was ordered with the key of this nonce.
     async fn find_ordered(&self, nonce: Digest) -> Result<Option<OrderedJob>, ApiError> {
         let find = move |work: &work::Work| {
@@ -243,7 +268,10 @@ impl ApiService {
             program,
             table: table_cid,
             tasks: u32::try_from(table.len()).map_err(internal)?,
-            engine: engine.choose(&status).map_err(internal)?,
+            engine: match order.kind {
+                Kind::Linux => linux::linux_engine(),
+                _ => engine.choose(&status).map_err(internal)?,
+            },
             seed: defaults::seed(order.seed.as_deref()),
             limits: order.limits.limits(),
             placement: order.placement.unwrap_or(defaults::PLACEMENT),

@@ -13,7 +13,7 @@ use api::{
     },
 };
 use client::{
-    job::interpreter::published_name,
+    job::{interpreter::published_name, script::ScriptCommand},
     model::{program::ModelProgram, saved_inputs::manifest_of},
 };
 use concurrency::{block_in_place, try_blocking};
@@ -252,6 +252,9 @@ fn flows_of(work: &Work) -> BTreeMap<JobId, String> {
 
 /// An interpreter gets its options, and then the name of a script that is among the inputs.
 pub(super) fn script_of(table: &TaskTable) -> Option<String> {
+    if let Some(command) = ScriptCommand::recognize(&table.args) {
+        return Some(command.script.into());
+    }
     let first = table.args.iter().find(|arg| !arg.starts_with('-'))?;
     let name = first.strip_prefix("/in/").unwrap_or(first);
     let is_script = SCRIPT_ENDINGS.iter().any(|ending| name.ends_with(ending))

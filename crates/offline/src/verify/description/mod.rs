@@ -5,7 +5,7 @@
 
 mod rendering;
 
-use super::{Checked, summary::parts_of};
+use super::{Checked, Environment, summary::parts_of};
 use identity::Digest;
 use objects::Cid;
 use protocol::{
@@ -26,6 +26,8 @@ pub(super) struct Batch<'a> {
     pub(super) job: JobId,
     pub(super) kind: Kind,
     pub(super) program: Cid,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) environment: Option<&'a Environment>,
     pub(super) engine: Digest,
     pub(super) seed: Digest,
     pub(super) limits: Limits,
@@ -86,7 +88,8 @@ impl Checked {
                     }
                     _ => {
                         let order = &body.order.payload;
-                        batches.push(Batch::new(order, table, vec![(task, in_table)]));
+                        let environment = part.valid.environment();
+                        batches.push(Batch::new(order, environment, table, vec![(task, in_table)]));
                     }
                 }
             }
@@ -96,7 +99,12 @@ impl Checked {
 }
 
 impl<'a> Batch<'a> {
-    fn new(order: &Job, table: &'a TaskTable, indexes: Vec<(TaskIndex, TaskIndex)>) -> Self {
+    fn new(
+        order: &Job,
+        environment: Option<&'a Environment>,
+        table: &'a TaskTable,
+        indexes: Vec<(TaskIndex, TaskIndex)>,
+    ) -> Self {
         let Job {
             program,
             engine,
@@ -137,6 +145,7 @@ impl<'a> Batch<'a> {
             job: order.id(),
             kind: *kind,
             program: *program,
+            environment,
             engine: *engine,
             seed: *seed,
             limits: *limits,

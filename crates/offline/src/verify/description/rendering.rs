@@ -9,7 +9,7 @@ use crate::{
         summary::{quoted, seed_text},
     },
 };
-use protocol::{Checkpoints, Limits};
+use protocol::{Checkpoints, Limits, linux::Lock};
 use serde_json::json;
 
 impl<'a> Description<'a> {
@@ -55,6 +55,7 @@ impl Batch<'_> {
             job,
             kind,
             program,
+            environment,
             engine,
             seed,
             limits,
@@ -93,6 +94,12 @@ impl Batch<'_> {
             ("  args", words(arguments)),
             ("  with", assignments(variables)),
         ];
+        if let Some(lock) = environment.and_then(|environment| environment.lock()) {
+            // The other fields say how the packages were chosen and where they are stored.
+            let Lock { day, packages, as_of: _, requirements: _, archives: _ } = lock;
+            facts.push(("  day", day.to_string()));
+            facts.extend(packages.iter().map(|package| ("  package", package.to_string())));
+        }
         facts.extend(files.iter().map(file_fact));
         facts.retain(|(_, fact)| !fact.is_empty());
         facts

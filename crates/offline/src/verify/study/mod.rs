@@ -146,6 +146,7 @@ impl Study {
         study.compare_networks();
         origins::resolve(&mut study, &mut folder);
         study.link_steps();
+        study.mark_linux_notebooks();
         study.accept_resumed_steps();
         for at in study.step_ids() {
             study.check_arrivals(at);
@@ -273,6 +274,19 @@ impl Study {
         }
     }
 
+    fn mark_linux_notebooks(&mut self) {
+        let mut marks = BTreeMap::new();
+        for step in &self.steps {
+            for script in step.inputs.iter().filter(|input| input.kind == FileKind::Script) {
+                *marks.entry(script.origin()).or_insert(true) &=
+                    step.environment().is_some() && script.name.ends_with(".ipynb");
+            }
+        }
+        for (file, mark) in marks {
+            self.files[file].is_linux_notebook = mark;
+        }
+    }
+
     /// A script that an earlier step wrote could be withheld as that step's result.
     fn refuse_withheld_scripts(&mut self) {
         for at in self.step_ids() {
@@ -334,6 +348,8 @@ impl Study {
                 [RECEIPT, EVIDENCE, PAGE, Witnesses::FILE_NAME].map(|name| step.dir.join(name)),
             );
             known.extend(step.program.and_then(|cid| self.programs.get(&cid).cloned()));
+            let compared = step.checked().into_iter().flat_map(|checked| checked.compared_files());
+            known.extend(compared.flat_map(|files| files.logs.keys()).cloned());
         }
         for entry in &folder.entries {
             if !entry.is_inside

@@ -4,7 +4,7 @@
 use crate::{
     exit::Exit,
     notebook::Notebook,
-    verify::{Checked, Description, Summary, Verdict},
+    verify::{Checked, Description, Environment, Summary, Verdict},
 };
 use identity::{NetworkId, PublicKey};
 use objects::Cid;
@@ -154,6 +154,9 @@ pub struct StudyFile {
     /// Where it would be, had the manifest not renamed its task.
     #[serde(skip)]
     pub(super) signed_path: Option<PathBuf>,
+    /// Whether only Linux tasks ran it, and as a notebook.
+    #[serde(skip)]
+    pub(super) is_linux_notebook: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -213,6 +216,11 @@ impl Step {
         self.check.checked.as_ref()
     }
 
+    /// `None` unless its tasks are Linux programs.
+    pub fn environment(&self) -> Option<&Environment> {
+        self.checked()?.valid_receipts().into_iter().find_map(|valid| valid.environment())
+    }
+
     pub fn genesis(&self) -> Option<&Genesis> {
         self.check.genesis.as_ref()
     }
@@ -241,6 +249,11 @@ impl Step {
 impl StudyFile {
     /// The cells that ran, if this is a notebook whose script was signed.
     pub fn notebook_code(&self) -> io::Result<Option<String>> {
+        if self.state == FileState::Intact && self.is_linux_notebook {
+            return Ok(Notebook::signed_whole(&self.path, self.cid)?
+                .as_ref()
+                .map(Notebook::listing));
+        }
         if self.state == FileState::Intact
             && let Some(notebook) = Notebook::in_file(&self.path)?
         {
@@ -260,6 +273,7 @@ impl StudyFile {
             tasks: Vec::new(),
             parts: Vec::new(),
             signed_path: None,
+            is_linux_notebook: false,
         }
     }
 }

@@ -435,6 +435,9 @@ impl StudyWording<'_> {
         for (label, fact) in settings.chain(step.own_facts(self.is_detailed)) {
             facts.push(match label {
                 "Variables" => ("  with", fact),
+                "Command" => ("  runs", fact),
+                "Clock" => ("  clock", fact),
+                "Logs" => ("  logs", fact),
                 "Table" => ("  table", fact),
                 "Order" => ("  order", fact),
                 "Task" => ("  task", fact),

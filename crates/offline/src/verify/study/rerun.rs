@@ -6,7 +6,10 @@ use crate::{
     exit::Exit,
     failure::Failure,
     text,
-    verify::{OnProgress, RerunInputs, RunTask, SampleReport, rerun, rerun_report::Comparison},
+    verify::{
+        Environment, OnProgress, RerunInputs, RunTask, SampleReport, Summary, linux, rerun,
+        rerun_report::Comparison,
+    },
 };
 use protocol::{JobId, TaskIndex};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +18,17 @@ use std::collections::{BTreeMap, BTreeSet};
 type Runnable = BTreeMap<JobId, BTreeSet<TaskIndex>>;
 
 impl Study {
+    /// One for each valid receipt of a Linux job. The next rerun reports what has changed in them.
+    pub fn environments_mut(&mut self) -> Vec<&mut Environment> {
+        let steps = self.steps.iter_mut().flat_map(|step| &mut step.check.checked);
+        steps.flat_map(|checked| checked.environments_mut()).collect()
+    }
+
+    /// Whether a Linux task ran again, and did not repeat.
+    pub fn has_diverged(&self) -> bool {
+        self.steps.iter().flat_map(|step| &step.check.summary).any(Summary::has_diverged)
+    }
+
     /// Repeats all tasks whose inputs are not withheld, or one sample of them all. A study that has
     /// failed runs nothing. `prepare` completes the inputs of a step, and may return temporary
     /// files, which live until that step has run.
@@ -38,6 +52,9 @@ impl Study {
             drawn.extend(tasks.iter().map(|task| (number, *task)));
         }
         let candidates = drawn.len();
+        if candidates == 0 && self.steps.iter().filter_map(Step::environment).any(lacks_consent) {
+            return Err(linux::needs_consent());
+        }
         if let Some(sample) = options.sample {
             drawn = sample.draw(drawn.into_iter().collect());
         }
@@ -91,7 +108,12 @@ impl Study {
         let tasks = step.checked().map(|checked| checked.tasks_of_run()).unwrap_or_default();
         for (own, task) in step.tasks.iter().zip(tasks) {
             let report = &task.valid.report;
-            if !task.valid.receipt.body.order.payload.kind.is_compared() {
+            let environment = task.valid.environment();
+            if environment.is_some_and(lacks_consent) {
+                *skipped.entry("Linux programs run only with --allow-linux").or_default() += 1;
+            } else if environment.is_none()
+                && !task.valid.receipt.body.order.payload.kind.is_compared()
+            {
                 *skipped.entry("boxes are not deterministic").or_default() += 1;
             } else if lacks_shared[own.shared] || own.inputs.iter().any(is_withheld) {
                 *skipped.entry("inputs are withheld").or_default() += 1;
@@ -112,4 +134,8 @@ impl Study {
         }
         runnable
     }
+}
+
+fn lacks_consent(environment: &Environment) -> bool {
+    environment.rerun_dir.is_none()
 }

@@ -16,7 +16,7 @@ use crate::{
         self, CheckSum, Checked, Description, Difference, JoinedTable, NetworkPins, QuestionCheck,
         Summary, Verdict,
         description::{PlacedFile, TaskRow},
-        files,
+        files, linux,
         run_tasks::TaskOfRun,
         summary::quoted,
     },
@@ -127,6 +127,12 @@ impl Study {
             |path: &PathBuf| valid.files.iter().any(|files| files.intact.contains(path));
         let signed = files_as(&step.tasks[position].signed_name);
         for (number, (file, signed)) in files_as(&task.name).into_iter().zip(signed).enumerate() {
+            if task
+                .outcome()
+                .is_some_and(|outcome| linux::is_log(&valid.receipt.body, outcome, number, &file))
+            {
+                continue;
+            }
             let output = task.outcome().and_then(|outcome| outcome.outputs.get(number));
             let kind = match output {
                 Some(_) => FileKind::Result,

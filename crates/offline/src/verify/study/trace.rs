@@ -80,6 +80,11 @@ impl Study {
                 weakest = weakest.min(Verdict::AuthorOnly);
             }
         }
+        // This machine may have repeated a Linux step, but no witness has.
+        let is_linux = |step: &usize| self.steps[StepId(*step)].environment().is_some();
+        if weakest == Verdict::Witnessed && trace.tasks.keys().any(is_linux) {
+            return Verdict::Agreed;
+        }
         weakest
     }
 

@@ -1,11 +1,13 @@
 //! Sums up the description of a run, and finds what does not have one of the understood forms.
 
 use super::{
+    linux_forms,
     programs::{Runtime, is_runner, known_program},
     roles::{Role, RoleContext},
     task_names::{FileCensus, misnamed},
 };
 use crate::verify::{
+    Environment,
     description::{Argument, Batch, Description, PlacedFile, TaskRow},
     study::has_name,
 };
@@ -53,7 +55,8 @@ pub(super) struct Computation {
     /// `None` for the author's own program.
     pub(super) known: Option<(Runtime, &'static str)>,
     pub(super) inputs: BTreeSet<SignedInput>,
-    /// Without the script.
+    pub(super) environment: Option<Environment>,
+    /// Without the script, but the whole command of a Linux task.
     pub(super) arguments: BTreeSet<Vec<Argument>>,
     /// The values of each variable and parameter, the shortest first, which sorts whole numbers.
     pub(super) variables: BTreeMap<String, BTreeSet<(usize, String)>>,
@@ -122,7 +125,12 @@ impl Computation {
             let is_of_wheels = name == "PYTHONPATH"
                 && self.has(Role::Package)
                 && paths.all(|path| path.ends_with(".whl"));
-            if !is_of_wheels && SETTING_PREFIXES.iter().any(|start| name.starts_with(start)) {
+            let mut is_setting = SETTING_PREFIXES.iter().any(|start| name.starts_with(start));
+            if self.environment.is_some() {
+                is_setting = (is_setting || linux_forms::is_setting(name))
+                    && !linux_forms::is_understood(name);
+            }
+            if is_setting && !is_of_wheels {
                 settings.push(name);
             }
         }
@@ -132,6 +140,10 @@ impl Computation {
     fn add_batch(&mut self, batch: &Batch<'_>, census: &mut FileCensus) {
         self.program = Some(batch.program);
         self.known = known_program(&batch.program.to_string());
+        if let Some(environment) = batch.environment {
+            self.known = Some((Runtime::Linux, linux_forms::PROGRAM_NAME));
+            self.environment = Some(environment.clone());
+        }
         self.tasks += batch.task_count();
         self.seeds.insert(batch.seed);
         self.environments.insert(batch.variables.to_vec());
@@ -191,7 +203,15 @@ impl Computation {
         let python_paths = self.variables.get("PYTHONPATH").into_iter().flatten();
         let python_paths: Vec<_> = python_paths.map(|(_, value)| value.clone()).collect();
         let runtime = self.known.map(|(runtime, _)| runtime);
-        let context = RoleContext::new(runtime, &batch.arguments, files, &python_paths);
+        let context = match batch.environment {
+            Some(_) => RoleContext::with_script(
+                runtime,
+                linux_forms::script_of(batch),
+                files,
+                &python_paths,
+            ),
+            None => RoleContext::new(runtime, &batch.arguments, files, &python_paths),
+        };
         self.lacks_script |= context.is_interpreter() && context.script.is_none();
         let skipped = match batch.arguments.as_slice() {
             [option, code, ..]
@@ -201,7 +221,10 @@ impl Computation {
             }
             _ => context.script.map_or(0, |(at, _)| at + 1),
         };
-        self.arguments.insert(batch.arguments[skipped..].to_vec());
+        self.arguments.insert(match batch.environment {
+            Some(_) => linux_forms::shown_command(batch, context.script),
+            None => batch.arguments[skipped..].to_vec(),
+        });
         if !batch.places.is_empty() {
             self.contested_paths.extend(contested_paths(files));
         }

@@ -27,6 +27,14 @@ impl Role {
                 "These files can run any code when the script loads them",
                 Some("data can run code"),
             ),
+            Self::Executable => (
+                "These files are executables that no step made. Ask for a step that builds them",
+                Some("executables came with it"),
+            ),
+            Self::StartUp => (
+                "Programs may run these start-up files before the script. Read them too",
+                Some("start-up files came with it"),
+            ),
             Self::Package => (
                 "These packages came with the job, and can replace any library. Compare them with \
                  their publishers' files",
@@ -53,6 +61,9 @@ impl Summary {
     /// The doubts that belong in a headline.
     pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
         let mut limits = Vec::new();
+        if !self.divergences.is_empty() {
+            limits.push("tasks did not repeat");
+        }
         if !self.inputs.differing.is_empty() {
             limits.push("files differ from what ran");
         }
@@ -77,6 +88,7 @@ impl Summary {
             found.push("code may be hidden");
         }
         found.extend(self.roles().into_iter().filter_map(|role| role.doubt()?.1));
+        found.extend(self.linux_replacements());
         found
     }
 
@@ -160,8 +172,10 @@ impl Summary {
 impl Wording<'_> {
     pub(super) fn doubts(&self) -> Vec<String> {
         let Summary { computation, inputs, results, unsigned, caveats, .. } = self.summary;
-        let mut doubts = self.doubts_about_owners();
+        let mut doubts = self.doubts_about_reruns();
+        doubts.extend(self.doubts_about_owners());
         doubts.extend(self.doubts_about_code());
+        doubts.extend(self.doubts_about_environment());
         doubts.extend(self.doubts_about_data());
         let differing = inputs.differing.iter().map(|(path, cid)| match inputs.found.get(cid) {
             Some(signed) => {
@@ -284,6 +298,10 @@ impl Wording<'_> {
             (None, _) => Some(
                 "The author supplied an unknown interpreter, which could ignore the script, even \
                  in a rerun. Ask for a run with Polity's interpreter.",
+            ),
+            (Some((Runtime::Linux, _)), _) if computation.lacks_script => Some(
+                "Polity does not know what this command runs. Read it, and treat each input as \
+                 possible code.",
             ),
             _ if computation.lacks_script => Some(
                 "No script shows what ran: the interpreter took \

@@ -3,6 +3,8 @@
 mod computation;
 mod doubts;
 mod imports;
+mod linux_forms;
+mod linux_wording;
 mod local_inputs;
 mod overview;
 mod programs;
@@ -22,9 +24,16 @@ pub(super) use stderr_notes::StderrNotes;
 pub(super) use wording::{abridged, listed, seed_text};
 
 use super::{
-    Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, rerun_report::Comparison,
+    Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, linux::Divergence,
+    rerun_report::Comparison,
 };
-use crate::{exit::Exit, failure::Failure, layout::PAGE, read::read_bounded, text};
+use crate::{
+    exit::Exit,
+    failure::Failure,
+    layout::{OWN_DIR, PAGE},
+    read::read_bounded,
+    text,
+};
 use computation::Computation;
 use identity::PublicKey;
 use local_inputs::LocalInputs;
@@ -115,6 +124,10 @@ pub struct Summary {
     unsigned: Vec<String>,
     /// Clauses about failed tasks, recoveries and the like.
     caveats: Vec<String>,
+    /// The logs of Linux tasks that lie among the results.
+    logs: Vec<String>,
+    /// The Linux tasks that did not repeat, with their names.
+    divergences: Vec<(String, Divergence)>,
 }
 
 /// A valid receipt, and those of its tasks that belong to the run.
@@ -203,6 +216,7 @@ impl Summary {
         let later_segments =
             parts.iter().map(|part| part.tasks.len() - part.first_segments().count()).sum();
         let mut inputs = LocalInputs::compare(&computation, dir, &results, &review.paths());
+        computation.inspect_linux_inputs(&inputs.found);
         let sources = Sources::read(&mut computation, &inputs.found);
         inputs.has_given_paths = !review.inputs.is_empty();
         for (path, fault) in &inputs.changed {
@@ -222,7 +236,8 @@ impl Summary {
             Exit::Unpinned if signers.is_vouched_for() => Exit::Success,
             exit => exit,
         };
-        if exit == Exit::NotComparable {
+        let divergences = divergences_of(&parts);
+        if exit == Exit::NotComparable && divergences.is_empty() {
             caveats.push(
                 "the rerun proves nothing, because this Polity has a different engine".into(),
             );
@@ -239,6 +254,8 @@ impl Summary {
         let results = dir.map(|_| results.iter().filter(is_intact).map(name).collect());
         let verdict = if exit == Exit::Unverified { Verdict::Failed } else { signers.verdict() };
         let causes = files.iter().flat_map(|files| files.likely_causes.iter().copied());
+        let logs = files.iter().flat_map(|files| files.logs.keys()).filter(|path| path.exists());
+        let logs = logs.map(name).filter(|log| !Path::new(log).starts_with(OWN_DIR)).collect();
         Some(Self {
             verdict,
             exit,
@@ -256,6 +273,8 @@ impl Summary {
             results,
             unsigned,
             caveats,
+            logs,
+            divergences,
         })
     }
 
@@ -265,6 +284,11 @@ impl Summary {
         let tasks = &self.signers.tasks;
         let repeated = tasks.get(&Verdict::Repeated).copied().unwrap_or(0);
         Self { sample: Some(SampleReport::new(repeated, tasks.values().sum())), ..self }
+    }
+
+    /// Whether a Linux task ran again, and did not repeat.
+    pub fn has_diverged(&self) -> bool {
+        !self.divergences.is_empty()
     }
 
     /// The local files that are signed inputs.
@@ -314,6 +338,16 @@ pub(super) fn parts_of(checked: &Checked) -> Vec<RunPart<'_>> {
     parts
 }
 
+fn divergences_of(parts: &[RunPart<'_>]) -> Vec<(String, Divergence)> {
+    let mut divergences = Vec::new();
+    for task in parts.iter().flat_map(|part| &part.valid.rerun).flat_map(|rerun| &rerun.0) {
+        if let Comparison::NotRepeated(divergence) = &task.found {
+            divergences.push((task.name.clone(), Divergence::clone(divergence)));
+        }
+    }
+    divergences
+}
+
 fn failures_of(check: &ReceiptCheck, base: &Path) -> Vec<String> {
     let valid = match &check.result {
         Ok(valid) => valid,
@@ -323,6 +357,7 @@ fn failures_of(check: &ReceiptCheck, base: &Path) -> Vec<String> {
         }
     };
     let mut failures = Vec::from_iter(valid.missing_result());
+    failures.extend(valid.environment().and_then(|environment| environment.fault.clone()));
     if let Some(files) = &valid.files {
         for (path, difference) in &files.wrong {
             let name = quoted(&name_in(&files.dir, path));

@@ -67,6 +67,8 @@ pub(super) enum Runtime {
     Model,
     /// The program of the demo, which runs no other code.
     Example,
+    /// Its program is a lock, so the kind of the job says this, and no CID.
+    Linux,
 }
 
 pub(super) fn known_program(cid: &str) -> Option<(Runtime, &'static str)> {

@@ -1,6 +1,6 @@
 //! Says what each input is to the program. Only the first roles can be part of a green report.
 
-use super::programs::Runtime;
+use super::{linux_forms, programs::Runtime};
 use crate::{
     name_lists::list,
     verify::description::{Argument, PlacedFile},
@@ -43,7 +43,11 @@ pub(super) enum Role {
     Settings,
     /// Data that can run code when it is loaded.
     Pickle,
+    /// Machine code for a Linux task.
+    Executable,
     Package,
+    /// A Linux program may run it before the script.
+    StartUp,
     /// A module with the name of a library.
     Shadow,
     /// Code that nobody can read.
@@ -78,17 +82,27 @@ impl<'a> RoleContext<'a> {
         files: &'a BTreeSet<PlacedFile>,
         python_paths: &'a [String],
     ) -> Self {
+        Self::with_script(runtime, script_argument(runtime, arguments), files, python_paths)
+    }
+
+    pub(super) fn with_script(
+        runtime: Option<Runtime>,
+        script: Option<(usize, &'a str)>,
+        files: &'a BTreeSet<PlacedFile>,
+        python_paths: &'a [String],
+    ) -> Self {
         let is_input = |(_, name): &(usize, &str)| files.iter().any(|file| file.name == *name);
         Self {
             runtime,
-            script: script_argument(runtime, arguments).filter(is_input),
+            script: script.filter(is_input),
             paths: files.iter().flat_map(PlacedFile::paths).collect(),
             importable: python_paths.iter().flat_map(|path| path.split([':', '/'])).collect(),
         }
     }
 
     pub(super) fn is_interpreter(&self) -> bool {
-        self.script.is_some() || matches!(self.runtime, Some(Runtime::Python | Runtime::JavaScript))
+        self.script.is_some()
+            || matches!(self.runtime, Some(Runtime::Python | Runtime::JavaScript | Runtime::Linux))
     }
 
     pub(super) fn role_of(&self, file: &PlacedFile) -> Role {
@@ -96,6 +110,9 @@ impl<'a> RoleContext<'a> {
             Role::State
         } else if self.script.is_some_and(|(_, name)| name == file.name) {
             Role::Script
+        } else if self.runtime == Some(Runtime::Linux) && file.size_bytes > 0 {
+            let roles = file.paths().map(|path| self.role_at(path).max(linux_forms::role_at(path)));
+            roles.fold(Role::Data, Role::max)
         } else if self.is_interpreter() {
             file.paths().map(|path| self.role_at(path)).fold(Role::Data, Role::max)
         } else if self.runtime == Some(Runtime::Model) && file.name.starts_with("model/") {
@@ -168,7 +185,7 @@ fn script_argument(runtime: Option<Runtime>, arguments: &[Argument]) -> Option<(
     let suffixes: &[&str] = match runtime {
         Some(Runtime::Python) => &[".py", ".ipynb"],
         Some(Runtime::JavaScript) => &[".js"],
-        Some(Runtime::Model | Runtime::Example) => &[],
+        Some(Runtime::Model | Runtime::Example | Runtime::Linux) => &[],
         None => &[".py", ".ipynb", ".js"],
     };
     let at = usize::from(runtime != Some(Runtime::Python) && arguments.first()?.text == "--std");

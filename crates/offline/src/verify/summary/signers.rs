@@ -140,7 +140,8 @@ impl Signers {
             self.dominant_owner.or_else(|| dominant_owner(witnessing, &report.submitter));
         let times = part.valid.receipt.body.parts.iter().map(|part| part.header.time);
         self.recorded = times.fold(self.recorded, Time::max);
-        let owners = witnessing.validators.seats.keys();
+        let owners =
+            witnessing.validators.seats.keys().filter(|_| part.valid.environment.is_none());
         self.missing.extend(owners.filter(|owner| witnessing.missing_from(owner) > 0));
         for task in &part.tasks {
             let refuted = report.refuted.get(task).into_iter().flatten();
@@ -205,7 +206,8 @@ impl Signers {
             let counts = |owner: &PublicKey| counted.iter().any(|(_, other)| other == owner);
             let verdict = if repeated.contains(task) {
                 Verdict::Repeated
-            } else if others == 0 && !is_decided {
+            } else if part.valid.environment.is_some() || (others == 0 && !is_decided) {
+                // Whoever signs a Linux task risks nothing by a lie.
                 Verdict::AuthorOnly
             } else if witnessing.validators.is_majority(counts)
                 && witnessing.epoch >= review.min_epoch

@@ -3,6 +3,7 @@
 use super::{
     computation::{Computation, SignedInput},
     imports::Imports,
+    linux_forms::is_named_in,
     roles::{Role, is_standard, python_module, split_last},
 };
 use crate::{notebook::Notebook, read};
@@ -33,6 +34,7 @@ pub(super) struct Sources {
     pub(super) with_outputs: BTreeSet<PathBuf>,
     /// The numbers of the notebook's code cells that did not run.
     pub(super) skipped_cells: BTreeSet<usize>,
+    pub(super) unexplained_variables: BTreeSet<String>,
 }
 
 impl Sources {
@@ -41,9 +43,15 @@ impl Sources {
     pub(super) fn read(computation: &mut Computation, found: &BTreeMap<Cid, PathBuf>) -> Self {
         let mut sources = Self::default();
         let mut texts = BTreeMap::new();
+        let is_linux = computation.environment.is_some();
         for input in computation.inputs.iter().filter(|input| input.role.is_source()) {
             let Some(path) = found.get(&input.cid) else { continue };
-            match sources.text_of(path, input.cid) {
+            let text = match is_linux {
+                true if input.name.ends_with(".ipynb") => sources.cells_of(path, input.cid),
+                true => plain_text_of(path),
+                false => sources.text_of(path, input.cid),
+            };
+            match text {
                 Ok(text) => texts.insert(input.cid, text),
                 Err(error) => sources.disguised.insert(path.clone(), read::plain(&error)),
             };
@@ -56,6 +64,11 @@ impl Sources {
         let searched: BTreeSet<_> =
             imports.values().flat_map(|file| &file.searched).copied().collect();
         sources.unimported = unimported(computation, &imports, &searched);
+        if is_linux {
+            // A Linux task can also run a file of Python as a program.
+            sources.unimported.retain(|module| !is_named_in(&texts, split_last(module).1));
+            sources.unexplained_variables = computation.unexplained_variables(&texts);
+        }
         if imports.values().any(|file| file.changes_path) {
             computation.reassign(Role::Package, |input| {
                 input.role == Role::Data
@@ -85,10 +98,25 @@ impl Sources {
                 .listing_of(signed)?
                 .ok_or(io::Error::other("it did not run as a notebook"));
         }
-        let bytes = read::read_bounded(path, MAX_SOURCE_BYTES)?;
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        if is_plain(&text) { Ok(text) } else { Err(io::Error::other("not plain text")) }
+        plain_text_of(path)
     }
+
+    /// A Linux task gets the notebook's own file.
+    fn cells_of(&mut self, path: &Path, signed: Cid) -> io::Result<String> {
+        let notebook = Notebook::signed_whole(path, signed)?;
+        let notebook = notebook.ok_or(io::Error::other("it did not run as a notebook"))?;
+        self.skipped_cells.extend(&notebook.skipped);
+        if notebook.has_stored_outputs {
+            self.with_outputs.insert(path.into());
+        }
+        Ok(notebook.listing())
+    }
+}
+
+fn plain_text_of(path: &Path) -> io::Result<String> {
+    let bytes = read::read_bounded(path, MAX_SOURCE_BYTES)?;
+    let text = String::from_utf8_lossy(&bytes).into_owned();
+    if is_plain(&text) { Ok(text) } else { Err(io::Error::other("not plain text")) }
 }
 
 /// Libraries import optional modules such as `numexpr` and `scikits.umfpack` from Python's path. So

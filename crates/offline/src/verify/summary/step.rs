@@ -29,6 +29,8 @@ impl Step {
         } else if matches!(computation.known, Some((Runtime::Model, _))) {
             self.kind = StepKind::Model;
             self.title = "a model".into();
+        } else if computation.environment.is_some() {
+            self.title = "a Linux command".into();
         }
         let mut kinds = BTreeMap::new();
         for input in computation.inputs {
@@ -37,6 +39,8 @@ impl Step {
                 Role::Module
                 | Role::Settings
                 | Role::Pickle
+                | Role::Executable
+                | Role::StartUp
                 | Role::Package
                 | Role::Shadow
                 | Role::Compiled => FileKind::Code,
@@ -50,8 +54,8 @@ impl Step {
 }
 
 impl Summary {
-    /// The study has `found` the inputs, and itself judges tables and unsigned files. States and
-    /// pickles are data if `is_computed` says that an earlier step made that name and content.
+    /// The study has `found` the inputs, and itself judges tables and unsigned files. States,
+    /// pickles and executables are data if `is_computed` says that an earlier step made them.
     pub(in crate::verify) fn of_step(
         checked: &Checked,
         review: &Review,
@@ -59,8 +63,10 @@ impl Summary {
         is_computed: impl Fn(&str, &Cid) -> bool,
     ) -> Option<Self> {
         let mut summary = Self::with_tables(checked, review, Ok(Vec::new()))?;
+        summary.computation.inspect_linux_inputs(&found);
         summary.computation.reassign(Role::Data, |input| {
-            matches!(input.role, Role::State | Role::Pickle) && is_computed(&input.name, &input.cid)
+            matches!(input.role, Role::State | Role::Pickle | Role::Executable)
+                && is_computed(&input.name, &input.cid)
         });
         summary.sources = Sources::read(&mut summary.computation, &found);
         summary.unsigned.clear();

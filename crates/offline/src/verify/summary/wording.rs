@@ -23,7 +23,7 @@ const UNCHANGED: &str = "unchanged";
 
 pub(super) struct Wording<'a> {
     pub(super) summary: &'a Summary,
-    is_detailed: bool,
+    pub(super) is_detailed: bool,
 }
 
 impl Summary {
@@ -45,9 +45,14 @@ impl Summary {
         let wording = Wording { summary: self, is_detailed };
         let mut settings = vec![("Model", wording.model()), ("Prompt", wording.prompts())];
         if !self.passes_only_task_names() {
-            settings.push(("Arguments", wording.arguments()));
+            settings.push((wording.arguments_label(), wording.arguments()));
         }
         settings.push(("Variables", wording.variables()));
+        settings.extend([
+            ("Packages", wording.packages()),
+            ("Clock", wording.clock()),
+            ("Logs", wording.logs()),
+        ]);
         if !self.computation.seeds.iter().all(is_default_seed) {
             settings.push(("Seed", wording.seeds()));
         }
@@ -59,7 +64,9 @@ impl Summary {
 
     fn passes_only_task_names(&self) -> bool {
         let arguments = self.computation.arguments.iter().flatten().map(|argument| &argument.text);
-        self.computation.variables.contains_key("{}") && arguments.eq(["{}"])
+        self.computation.environment.is_none()
+            && self.computation.variables.contains_key("{}")
+            && arguments.eq(["{}"])
     }
 }
 
@@ -112,16 +119,19 @@ impl Wording<'_> {
             ("Script", script),
             ("Modules", self.inputs(Role::Module)),
             ("Program", program),
+            ("Packages", self.packages()),
             ("Model", self.model()),
             ("Prompt", self.prompts()),
             ("Data", self.inputs(Role::Data)),
             ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
-            ("Arguments", self.arguments()),
+            (self.arguments_label(), self.arguments()),
             ("Variables", self.variables()),
             ("Tasks", self.rows().join("; ")),
             ("Notes", self.notes()),
+            ("Clock", self.clock()),
             ("Seed", self.seeds()),
             ("Results", self.results()),
+            ("Logs", self.logs()),
             ("Checks", self.checks()),
             ("Unproven", "Polity never checks for fake data, wrong code or omitted runs.".into()),
         ];
@@ -154,6 +164,10 @@ impl Wording<'_> {
             prompts = format!("{}, including {prompts}", plural(count, "prompt"));
         }
         prompts
+    }
+
+    fn arguments_label(&self) -> &'static str {
+        if self.summary.computation.environment.is_some() { "Command" } else { "Arguments" }
     }
 
     fn arguments(&self) -> String {

@@ -128,7 +128,7 @@ fn study_view(study: &Study) -> Result<Value, Failure> {
         };
         let mut data = inputs(&[FileKind::Data, FileKind::Model, FileKind::State]);
         data.retain(|file| study.files[*file].step.is_none());
-        json!({
+        let mut view = json!({
             "dir": name(&step.dir),
             "title": step.title,
             "overview": step.overview(false),
@@ -140,7 +140,11 @@ fn study_view(study: &Study) -> Result<Value, Failure> {
             "other_code": inputs(&[FileKind::Code, FileKind::Program]),
             "data": data,
             "links": step.links,
-        })
+        });
+        if let Some(environment) = step.environment() {
+            view["environment"] = json!(environment);
+        }
+        view
     };
     let file = |file: &StudyFile| {
         let code = file.notebook_code().map_err(|error| Failure::file(&file.path, &error))?;

@@ -127,9 +127,12 @@ impl JobPage<'_> {
             ("taken by", self.names.node(&order.home)),
             match order.kind.is_private() {
                 true => ("private", format!("open to {}; nobody audits it", self.readers())),
+                false if order.kind == protocol::Kind::Linux => {
+                    ("program", format!("Linux tasks with the lock {}", order.program))
+                }
                 false => ("program", order.program.to_string()),
             },
-            ("limits", limit_options::describe(&order.limits)),
+            ("limits", limit_options::describe(order.kind, &order.limits)),
             ("verification", self.verification()),
             ("placement", self.drawn()),
         ];

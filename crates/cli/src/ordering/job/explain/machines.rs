@@ -15,7 +15,7 @@ impl JobFacts<'_> {
     pub(super) fn engine_problem(&self) -> Option<Explanation> {
         let wanted = self.detail.order.payload.engine;
         let own = self.status.fingerprint;
-        if wanted == own || self.uses_kernels() || self.is_over() {
+        if wanted == own || self.has_common_engine() || self.is_over() {
             return None;
         }
         let others: Vec<_> = self.nodes.iter().filter_map(|node| node.about.as_ref()).collect();
@@ -33,12 +33,13 @@ impl JobFacts<'_> {
     }
 
     /// A node accepts such an order only once all nodes have its engine.
-    fn uses_kernels(&self) -> bool {
+    fn has_common_engine(&self) -> bool {
         let engines = [self.status.kernel_engine, self.status.script_engine];
-        engines
-            .iter()
-            .flatten()
-            .any(|engine| engine.fingerprint == self.detail.order.payload.engine)
+        self.is_linux()
+            || engines
+                .iter()
+                .flatten()
+                .any(|engine| engine.fingerprint == self.detail.order.payload.engine)
     }
 
     /// If the clock of this machine is wrong, or was ahead when the job was ordered.
@@ -74,7 +75,7 @@ impl JobFacts<'_> {
     /// What a node reported about itself that may keep it from running the order.
     pub(super) fn node_problem(&self, node: &PublicKey) -> Option<String> {
         let about = self.info(node)?.about.as_ref()?;
-        if about.engine != self.detail.order.payload.engine && !self.uses_kernels() {
+        if about.engine != self.detail.order.payload.engine && !self.has_common_engine() {
             let version = &about.version;
             return Some(format!("it has version {version} and a different engine"));
         }

@@ -3,6 +3,7 @@
 
 mod chain;
 mod ended;
+mod linux;
 pub(crate) mod machines;
 mod owners;
 mod placing;

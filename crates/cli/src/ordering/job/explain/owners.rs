@@ -123,6 +123,7 @@ impl JobFacts<'_> {
                 format!("Not agreed: it ran longer than its time limit of {wall}.")
             }
             NoResult::StackOverflow => "Not agreed: the program's stack overflowed.".into(),
+            _ if self.is_linux() => format!("No result: {}.", self.linux_cause(reason)?.text),
             _ => return None,
         };
         Some(Explanation { text, next: self.no_result_advice(reason) })
@@ -181,6 +182,9 @@ impl JobFacts<'_> {
 
     /// Why a node could not run it, in words.
     fn no_result_text(&self, reason: NoResult) -> String {
+        if let Some(cause) = self.linux_cause(reason) {
+            return cause.text;
+        }
         let limits = self.detail.order.payload.limits;
         match reason {
             NoResult::StackOverflow => "the program's stack overflowed".into(),
@@ -202,6 +206,9 @@ impl JobFacts<'_> {
 
     /// Advice for a missing result, if there is any.
     fn no_result_advice(&self, reason: NoResult) -> Option<String> {
+        if let Some(cause) = self.linux_cause(reason) {
+            return cause.next;
+        }
         Some(match reason {
             NoResult::StackOverflow => {
                 "change the program so that its calls are nested less deeply".into()

@@ -1,0 +1,172 @@
+//! Locks, downloads and builds the environments of Linux tasks, and shows the progress.
+
+use crate::{
+    context::Context,
+    terminal::{confirm::confirmed, step_display::StepDisplay},
+};
+use client::{exit::Exit, failure::Failure, machine, text};
+pub(crate) use environments::Wanted;
+use environments::{Archives, Error, Event, Listing, Project, Session, Settings};
+use protocol::{
+    DAY_MS,
+    linux::{Day, Lock, Package},
+};
+use std::{
+    env,
+    io::{self, IsTerminal},
+    panic,
+    path::Path,
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::Duration,
+};
+use tempfile::TempDir;
+
+/// The scripts of a project that has rested this long may fail with today's packages.
+const OLD_PROJECT_MS: u64 = 365 * DAY_MS;
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_QUEUED_EVENTS: usize = 1_024;
+
+/// Makes the environment of the current project ready for tasks on this machine.
+pub(crate) fn prepare(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failure> {
+    context.launch.check_linux().map_err(internal)?;
+    let lock = lock(wanted, context)?;
+    let display = StepDisplay::new(context.out);
+    let on_progress = |permille| display.show("installing the packages", Some(permille));
+    context.launch.build_environment(&lock, &on_progress).map_err(internal)?;
+    Ok(lock)
+}
+
+/// Only locks and downloads.
+pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failure> {
+    let project = project()?;
+    let today = Day::of(machine::now());
+    let mut wanted = wanted.clone();
+    if let Some(day) = wanted.as_of.filter(|day| day.start().0 > today.start().0 + DAY_MS) {
+        return Err(Failure::usage(format!("--as-of {day} is in the future"))
+            .next("leave it out for today's versions"));
+    }
+    if wanted.as_of.is_none() && !wanted.update && !project.lock_path().exists() {
+        wanted.as_of = offer_date(&project, today, context)?;
+    }
+    in_session(context, |session| session.lock(&project, &wanted, today))
+}
+
+fn offer_date(
+    project: &Project,
+    today: Day,
+    context: &Context<'_>,
+) -> Result<Option<Day>, Failure> {
+    let is_old = |day: &Day| today.start().0.saturating_sub(day.start().0) > OLD_PROJECT_MS;
+    let Some(day) = project.last_commit().filter(is_old) else { return Ok(None) };
+    let fact = format!("The last commit of this project is from {day}.");
+    if context.out.json || !context.out.terminal || !io::stdin().is_terminal() {
+        context.out.print_message(format!(
+            "{fact} For the versions of that day, run: polity install environment --as-of {day}"
+        ));
+        return Ok(None);
+    }
+    let question = format!("{fact} Use the versions of that day instead of today's?");
+    Ok(confirmed(false, &question, context.out)?.then_some(day))
+}
+
+/// The package that a failed task asks for, as a value for [`Wanted::add`].
+pub(crate) fn missing_package(stderr: &str, lock: &Lock) -> Option<String> {
+    project().ok()?.missing_package(stderr, lock)
+}
+
+/// The directory that [`Lock::archives`] names.
+pub(crate) fn archives_directory(lock: &Lock) -> Result<TempDir, Failure> {
+    archives()?.gather(lock).map_err(failure)
+}
+
+/// Takes the missing archives that a directory has, and checks their hashes.
+pub(crate) fn import(lock: &Lock, directory: &Path) -> Result<(), Failure> {
+    archives()?.import(lock, directory).map_err(failure)
+}
+
+/// Downloads the missing archives of anybody's lock, from the user's own channels.
+pub(crate) fn fetch(lock: &Lock, context: &Context<'_>) -> Result<(), Failure> {
+    in_session(context, |session| session.fetch(lock))
+}
+
+pub(crate) fn look_up(
+    lock: &Lock,
+    context: &Context<'_>,
+) -> Result<Vec<(Package, Listing)>, Failure> {
+    in_session(context, |session| session.look_up(lock))
+}
+
+pub(crate) fn project() -> Result<Project, Failure> {
+    let directory = env::current_dir().map_err(|error| Failure::file(".".as_ref(), &error))?;
+    Ok(Project::around(&directory))
+}
+
+pub(crate) fn archives() -> Result<Archives, Failure> {
+    client::environments_dir().map(Archives::at).ok_or_else(|| {
+        Failure::usage("there is no directory for environments")
+            .next("set HOME or POLITY_ENVIRONMENTS")
+    })
+}
+
+/// Works on another thread, because the caller may be inside an async runtime.
+fn in_session<T: Send>(
+    context: &Context<'_>,
+    work: impl FnOnce(&Session<'_>) -> Result<T, Error> + Send,
+) -> Result<T, Failure> {
+    let settings = Settings::read(&|name| env::var(name).ok()).map_err(failure)?;
+    let archives = archives()?;
+    let (sender, events) = mpsc::sync_channel(MAX_QUEUED_EVENTS);
+    thread::scope(|scope| {
+        let worker = scope.spawn(move || {
+            let on_event = |event| sender.send(event).expect("the display outlives the work");
+            work(&Session::new(settings, archives, &on_event))
+        });
+        show(events, context);
+        worker.join().unwrap_or_else(|reason| panic::resume_unwind(reason)).map_err(failure)
+    })
+}
+
+fn show(events: mpsc::Receiver<Event>, context: &Context<'_>) {
+    let mut display = StepDisplay::new(context.out);
+    let mut step = ("preparing the environment", None);
+    loop {
+        let mut print = |line: &str| {
+            // Takes the bar off the line.
+            display = StepDisplay::new(context.out);
+            context.out.print_message(text::escape_controls(line));
+        };
+        match events.recv_timeout(REDRAW_INTERVAL) {
+            Ok(Event::Note(note)) => print(&note),
+            Ok(Event::Step(name)) => step = (name, None),
+            Ok(Event::DownloadStarted { packages, size_bytes }) => {
+                print(&format!(
+                    "Downloading {} ({}).",
+                    text::plural(packages, "package"),
+                    text::format_size(size_bytes)
+                ));
+                step = ("downloading", Some(0));
+            }
+            Ok(Event::Downloaded { done_bytes, size_bytes }) => {
+                step.1 = u16::try_from(done_bytes * 1_000 / size_bytes.max(1)).ok();
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        display.show(step.0, step.1);
+    }
+}
+
+pub(crate) fn failure(error: Error) -> Failure {
+    let exit = match &error {
+        Error::File { path, error } => return Failure::file(path, error),
+        Error::WrongHash(_) => Exit::Unverified,
+        Error::Download { .. } | Error::Solver(_) => Exit::Internal,
+        _ => Exit::Usage,
+    };
+    Failure::new(exit, text::escape_lines(&error.to_string())).next(error.next_step())
+}
+
+pub(crate) fn internal(error: anyhow::Error) -> Failure {
+    Failure::internal(format!("{error:#}"))
+}

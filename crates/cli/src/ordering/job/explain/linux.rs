@@ -1,0 +1,47 @@
+//! Explains why a node had no result for a Linux task.
+
+use super::{Explanation, JobFacts};
+use client::text;
+use protocol::{Kind, Limits, NoResult};
+
+impl JobFacts<'_> {
+    pub(super) fn is_linux(&self) -> bool {
+        self.detail.order.payload.kind == Kind::Linux
+    }
+
+    /// A clause with its advice. `None` if the reason means the same as for WebAssembly.
+    pub(super) fn linux_cause(&self, reason: NoResult) -> Option<Explanation> {
+        if !self.is_linux() {
+            return None;
+        }
+        let memory_bytes = self.detail.order.payload.limits.memory_bytes;
+        Some(match reason {
+            NoResult::HostOutOfMemory if memory_bytes != Limits::UNLIMITED.memory_bytes => {
+                let limit = text::size_arg(memory_bytes);
+                Explanation::new(format!(
+                    "it needed more than --memory {limit}, or than the machine has"
+                ))
+                .next("repeat your 'polity run' command with a higher --memory, or without it")
+            }
+            NoResult::HostOutOfMemory => {
+                Explanation::new("it needed more memory than the machine has")
+                    .next("run fewer tasks at once with a higher --cpus, or use a larger machine")
+            }
+            NoResult::MissingObject => {
+                Explanation::new("the node could not get a package or an input").next(
+                    "repeat your 'polity run' command; if you have changed POLITY_ENVIRONMENTS, \
+                     first stop the background node with: polity down",
+                )
+            }
+            NoResult::BadProgram | NoResult::HostFailure => Explanation::new(
+                "the node could not build the environment or start the command",
+            )
+            .next("see the cause in that node's log, and check its machine with: polity doctor"),
+            NoResult::Refused | NoResult::OtherEngine => {
+                Explanation::new("the node cannot run Linux tasks")
+                    .next("see the cure on that machine with: polity doctor")
+            }
+            _ => return None,
+        })
+    }
+}

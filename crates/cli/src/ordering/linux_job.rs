@@ -1,0 +1,126 @@
+//! Plans and orders a job of Linux tasks, and starts it again if it lacked a package.
+
+use super::{
+    job_plan::plan_of,
+    linux_options::{self, command_name},
+    order_job::order_with_dir,
+    run_options::{RunFlags, RunOptions},
+    sweep,
+};
+use crate::{
+    context::{Context, block_on_several},
+    installing::environment::{self, Wanted},
+    local_node::connect,
+    terminal::out::Out,
+};
+use api::NodeApi;
+use bytes::Bytes;
+use client::{
+    data::{DataDir, DirOrigin},
+    exit::Exit,
+    failure::Failure,
+    job::{
+        argument::Argument,
+        linux,
+        order::Plan,
+        script::{Script, ScriptKind},
+    },
+    text,
+};
+use protocol::{Kind, linux::Lock};
+use std::path::Path;
+
+/// The maximum number of packages that one command adds because tasks missed them.
+const MAX_ADDED: usize = 10;
+
+/// The script, or `None` for a command, and what it asks of the environment.
+pub(crate) fn open_program(program: &Path) -> Result<(Option<Script>, Wanted), Failure> {
+    if let Some(command) = command_name(program) {
+        return Ok((None, Wanted { command: Some(command.into()), ..Wanted::default() }));
+    }
+    let Some(kind) = ScriptKind::of(program) else {
+        let file = text::shell_quote(&text::path(program));
+        return Err(Failure::usage(format!(
+            "{file} is neither a command's name nor a file that ends in .R, .Rmd, .qmd, .sh, .py \
+             or .ipynb"
+        ))
+        .next(format!(
+            "name the command that reads it, such as octave or julia: polity run --linux COMMAND \
+             --input {file} --arg {file}"
+        )));
+    };
+    let script = Script::for_linux(program, kind)?;
+    let scripts = script.files().values().cloned().collect();
+    Ok((Some(script), Wanted { scripts, ..Wanted::default() }))
+}
+
+/// Checks all that needs neither a node nor a download. The plan has no lock yet.
+pub(crate) fn check(options: &RunOptions, out: Out) -> Result<(Plan, Wanted), Failure> {
+    linux_options::check_supported(&options.execution, &options.result_options, options.private)?;
+    let (script, mut wanted) = open_program(&options.program)?;
+    wanted.as_of = options.linux.as_of;
+    let given_scripts = options.tasks.input.iter().filter(|path| ScriptKind::of(path).is_some());
+    wanted.scripts.extend(given_scripts.cloned());
+    let mut signed = options.clone();
+    wanted.requirements = signed.tasks.requirements.take();
+    signed.tasks.env.extend(options.linux_variables());
+    if let Some(command) = &wanted.command {
+        signed.tasks.args.0.insert(0, Argument::Literal(command.clone()));
+    }
+    Ok((plan_of(&signed, Kind::Linux, Bytes::new().into(), script, out)?, wanted))
+}
+
+pub(crate) fn order_and_wait(
+    mut options: RunOptions,
+    flags: &RunFlags,
+    plan: &Plan,
+    mut wanted: Wanted,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
+    let data = context.data()?;
+    loop {
+        let lock = prepare(&wanted, flags.dry_run, context)?;
+        let mut request = sweep::request(options.clone(), flags, plan.in_environment(lock)?);
+        request.origin.adds_packages = wanted.add.len() < MAX_ADDED;
+        let ending = block_on_several(order_with_dir(request, &data, context.out))?;
+        let Some(package) = ending.missing_package else { return Ok(ending.exit) };
+        wanted.add.push(package);
+        // The new results replace those of the failed attempt.
+        options.result_options.output = options.result_options.output.or(ending.dir);
+    }
+}
+
+/// Locks and fetches the environment, unless no node could run its tasks.
+pub(crate) fn prepare(
+    wanted: &Wanted,
+    is_dry_run: bool,
+    context: &Context<'_>,
+) -> Result<Lock, Failure> {
+    let data = context.data()?;
+    if data.guest_grant()?.is_some() {
+        return Err(Failure::usage("a guest cannot run Linux tasks; nothing was sent")
+            .next("run this job through a node of your own"));
+    }
+    block_on_several(async { linux::check_versions(&connect::node(&data)?).await })?;
+    match context.launch.check_linux() {
+        Ok(()) if is_dry_run => environment::lock(wanted, context),
+        Err(reason) if block_on_several(has_other_machines(&data))? => {
+            context.out.print_message(format!(
+                "Only your other machines can run these tasks. On this one, {reason:#}"
+            ));
+            environment::lock(wanted, context)
+        }
+        _ => environment::prepare(wanted, context),
+    }
+}
+
+async fn has_other_machines(data: &DataDir) -> Result<bool, Failure> {
+    if data.origin() == DirOrigin::Embedded {
+        return Ok(false);
+    }
+    let node = connect::node(data)?;
+    let home = node.status().await?;
+    let nodes = client::nodes::admitted(&node).await?;
+    Ok(nodes.iter().any(|other| other.owner == home.owner && other.node != home.node)
+        || !api::request::call(&node, api::request::list::ListAllocators {}).await?.is_empty())
+}

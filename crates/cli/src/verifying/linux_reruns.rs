@@ -1,0 +1,108 @@
+//! Prepares this machine to run the Linux tasks of a receipt again, once the user has allowed that.
+
+use super::rerun_files::temp_dir;
+use crate::{context::Context, installing::environment, terminal::step_display::StepDisplay};
+use client::{
+    DataDir, Exit, Failure, machine, publish, text,
+    verify::{Environment, PackageListing},
+};
+use environments::Listing;
+use std::{collections::BTreeMap, path::Path};
+use tempfile::TempDir;
+
+/// Looks up, fetches and builds the environments of the results in `dir`. The file `program` stands
+/// in for an absent lock. The returned directory must outlive the rerun.
+pub(crate) fn allow(
+    all: Vec<&mut Environment>,
+    dir: &Path,
+    program: Option<&Path>,
+    context: &Context<'_>,
+) -> Result<Option<TempDir>, Failure> {
+    if all.is_empty() {
+        return Ok(None);
+    }
+    refuse_beside_keys(context)?;
+    context.launch.check_linux().map_err(|error| Failure::usage(format!("{error:#}")))?;
+    let included = publish::packages_above(dir)?;
+    let outputs = temp_dir()?;
+    let mut installed = BTreeMap::<_, &Environment>::new();
+    for environment in all {
+        if let (None, Some(path)) = (environment.lock(), program) {
+            environment.read_lock(path).map_err(|error| Failure::file(path, &error))?;
+        }
+        environment.allow_rerun(outputs.path());
+        if let Some(same) = installed.get(&environment.cid) {
+            environment.listings.clone_from(&same.listings);
+            environment.overwriting.clone_from(&same.overwriting);
+        } else if environment.lock().is_some() {
+            install(environment, included.as_deref(), context)?;
+            installed.insert(environment.cid, environment);
+        }
+    }
+    Ok(Some(outputs))
+}
+
+fn install(
+    signed: &mut Environment,
+    included: Option<&Path>,
+    context: &Context<'_>,
+) -> Result<(), Failure> {
+    let lock = &signed.lock().expect("the caller found the lock").clone();
+    if let Some(dir) = included {
+        environment::import(lock, dir)?;
+    }
+    environment::fetch(lock, context).map_err(|failure| {
+        let ask = "ask the author for a publication made with --with-packages";
+        let next = failure.next.as_ref().map_or(ask.into(), |next| format!("{ask}, or {next}"));
+        failure.next(next)
+    })?;
+    match environment::look_up(lock, context) {
+        Ok(found) => {
+            let listings = found.into_iter().map(|(package, listing)| (package, reported(listing)));
+            signed.listings = Some(listings.collect());
+        }
+        Err(failure) if failure.exit == Exit::Interrupted => return Err(failure),
+        Err(failure) => {
+            context.out.print_message(format!("The packages stay unchecked: {}", failure.message));
+        }
+    }
+    let display = StepDisplay::new(context.out);
+    let on_progress = |permille| display.show("installing the packages", Some(permille));
+    let built = context.launch.build_environment(lock, &on_progress);
+    signed.overwriting.extend(built.map_err(|error| Failure::usage(format!("{error:#}")))?);
+    Ok(())
+}
+
+fn reported(listing: Listing) -> PackageListing {
+    match listing {
+        Listing::Listed => PackageListing::Listed,
+        Listing::Withdrawn => PackageListing::Withdrawn,
+        Listing::OtherHash => PackageListing::OtherHash,
+        Listing::Elsewhere => PackageListing::AddedCode,
+    }
+}
+
+/// A program that escapes its box could sign with these keys. Offline, nothing says whether a node
+/// has become a validator, so the key of every node in a network counts.
+fn refuse_beside_keys(context: &Context<'_>) -> Result<(), Failure> {
+    // Naming another directory does not take the keys out of the usual one.
+    let usual = machine::xdg_dir("XDG_DATA_HOME", ".local/share").map(|home| home.join("polity"));
+    let mut dirs = DataDir::networks()?;
+    dirs.extend(context.data.iter().chain(&usual).map(DataDir::at).chain(DataDir::own()));
+    if let Ok(background) = DataDir::embedded() {
+        dirs.retain(|data| data.root() != background.root());
+    }
+    for data in dirs {
+        if data.genesis()?.is_some() && (data.owner_key()?.is_some() || data.node_key()?.is_some())
+        {
+            let message = format!(
+                "nothing ran again, because {} has keys of a network. With one bug in the kernel, \
+                 the author's Linux programs could steal them",
+                text::path(data.root())
+            );
+            return Err(Failure::new(Exit::Refused, message)
+                .next("run this command on a machine without such keys, or in a virtual machine"));
+        }
+    }
+    Ok(())
+}

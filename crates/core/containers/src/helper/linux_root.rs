@@ -1,0 +1,155 @@
+//! Builds the root file system of a Linux task, and fixes what its processes inherit.
+//!
+//! The root is a read-only file system in memory. The node chooses all its paths, so no link of a
+//! package or a task is followed here.
+
+use super::root::{self, PLAIN, ROOT, Root, STAGE, STDIN, path_of};
+use crate::{IoContext, Isolation, state};
+use nix::mount::{MsFlags, mount};
+use rustix::{
+    fs::{Mode, OFlags, XattrFlags},
+    process::{Resource, Rlimit, getrlimit, setrlimit},
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io, mem,
+    os::fd::OwnedFd,
+    path::{Path, PathBuf},
+};
+use tokio::signal::unix::{SignalKind, signal};
+
+pub(crate) const WORKING_DIR: &str = "/out";
+pub(crate) const SHARED_MEMORY: &str = "/dev/shm/shared";
+/// In [`LinuxRoot::layers`]: the inputs at their places, and what the task makes of them.
+pub(crate) const LOWER: &str = "lower";
+pub(crate) const UPPER: &str = "upper";
+/// The limit of the stack moves all mappings of a process.
+const STACK_BYTES: u64 = 8 << 20;
+/// The kernel's default for the hard limit.
+const OPEN_FILES: u64 = 4_096;
+
+/// All keys are absolute paths in the box.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LinuxRoot {
+    pub(crate) files: BTreeMap<String, Vec<u8>>,
+    pub(crate) links: BTreeMap<String, String>,
+    pub(crate) mounts: BTreeMap<String, Mount>,
+    /// Files of `/proc`, and those of `files` that replace them.
+    pub(crate) covered: BTreeMap<String, String>,
+    /// The directory on the disk from which the working directory is made.
+    pub(crate) layers: Option<PathBuf>,
+    /// Whether the task works on copies of its inputs even where an overlay is possible.
+    pub(crate) copies_inputs: bool,
+    pub(crate) stdin: Option<PathBuf>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Mount {
+    ReadOnly(PathBuf),
+    Writable(PathBuf),
+}
+
+/// The files of the machine, which the user of the box could not reach by their paths.
+pub(super) struct LinuxSources {
+    mounts: Vec<OwnedFd>,
+    layers: Option<OwnedFd>,
+    stdin: OwnedFd,
+}
+
+impl LinuxRoot {
+    pub(super) fn open_sources(&self) -> io::Result<LinuxSources> {
+        root::make_mounts_private()?;
+        let open = |path: &Path| {
+            rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())
+                .context(path.display())
+        };
+        let mounts =
+            self.mounts.values().map(|(Mount::ReadOnly(path) | Mount::Writable(path))| open(path));
+        Ok(LinuxSources {
+            mounts: mounts.collect::<io::Result<_>>()?,
+            layers: self.layers.as_deref().map(open).transpose()?,
+            stdin: open(self.stdin.as_deref().unwrap_or("/dev/null".as_ref()))?,
+        })
+    }
+
+    /// Empties `files`, which the init does not need.
+    pub(super) fn build(&mut self, sources: &LinuxSources, shared_bytes: u64) -> io::Result<()> {
+        rustix::process::umask(Mode::from_raw_mode(0o022));
+        root::mount_memory(STAGE, None, 0o700)?;
+        File::create_new(STDIN)?;
+        root::bind(&path_of(&sources.stdin), STDIN)?;
+        let flags = if self.stdin.is_some() { PLAIN } else { MsFlags::MS_NOSUID };
+        root::restrict(STDIN, flags | MsFlags::MS_RDONLY)?;
+        [ROOT, SHARED_MEMORY].into_iter().try_for_each(fs::create_dir)?;
+        root::mount_memory(ROOT, None, 0o755)?;
+        root::mount_memory(SHARED_MEMORY, Some(shared_bytes), 0o1777)?;
+        let root = Root::open()?;
+        root.directory("/proc")?;
+        root.add_devices(SHARED_MEMORY, Isolation::Builtin)?;
+        // Under root without other ids, the task owns these files of the machine.
+        for name in root::DEVICES.into_iter().chain(["tty"]) {
+            root::restrict(&format!("{ROOT}/dev/{name}"), MsFlags::MS_NOSUID | MsFlags::MS_RDONLY)?;
+        }
+        for (path, bytes) in mem::take(&mut self.files) {
+            root.write_file(&path, &bytes)?;
+        }
+        for (path, target) in &self.links {
+            let (dir, name) = root.vacate(path)?;
+            rustix::fs::symlinkat(target, dir, name).context(path)?;
+        }
+        for ((path, mount), source) in self.mounts.iter().zip(&sources.mounts) {
+            match mount {
+                Mount::ReadOnly(_) => root.bind_read_only(source, path)?,
+                Mount::Writable(_) => root.bind(&path_of(source), path, MsFlags::empty())?,
+            }
+        }
+        if let Some(layers) = &sources.layers {
+            self.mount_working_dir(&root, &path_of(layers))?;
+        }
+        root::restrict(ROOT, PLAIN | MsFlags::MS_RDONLY)
+    }
+
+    fn mount_working_dir(&self, root: &Root, layers: &str) -> io::Result<()> {
+        let [lower, upper, work] = [LOWER, UPPER, "work"].map(|name| format!("{layers}/{name}"));
+        [&upper, &work].into_iter().try_for_each(fs::create_dir)?;
+        let target = root.directory(WORKING_DIR)?;
+        // Without `volatile`, the end of each task would sync the whole disk.
+        let options =
+            format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,volatile");
+        // NFS, older tmpfs and the root of a container cannot carry an overlay.
+        let has_overlay = !self.copies_inputs
+            && rustix::fs::setxattr(&work, "user.polity", b"1", XattrFlags::empty()).is_ok()
+            && mount(Some("box"), &*path_of(&target), Some("overlay"), PLAIN, Some(&*options))
+                .is_ok();
+        if has_overlay {
+            return Ok(());
+        }
+        state::copy_tree(lower.as_ref(), upper.as_ref())?;
+        root.bind(&upper, WORKING_DIR, MsFlags::empty())
+    }
+
+    /// The init calls this within the new root.
+    pub(super) fn prepare_process(&self) -> io::Result<()> {
+        for (path, file) in &self.covered {
+            disk::if_present(root::bind(file, path)).context(path)?;
+        }
+        // If the machine runs out of memory, the kernel ends a task and not its node.
+        fs::write("/proc/self/oom_score_adj", "1000")?;
+        super::personality::fix_addresses().context("addresses stay random")?;
+        let stack = Rlimit { current: Some(STACK_BYTES), ..getrlimit(Resource::Stack) };
+        setrlimit(Resource::Stack, stack).context("'ulimit -Hs' is below 8192")?;
+        let files = getrlimit(Resource::Nofile).maximum.map(|most| most.min(OPEN_FILES));
+        Ok(setrlimit(Resource::Nofile, Rlimit { current: files, maximum: files })?)
+    }
+}
+
+/// `nohup` and shells start programs with these signals ignored. A new program inherits that, but
+/// gets the default action for a signal that had a handler.
+pub(super) fn stop_ignoring_signals() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let _entered = runtime.enter();
+    let kinds = [SignalKind::hangup(), SignalKind::interrupt(), SignalKind::quit()];
+    kinds.into_iter().try_for_each(|kind| signal(kind).map(drop))
+}

@@ -1,0 +1,194 @@
+//! The built environments of a machine, which its nodes and commands share.
+//!
+//! An environment is made in `scratch`, and appears in `built` by one rename. It never changes after
+//! that. Its users hold a shared lock on a file in `in-use`, whose time is that of the last use.
+
+use super::{
+    LinuxError, LinuxMachine, archives, environment_files,
+    installation::install,
+    scratch_dir::{ScratchDir, lock_file, try_lock},
+};
+use crate::{IoContext, state};
+use identity::Digest;
+use protocol::linux::{Lock, linux_engine};
+use rustix::fs::{Access, StatVfsMountFlags};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+const BUILT: &str = "built";
+const IN_USE: &str = "in-use";
+/// In the directory of an environment: its files, the home with which tasks start, and its manifest.
+pub(super) const PREFIX_DIR: &str = "env";
+pub(super) const HOME_DIR: &str = "home";
+const MANIFEST: &str = "manifest.json";
+/// A new environment looks for equal files in this many of the newest others.
+const COMPARED: usize = 16;
+
+#[derive(Clone)]
+pub(super) struct Environments {
+    dir: PathBuf,
+}
+
+/// It stays on the disk while this exists.
+pub(super) struct Environment {
+    dir: PathBuf,
+    pub(super) manifest: Manifest,
+    _use: File,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    /// What the activation scripts of the packages set.
+    pub(super) variables: BTreeMap<String, String>,
+    /// The file names of the packages that overwrite files of others.
+    pub(super) overwriting: Vec<String>,
+}
+
+impl Environment {
+    pub(super) fn prefix(&self) -> PathBuf {
+        self.dir.join(PREFIX_DIR)
+    }
+
+    pub(super) fn home(&self) -> PathBuf {
+        self.dir.join(HOME_DIR)
+    }
+}
+
+impl Environments {
+    pub(super) fn first_writable(dirs: &[PathBuf]) -> Result<Self, LinuxError> {
+        let mut problem = "there is no home directory".to_string();
+        for dir in dirs {
+            match Self::create(dir) {
+                Ok(environments) => return Ok(environments),
+                Err(error) => problem = format!("{}: {error}", dir.display()),
+            }
+        }
+        Err(LinuxError::Unsupported(format!(
+            "environments cannot be stored ({problem}); set POLITY_ENVIRONMENTS to another directory"
+        )))
+    }
+
+    fn create(dir: &Path) -> io::Result<Self> {
+        fs::create_dir_all(dir)?;
+        for name in [BUILT, IN_USE] {
+            DirBuilder::new().recursive(true).mode(0o700).create(dir.join(name))?;
+            // Whoever owns these directories decides what tasks run.
+            if fs::metadata(dir.join(name))?.uid() != rustix::process::geteuid().as_raw() {
+                return Err(io::Error::other("it belongs to another user"));
+            }
+            rustix::fs::access(dir.join(name), Access::WRITE_OK)?;
+        }
+        if rustix::fs::statvfs(dir)?.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+            return Err(io::Error::other("its disk is mounted with noexec"));
+        }
+        Ok(Self { dir: std::path::absolute(dir)? })
+    }
+
+    pub(super) fn scratch_parent(&self) -> PathBuf {
+        self.dir.join("scratch")
+    }
+
+    /// Builds the environment if it is missing, or waits for the process that is building it.
+    pub(super) fn open(
+        &self,
+        lock: &Lock,
+        machine: &LinuxMachine,
+        on_progress: &dyn Fn(u16),
+    ) -> Result<Environment, LinuxError> {
+        let name = name_of(lock);
+        let dir = self.dir.join(BUILT).join(&name);
+        let in_use = lock_file(&self.dir.join(IN_USE).join(&name))?;
+        in_use.lock_shared()?;
+        in_use.set_modified(SystemTime::now())?;
+        let path = dir.join(MANIFEST);
+        if !fs::exists(&path)? {
+            on_progress(0);
+            let turn = lock_file(&self.dir.join(IN_USE).join(format!("{name}.build")))?;
+            turn.lock()?;
+            if !fs::exists(&path)? {
+                self.build(lock, &dir, machine, on_progress)
+                    .map_err(|error| error.in_dir(&self.dir))?;
+            }
+        }
+        let manifest = serde_json::from_slice(&fs::read(&path)?)
+            .context(format_args!("remove the damaged directory {}", dir.display()))?;
+        Ok(Environment { dir, manifest, _use: in_use })
+    }
+
+    fn build(
+        &self,
+        lock: &Lock,
+        target: &Path,
+        machine: &LinuxMachine,
+        on_progress: &dyn Fn(u16),
+    ) -> Result<(), LinuxError> {
+        // Something else, such as a cleaner of caches, may have removed a part of it.
+        state::remove_tree(target)?;
+        let scratch = ScratchDir::new(&self.scratch_parent())?;
+        archives::fetch_missing(lock, &self.dir, &scratch.path, machine)?;
+        let new = scratch.path.join("new");
+        fs::create_dir(&new)?;
+        let manifest = install(lock, &self.dir, &scratch.path, &new, machine, on_progress)?;
+        // Only now, when no code of a package can write to the files any more.
+        environment_files::share(&new, &self.newest()?, &scratch.path.join("link"))?;
+        fs::write(new.join(MANIFEST), serde_json::to_vec(&manifest).map_err(io::Error::from)?)?;
+        rustix::fs::syncfs(File::open(&new)?).map_err(io::Error::from)?;
+        Ok(fs::rename(new, target)?)
+    }
+
+    fn newest(&self) -> io::Result<Vec<File>> {
+        let mut all = Vec::new();
+        for entry in fs::read_dir(self.dir.join(BUILT))? {
+            let entry = entry?;
+            all.extend(disk::if_present(entry.metadata())?.map(|dir| (dir.mtime(), entry.path())));
+        }
+        all.sort();
+        let newest = all.iter().rev().take(COMPARED);
+        newest.filter_map(|(_, dir)| disk::if_present(File::open(dir)).transpose()).collect()
+    }
+
+    /// Creates nothing that takes space, so it works on a full disk.
+    pub(super) fn remove_unused(&self, unused_for: Duration) -> io::Result<(usize, u64)> {
+        let mut count = 0;
+        let mut freed_bytes = 0;
+        for entry in fs::read_dir(self.dir.join(BUILT))? {
+            let entry = entry?;
+            let in_use = lock_file(&self.dir.join(IN_USE).join(entry.file_name()))?;
+            let idle = in_use.metadata()?.modified()?.elapsed().unwrap_or_default();
+            if idle < unused_for || !try_lock(&in_use)? {
+                continue;
+            }
+            let dir = entry.path();
+            // Without its manifest, the rest is not an environment.
+            if disk::if_present(fs::remove_file(dir.join(MANIFEST)))?.is_some() {
+                File::open(&dir)?.sync_all()?;
+                count += 1;
+            }
+            state::walk(&dir, |_, metadata| {
+                if metadata.is_dir() || metadata.nlink() == 1 {
+                    freed_bytes += metadata.blocks() * 512;
+                }
+                Ok(())
+            })?;
+            state::remove_tree(&dir)?;
+        }
+        ScratchDir::remove_abandoned(&self.scratch_parent())?;
+        Ok((count, freed_bytes))
+    }
+}
+
+/// Covers all that an installation sees of its lock.
+fn name_of(lock: &Lock) -> String {
+    let mut text = lock.day.to_string();
+    for package in &lock.packages {
+        text.extend(["\n", package.file_name.as_str(), " ", package.sha256.as_str()]);
+    }
+    Digest::of("polity environment", &[linux_engine().as_bytes(), text.as_bytes()]).to_string()
+}

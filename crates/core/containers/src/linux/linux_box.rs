@@ -1,0 +1,188 @@
+//! The box of a Linux task, or of one step of an installation.
+
+use super::{
+    FILE_SECONDS, LinuxError,
+    repeat::{COVERED, Conditions, PREFIX},
+    usage::{Bounds, Usage},
+};
+use crate::{
+    RunningBox,
+    helper::{BoxPlan, HOSTNAME, LinuxRoot, Mount},
+    ids::Ids,
+};
+use concurrency::blocking;
+use futures::future;
+use protocol::{NoResult, port::RunWatcher};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use std::{
+    collections::BTreeMap,
+    fs::{self, Permissions},
+    io,
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    sync::atomic::{AtomicU64, Ordering},
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::unix::pipe,
+};
+
+pub(super) const HOME: &str = "/home/polity";
+/// The files to which [`LinuxBox::run`] writes the two streams.
+pub(super) const STDOUT: &str = "stdout";
+pub(super) const STDERR: &str = "stderr";
+const USER_ID: u32 = 1_000;
+const PIPE_BYTES: usize = 64 << 10;
+
+pub(super) struct LinuxBox {
+    command: Vec<String>,
+    pub(super) variables: BTreeMap<String, String>,
+    pub(super) directory: &'static str,
+    pub(super) root: LinuxRoot,
+}
+
+/// The user of the machine who stands for the one user of a box. It is not root if that can be avoided.
+#[derive(Clone, Copy)]
+pub(super) struct BoxUser(Ids);
+
+impl LinuxBox {
+    pub(super) fn empty(command: Vec<String>) -> Self {
+        Self { command, variables: BTreeMap::new(), directory: "/", root: LinuxRoot::default() }
+    }
+
+    pub(super) fn new(command: Vec<String>, environment: Mount, conditions: &Conditions) -> Self {
+        let sysroot = format!("{PREFIX}/x86_64-conda-linux-gnu/sysroot");
+        let links = [
+            ("/bin", format!("{PREFIX}/bin")),
+            ("/etc/fonts", format!("{PREFIX}/etc/fonts")),
+            ("/etc/localtime", "/usr/share/zoneinfo/UTC".into()),
+            ("/lib64", format!("{sysroot}/lib64")),
+            ("/sbin", format!("{sysroot}/sbin")),
+            ("/usr/bin", format!("{PREFIX}/bin")),
+            ("/usr/lib/locale", format!("{sysroot}/usr/lib/locale")),
+            ("/usr/lib64", format!("{sysroot}/usr/lib64")),
+            ("/usr/share/zoneinfo", format!("{PREFIX}/share/zoneinfo")),
+            ("/var/tmp", "/tmp".into()),
+        ];
+        let files = [
+            ("/etc/group", format!("polity:x:{USER_ID}:\n")),
+            ("/etc/hosts", format!("127.0.0.1 localhost {HOSTNAME}\n")),
+            ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n".into()),
+            ("/etc/passwd", format!("polity:x:{USER_ID}:{USER_ID}::{HOME}:/bin/bash\n")),
+        ];
+        let path = format!("{PREFIX}/bin:{sysroot}/usr/bin");
+        let variables = [
+            ("HOME", HOME),
+            ("LOGNAME", "polity"),
+            ("PATH", path.as_str()),
+            ("SHELL", "/bin/bash"),
+            ("TMPDIR", "/tmp"),
+            ("USER", "polity"),
+        ];
+        let mut new = Self::empty(command);
+        new.variables.extend(variables.map(|(name, value)| (name.to_string(), value.to_string())));
+        new.variables.extend(conditions.variables());
+        new.root.links.extend(links.map(|(path, target)| (path.to_string(), target)));
+        new.root.files.extend(files.map(|(path, text)| (path.to_string(), text.into_bytes())));
+        new.root.files.extend(conditions.files());
+        new.root.covered.extend(COVERED.map(|(path, file)| (path.to_string(), file.to_string())));
+        new.mount(PREFIX, environment);
+        new
+    }
+
+    pub(super) fn mount(&mut self, path: &str, source: Mount) {
+        self.root.mounts.insert(path.into(), source);
+    }
+
+    pub(super) async fn create(self, shared_memory_bytes: u64) -> io::Result<RunningBox> {
+        let plan = BoxPlan {
+            command: self.command,
+            env: self.variables,
+            directory: self.directory.into(),
+            user: (USER_ID, USER_ID),
+            scratch_bytes: shared_memory_bytes,
+            linux: Some(self.root),
+            ..BoxPlan::default()
+        };
+        blocking(move || RunningBox::create(plan, BoxUser::find()?.0, None, None)).await?
+    }
+
+    /// Returns the exit code, or `None` if the command printed too much. The streams go to files in
+    /// `dir`. No process of the box is left afterwards.
+    pub(super) async fn run(
+        self,
+        dir: &Path,
+        bounds: Bounds,
+        watcher: Option<&dyn RunWatcher>,
+    ) -> Result<Option<u8>, LinuxError> {
+        // With more room than the limit, the node sees that it was passed.
+        let mut running = self.create(2 * bounds.memory_bytes).await?;
+        let usage = Usage::begin(running.supervisor_id(), dir, bounds)?;
+        let (stdout, stderr) = running.start()?;
+        if let Some(watcher) = watcher {
+            watcher.started();
+        }
+        let printed_bytes = &AtomicU64::new(0);
+        let save = |mut pipe: pipe::Receiver, is_stderr: bool| async move {
+            let path = dir.join(if is_stderr { STDERR } else { STDOUT });
+            let mut file = tokio::fs::File::options().write(true).open(path).await?;
+            let mut buffer = vec![0; PIPE_BYTES];
+            while let count @ 1.. = pipe.read(&mut buffer).await? {
+                let before = printed_bytes.fetch_add(count as u64, Ordering::Relaxed);
+                let room = bounds.output_bytes.saturating_sub(before).min(count as u64) as usize;
+                file.write_all(&buffer[..room]).await?;
+                file.flush().await?;
+                if let Some(watcher) = watcher {
+                    watcher.printed(is_stderr, &buffer[..room]);
+                }
+                if room < count {
+                    return Err(io::Error::from(io::ErrorKind::FileTooLarge));
+                }
+            }
+            Ok(())
+        };
+        for name in [STDOUT, STDERR] {
+            tokio::fs::write(dir.join(name), b"").await?;
+        }
+        let ending = future::try_join3(save(stdout, false), save(stderr, true), running.ended());
+        let result = tokio::select! {
+            ended = ending => match ended {
+                Ok(((), (), end)) => usage.check_end(end.code).map(|()| Some(end.code)),
+                Err(_) if printed_bytes.load(Ordering::Relaxed) > bounds.output_bytes => Ok(None),
+                Err(error) => Err(error.into()),
+            },
+            exceeded = usage.exceeded() => Err(exceeded),
+            () = tokio::time::sleep(bounds.wall_time) => Err(LinuxError::Stopped(NoResult::WallTime)),
+        };
+        let was_killed = running.was_killed();
+        running.remove().await;
+        if was_killed? { Err(LinuxError::Stopped(NoResult::Cancelled)) } else { result }
+    }
+}
+
+impl BoxUser {
+    pub(super) fn find() -> io::Result<Self> {
+        // A node with subordinate ids shares its environments with commands that have none.
+        let is_root = rustix::process::geteuid().is_root();
+        Ok(Self(if is_root { Ids::of_this_process()? } else { Ids::Single }))
+    }
+
+    /// Gives a file to this user, with a mode and a time that are the same on every machine. The
+    /// path must not be a link.
+    pub(super) fn give(self, path: &Path, mode: u32) -> io::Result<()> {
+        self.0.chown(path, (0, 0))?;
+        fs::set_permissions(path, Permissions::from_mode(mode))?;
+        set_fixed_time(path)
+    }
+
+    pub(super) fn create_dir(self, path: &Path) -> io::Result<()> {
+        fs::create_dir(path)?;
+        self.give(path, 0o755)
+    }
+}
+
+pub(super) fn set_fixed_time(path: &Path) -> io::Result<()> {
+    let time = Timespec { tv_sec: FILE_SECONDS.into(), tv_nsec: 0 };
+    let times = Timestamps { last_access: time, last_modification: time };
+    Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+}

@@ -1,0 +1,112 @@
+//! Walks state directories. A box has made their content, so no link in them is followed.
+
+use crate::IoContext;
+use std::{
+    fs::{self, File, Metadata, Permissions},
+    io,
+    os::fd::AsRawFd,
+    os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt},
+    path::Path,
+};
+
+/// An empty file takes no block, but an inode.
+const MIN_BYTES: u64 = 4_096;
+
+/// Visits a directory and all below it, each directory before its content. Entries that vanish
+/// meanwhile are skipped.
+pub(crate) fn walk(
+    top: &Path,
+    mut visit: impl FnMut(&Path, &Metadata) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut waiting = vec![top.to_path_buf()];
+    while let Some(path) = waiting.pop() {
+        let Some(metadata) = disk::if_present(fs::symlink_metadata(&path))? else { continue };
+        visit(&path, &metadata).context(protocol::printable(&path.to_string_lossy(), 300))?;
+        if metadata.is_dir() {
+            for entry in disk::if_present(fs::read_dir(&path))?.into_iter().flatten() {
+                waiting.push(entry?.path());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Copies the regular files and the directories below `source`, with their times.
+pub(crate) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
+    let mut times = Vec::new();
+    walk(source, |path, metadata| {
+        let copy = target.join(path.strip_prefix(source).map_err(io::Error::other)?);
+        if metadata.is_dir() {
+            fs::create_dir_all(&copy)?;
+        } else if metadata.is_file() {
+            fs::copy(path, &copy)?;
+        } else {
+            return Ok(());
+        }
+        times.push((copy, metadata.modified()?));
+        Ok(())
+    })?;
+    times.into_iter().try_for_each(|(copy, time)| File::open(copy)?.set_modified(time))
+}
+
+/// The space that a directory takes on its disk.
+///
+/// # Errors
+/// An error of the file system.
+pub fn state_bytes(dir: &Path) -> io::Result<u64> {
+    let mut total = 0;
+    walk(dir, |path, metadata| {
+        total += (metadata.blocks() * 512).max(MIN_BYTES);
+        if metadata.is_dir() { make_readable(path, metadata) } else { Ok(()) }
+    })?;
+    Ok(total)
+}
+
+/// Lets the node read every file of a state, for a snapshot.
+///
+/// # Errors
+/// An error of the file system.
+pub fn make_tree_readable(dir: &Path) -> io::Result<()> {
+    if rustix::process::geteuid().is_root() { Ok(()) } else { walk(dir, make_readable) }
+}
+
+fn open(path: &Path, flags: i32) -> io::Result<File> {
+    File::options().read(true).custom_flags(libc::O_NOFOLLOW | flags).open(path)
+}
+
+/// Root in a box reads its files whatever their modes are, but a node without root does not read
+/// those that are its own.
+fn make_readable(path: &Path, metadata: &Metadata) -> io::Result<()> {
+    let needed = if metadata.is_dir() { 0o500 } else { 0o400 };
+    let user = rustix::process::geteuid();
+    if metadata.mode() & needed == needed || user.is_root() || metadata.uid() != user.as_raw() {
+        return Ok(());
+    }
+    // Through a descriptor, because the box may have put a link in its place.
+    let Some(file) = disk::if_present(open(path, libc::O_PATH))? else { return Ok(()) };
+    if file.metadata()?.ino() != metadata.ino() {
+        return Ok(());
+    }
+    let mode = Permissions::from_mode(metadata.mode() | needed);
+    fs::set_permissions(format!("/proc/self/fd/{}", file.as_raw_fd()), mode)
+}
+
+/// Removes a directory to which no box writes, even if parts of it are read-only.
+///
+/// # Errors
+/// An error of the file system.
+pub fn remove_tree(dir: &Path) -> io::Result<()> {
+    match disk::if_present(fs::remove_dir_all(dir)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            walk(dir, |path, metadata| {
+                if metadata.is_dir() {
+                    fs::set_permissions(path, Permissions::from_mode(0o700))
+                } else {
+                    Ok(())
+                }
+            })?;
+            fs::remove_dir_all(dir)
+        }
+        removed => removed.map(drop),
+    }
+}

@@ -1,0 +1,221 @@
+//! Downloads the packages of a lock, and looks them up. A lock chooses no server.
+
+use crate::{
+    Error, Event, Session,
+    archives::Received,
+    error::at,
+    http::{below, copy, with_retries},
+    settings::Channel,
+    sources::{conda::Index, cran, pypi},
+};
+use bzip2::read::BzDecoder;
+use protocol::linux::{Lock, Package, PackageFormat};
+use reqwest::Url;
+use std::{
+    cmp::Reverse,
+    fs::File,
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+    thread,
+};
+
+const PARALLEL_DOWNLOADS: usize = 6;
+
+/// What the reader's own channels say about a package.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listing {
+    Listed,
+    /// Its channel does not list this file.
+    Withdrawn,
+    OtherHash,
+    /// A wheel, an R source package, or a package of a channel that the reader does not use.
+    Elsewhere,
+}
+
+impl Session<'_> {
+    /// Downloads the missing archives of anybody's lock, from the channels in the user's settings.
+    ///
+    /// # Errors
+    /// If an archive is not there, or has another hash.
+    pub fn fetch(&self, lock: &Lock) -> Result<(), Error> {
+        self.fetch_from(&self.settings.channels(&[])?, lock.all_archives())
+    }
+
+    /// # Errors
+    /// If a channel cannot be reached.
+    pub fn look_up(&self, lock: &Lock) -> Result<Vec<(Package, Listing)>, Error> {
+        let mut found: Vec<_> =
+            lock.packages.iter().map(|package| (package.clone(), Listing::Elsewhere)).collect();
+        for channel in self.settings.channels(&[])? {
+            if lock.packages.iter().all(|package| subdir_in(&channel, package).is_none()) {
+                continue;
+            }
+            let index = Index::download(self, std::slice::from_ref(&channel))?;
+            for (package, listing) in &mut found {
+                if subdir_in(&channel, package).is_some() {
+                    let records = index.records(package.name_and_version().0)?;
+                    *listing =
+                        match records.iter().find(|record| record.file_name == package.file_name) {
+                            Some(record) if record.sha256 == package.sha256 => Listing::Listed,
+                            Some(_) => Listing::OtherHash,
+                            None => Listing::Withdrawn,
+                        };
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    pub(crate) fn fetch_from(
+        &self,
+        channels: &[Channel],
+        packages: impl IntoIterator<Item = Package>,
+    ) -> Result<(), Error> {
+        let mut missing: Vec<_> =
+            packages.into_iter().filter(|package| !self.archives.has(package)).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let on_wait = || self.note("Waiting for another command that downloads packages.".into());
+        let _guard = self.archives.begin_downloads(&on_wait)?;
+        missing.retain(|package| !self.archives.has(package));
+        if let Some(position) = missing.iter().position(|package| *package == Package::installer())
+        {
+            self.fetch_installer(channels, &missing.remove(position))?;
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        missing.sort_by_key(|package| Reverse(package.size_bytes));
+        let size_bytes = missing.iter().map(|package| package.size_bytes).sum();
+        (self.on_event)(Event::DownloadStarted { packages: missing.len(), size_bytes });
+        let done = AtomicU64::new(0);
+        let on_bytes = |count| {
+            let done_bytes = done.fetch_add(count, Relaxed) + count;
+            (self.on_event)(Event::Downloaded { done_bytes, size_bytes });
+        };
+        let next = AtomicUsize::new(0);
+        let failure = OnceLock::new();
+        thread::scope(|scope| {
+            for _ in 0..PARALLEL_DOWNLOADS {
+                scope.spawn(|| {
+                    while let (None, Some(package)) =
+                        (failure.get(), missing.get(next.fetch_add(1, Relaxed)))
+                    {
+                        let received = self.download_package(channels, package, &on_bytes);
+                        if let Err(error) =
+                            received.and_then(|file| self.archives.keep(file, package))
+                        {
+                            failure.get_or_init(|| error);
+                        }
+                    }
+                });
+            }
+        });
+        failure.into_inner().map_or(Ok(()), Err)
+    }
+
+    fn fetch_installer(&self, channels: &[Channel], installer: &Package) -> Result<(), Error> {
+        (self.on_event)(Event::Step("downloading micromamba"));
+        let packed = Package {
+            file_name: format!("{}.tar.bz2", installer.file_name),
+            sha256: "8761c382127e6363bd9e0a2451aa3ef90d071a79133f736e2f759a3bf13040dd".into(),
+            size_bytes: 6_988_090,
+            ..installer.clone()
+        };
+        let received = self.download_package(channels, &packed, &|_| ())?;
+        if received.sha256 != packed.sha256 {
+            return Err(Error::WrongHash(packed.file_name));
+        }
+        let path = received.file.path();
+        let mut archive = tar::Archive::new(BzDecoder::new(File::open(path).map_err(at(path))?));
+        let program = self.archives.receive(&installer.file_name, None, |sink| {
+            for entry in archive.entries().map_err(at(path))? {
+                let entry = entry.map_err(at(path))?;
+                if *entry.path_bytes() == *b"bin/micromamba" {
+                    copy(entry, path, sink)?;
+                }
+            }
+            Ok(())
+        })?;
+        self.archives.keep(program, installer)
+    }
+
+    fn download_package(
+        &self,
+        channels: &[Channel],
+        package: &Package,
+        on_bytes: &dyn Fn(u64),
+    ) -> Result<Received, Error> {
+        let Package { channel, file_name, .. } = package;
+        let (name, _) = package.name_and_version();
+        let urls = match package.format {
+            PackageFormat::Conda => {
+                let url = channels.iter().find_map(|own| {
+                    Some(below(&own.url, &format!("{}/{file_name}", subdir_in(own, package)?)))
+                });
+                let channel = channel.rsplit_once('/').map_or(channel.as_str(), |(name, _)| name);
+                vec![url.ok_or_else(|| Error::Unavailable {
+                    reason: format!(
+                        "{file_name} comes from {channel}, which is not among your channels"
+                    ),
+                    next: format!("if you trust that channel, set CONDA_CHANNELS={channel}"),
+                })?]
+            }
+            PackageFormat::Wheel => {
+                let wheels = pypi::list(self, name)?.into_iter();
+                wheels
+                    .filter(|wheel| wheel.file_name == *file_name)
+                    .map(|wheel| wheel.url)
+                    .collect()
+            }
+            PackageFormat::RSource => cran::urls(self, name, file_name)?,
+        };
+        self.download(&urls, file_name, Some(package.size_bytes), on_bytes)
+    }
+
+    /// Takes the file from the first URL that has it.
+    pub(crate) fn download(
+        &self,
+        urls: &[Url],
+        name: &str,
+        size_bytes: Option<u64>,
+        on_bytes: &dyn Fn(u64),
+    ) -> Result<Received, Error> {
+        let mut reported_bytes = 0;
+        for url in urls {
+            let mut exists = false;
+            let received = with_retries(|| {
+                let mut done_bytes: u64 = 0;
+                self.archives.receive(name, size_bytes, |sink| {
+                    exists = self.http.stream(url, &mut |chunk| {
+                        sink(chunk)?;
+                        done_bytes += chunk.len() as u64;
+                        on_bytes(done_bytes.saturating_sub(reported_bytes));
+                        reported_bytes = done_bytes.max(reported_bytes);
+                        Ok(())
+                    })?;
+                    Ok(())
+                })
+            })?;
+            if exists {
+                return Ok(received);
+            }
+        }
+        Err(Error::Unavailable {
+            reason: format!("your channels and mirrors do not have {name}"),
+            next: "use a mirror that has it; in your own project, state another version or run: \
+                   polity install environment --update"
+                .into(),
+        })
+    }
+}
+
+/// Only the two plain subdirectories count: `conda-forge/label/x` is another channel.
+fn subdir_in<'a>(channel: &Channel, package: &'a Package) -> Option<&'a str> {
+    let (name, subdir) = package.channel.rsplit_once('/')?;
+    let is_there = package.format == PackageFormat::Conda && name == channel.name;
+    (is_there && Index::SUBDIRS.contains(&subdir)).then_some(subdir)
+}

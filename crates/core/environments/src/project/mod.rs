@@ -1,0 +1,220 @@
+//! A directory with scripts, and the packages that it needs.
+
+mod declared;
+mod python;
+mod r;
+mod scripts;
+
+use crate::{
+    Error,
+    archives::entries,
+    error::at,
+    need::{Certainty, Need, key_of},
+    pattern,
+};
+use protocol::{
+    Time,
+    linux::{Day, Lock, PackageFormat},
+};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    fs::{self, File},
+    io::{self, Read},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// Notebooks hold their figures.
+const MAX_FILE_BYTES: u64 = 256 << 20;
+/// The search for scripts takes the directories nearest to the top.
+const MAX_DIRECTORIES: usize = 10_000;
+
+/// What a command asks of the environment.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Files of other types are ignored.
+    pub scripts: Vec<PathBuf>,
+    /// The first word of a command that is not a script.
+    pub command: Option<String>,
+    /// Takes the place of the project's own lists.
+    pub requirements: Option<PathBuf>,
+    /// Such as `r-svglite`, `numpy=1.26`, `pypi:pyabf` or `cran:faux`.
+    pub add: Vec<String>,
+    pub as_of: Option<Day>,
+    pub update: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Project {
+    root: PathBuf,
+}
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    pub(crate) needs: Vec<Need>,
+    pub(crate) channels: Vec<String>,
+    /// Each change to what the project states.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Project {
+    /// The nearest directory of the same repository with a lock or a list of packages, or else this
+    /// one. The path must be absolute.
+    pub fn around(directory: &Path) -> Self {
+        let height = directory.ancestors().position(|path| path.join(".git").exists());
+        let is_root = |path: &&Path| {
+            declared::FILES.iter().chain(&[Lock::FILE_NAME]).any(|name| path.join(name).is_file())
+        };
+        let root = directory.ancestors().take(height.unwrap_or(0) + 1).find(is_root);
+        Self { root: root.unwrap_or(directory).into() }
+    }
+
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    pub fn lock_path(&self) -> PathBuf {
+        self.root.join(Lock::FILE_NAME)
+    }
+
+    /// `None` without Git or without a commit. Times of files say nothing, since copying changes them.
+    pub fn last_commit(&self) -> Option<Day> {
+        let mut git = Command::new("git");
+        git.args(["rev-list", "--timestamp", "--max-count=1", "HEAD"]).current_dir(&self.root);
+        let line = String::from_utf8(git.output().ok()?.stdout).ok()?;
+        Some(Day::of(Time(line.split(' ').next()?.parse::<u64>().ok()?.checked_mul(1_000)?)))
+    }
+
+    /// All scripts, except those of hidden directories, installed libraries and other projects.
+    ///
+    /// # Errors
+    /// If a directory cannot be listed for another reason than its permissions.
+    pub fn scripts(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut found = Vec::new();
+        let mut pending = VecDeque::from([self.root.clone()]);
+        for _ in 0..MAX_DIRECTORIES {
+            let Some(directory) = pending.pop_front() else { break };
+            let paths = match entries(&directory) {
+                Err(Error::File { error, .. })
+                    if error.kind() == io::ErrorKind::PermissionDenied =>
+                {
+                    continue;
+                }
+                paths => paths?,
+            };
+            for path in paths {
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                if name.starts_with('.')
+                    || ["renv", "packrat", "node_modules", "site-packages"].contains(&&*name)
+                {
+                    continue;
+                }
+                let marks =
+                    ["pyvenv.cfg", "conda-meta", ".polity/environment.lock", Lock::FILE_NAME];
+                if scripts::is_script(&path) {
+                    found.push(path);
+                } else if path.is_dir()
+                    && !path.is_symlink()
+                    && !marks.iter().any(|mark| path.join(mark).exists())
+                {
+                    pending.push_back(path);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The package that a failed task asks for, as a value for [`Wanted::add`]. `None` if it is
+    /// locked, or may be a module of the project.
+    pub fn missing_package(&self, stderr: &str, lock: &Lock) -> Option<String> {
+        let in_r = pattern!(
+            r#"no package called [‘'"]([[:alnum:].]+)|[Pp]ackage [‘'"`]([[:alnum:].]+)[’'"`](?: \([^)]*\))? (?:is )?(?:required|needed)|[‘'"`]([[:alnum:].]+)[’'"`] package is required"#
+        );
+        let in_python = pattern!(
+            r"(?:No module named|Missing optional dependency) '([[:word:]]+)'|`Import ([[:word:]]+)` failed"
+        );
+        let last = |pattern: &regex::Regex| {
+            pattern.captures_iter(stderr).last()?.iter().flatten().last().map(|name| name.as_str())
+        };
+        let name = match last(in_r) {
+            Some(name) => format!("r-{name}"),
+            None => {
+                let name = python::package_of(last(in_python)?)?;
+                self.local_modules().is_ok_and(|local| !local.contains(&name)).then_some(name)?
+            }
+        };
+        let key = Need::added(&name).ok()?.key();
+        lock.packages.iter().all(|package| key_of(package) != key).then_some(name)
+    }
+
+    pub(crate) fn findings(&self, wanted: &Wanted, lock: Option<&Lock>) -> Result<Findings, Error> {
+        let mut findings = declared::read(&self.root, wanted.requirements.as_deref())?;
+        let is_r = |need: &Need| need.key().starts_with("r-");
+        let lists_r = findings.needs.iter().any(|need| is_r(need) && need.name != "r-base");
+        let lists_python = findings.needs.iter().any(|need| {
+            need.format == PackageFormat::Wheel || !lists_r && !is_r(need) && need.name != "python"
+        });
+        for text in &wanted.add {
+            findings.needs.push(Need::added(text)?);
+        }
+        let scripts::Scan { mut needs, mut imports, .. } = scripts::scan(&self.root, wanted)?;
+        needs.retain(|need| !lists_r || need.format != PackageFormat::RSource);
+        if lists_python {
+            imports.clear();
+        }
+        let packages = lock.map_or(&[][..], |lock| &lock.packages);
+        let locked: BTreeSet<_> = packages.iter().map(key_of).collect();
+        if imports.iter().any(|need| !locked.contains(&need.key())) {
+            let local = self.local_modules()?;
+            imports.retain(|need| !local.contains(&need.name));
+        }
+        // A package that the user has chosen may have a module of any name.
+        let has_wheels = packages.iter().any(|package| package.format == PackageFormat::Wheel);
+        if has_wheels || !wanted.add.is_empty() {
+            imports.iter_mut().for_each(|need| need.certainty = Certainty::Optional);
+        }
+        findings.needs.extend(needs.into_iter().chain(imports));
+        Ok(findings)
+    }
+
+    /// The namesakes of the project's Python files and their directories, which a script may reach
+    /// through `sys.path`.
+    fn local_modules(&self) -> Result<BTreeSet<String>, Error> {
+        let scripts = self.scripts()?;
+        let modules = scripts.iter().filter(|path| path.extension().is_some_and(|end| end == "py"));
+        let parts = modules.filter_map(|path| path.strip_prefix(&self.root).ok()).flatten();
+        Ok(parts
+            .filter_map(|part| python::package_of(part.to_str()?.trim_end_matches(".py")))
+            .collect())
+    }
+}
+
+pub(crate) fn read_lock(path: &Path) -> Result<Option<Lock>, Error> {
+    let lock = read_optional(path)?.map(|text| text.parse::<Lock>()).transpose();
+    lock.map_err(|error| Error::DamagedLock { path: path.into(), reason: error.to_string() })
+}
+
+pub(crate) fn read_optional(path: &Path) -> Result<Option<String>, Error> {
+    fs::metadata(path).is_ok_and(|file| file.is_file()).then(|| read_text(path)).transpose()
+}
+
+/// Accepts any line ends, and the UTF-16 that `pip freeze >` writes in PowerShell.
+fn read_text(path: &Path) -> Result<String, Error> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes))
+        .map_err(at(path))?;
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
+    };
+    let text = match bytes[..] {
+        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
+        _ => String::from_utf8_lossy(&bytes).into(),
+    };
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into()
+}

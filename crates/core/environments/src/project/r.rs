@@ -1,0 +1,177 @@
+//! Finds the packages that R code loads, also through vectors and loops.
+
+use crate::{pattern, sources::cran::is_part_of_r};
+use std::collections::BTreeSet;
+
+#[derive(Default)]
+pub(super) struct Loaded<'a> {
+    pub(super) packages: BTreeSet<&'a str>,
+    /// The code asks whether these are installed.
+    pub(super) optional: BTreeSet<&'a str>,
+    /// All its strings, some of which name other scripts.
+    pub(super) strings: Vec<&'a str>,
+}
+
+pub(super) fn loaded(code: &str) -> Loaded<'_> {
+    let token = pattern!(
+        r#"(?s)#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`|[[:word:].]+|:::?|<<?-|==|[!-~]"#
+    );
+    let tokens = token.find_iter(code).map(|token| token.as_str());
+    let tokens: Vec<_> = tokens.filter(|token| !token.starts_with('#')).collect();
+    let mut found = Loaded {
+        strings: tokens.iter().copied().filter_map(string).collect(),
+        ..Loaded::default()
+    };
+    let mut mentioned = BTreeSet::new();
+    for start in 0..tokens.len() {
+        match &tokens[start..] {
+            [name, "::" | ":::", ..] => {
+                mentioned.insert(*name);
+            }
+            [
+                function
+                @ ("library" | "require" | "p_load" | "loadNamespace" | "requireNamespace"),
+                "(",
+                rest @ ..,
+            ] => {
+                let list = arguments(rest);
+                let takes_values = function.ends_with("Namespace")
+                    || list.iter().any(|item| {
+                        matches!(item, ["character.only", "=", "T" | "TRUE"] | ["char", "=", ..])
+                    });
+                let given = list.iter().filter_map(|item| match item {
+                    ["package" | "char", "=", value @ ..] => Some(value),
+                    [_, "=", ..] => None,
+                    _ => Some(*item),
+                });
+                let names = if *function == "requireNamespace" {
+                    &mut found.optional
+                } else {
+                    &mut found.packages
+                };
+                for item in given {
+                    match item {
+                        [name] if !takes_values => names.extend([string(name).unwrap_or(name)]),
+                        _ => names.extend(values(&tokens, item, start)),
+                    }
+                }
+            }
+            [function, "(", rest @ ..] if is_apply(function) => {
+                if let [vector, [.., "library" | "require"], ..] = arguments(rest)[..] {
+                    found.packages.extend(values(&tokens, vector, start));
+                }
+            }
+            _ => {}
+        }
+    }
+    // Scripts call these only to install packages, which a lock makes unnecessary.
+    mentioned.retain(|name| !matches!(*name, "renv" | "BiocManager" | "remotes"));
+    found.packages.extend(mentioned.difference(&found.optional));
+    let is_package = |name: &&str| {
+        pattern!("^[[:alpha:]][[:alnum:].]*[[:alnum:]]$").is_match(name) && !is_part_of_r(name)
+    };
+    found.packages.retain(is_package);
+    found.optional.retain(is_package);
+    found
+}
+
+fn is_apply(function: &str) -> bool {
+    matches!(function, "lapply" | "sapply" | "vapply" | "walk" | "map")
+}
+
+fn string(token: &str) -> Option<&str> {
+    token.strip_prefix(['"', '\''])?.strip_suffix(['"', '\''])
+}
+
+/// Splits the tokens after an opening parenthesis at its commas.
+fn arguments<'t, 'a>(tokens: &'t [&'a str]) -> Vec<&'t [&'a str]> {
+    let mut list = Vec::new();
+    let mut depth = 0;
+    let mut start = 0;
+    for (index, token) in tokens.iter().enumerate() {
+        if depth == 0 && matches!(*token, "," | ")") {
+            list.push(&tokens[start..index]);
+            start = index + 1;
+        }
+        match *token {
+            "(" | "[" | "{" => depth += 1,
+            ")" | "]" | "}" if depth == 0 => break,
+            ")" | "]" | "}" => depth -= 1,
+            _ => {}
+        }
+    }
+    list
+}
+
+/// The strings that an expression at `position` can stand for. A variable has the value of its
+/// nearest earlier assignment, loop or function.
+fn values<'t, 'a>(
+    tokens: &'t [&'a str],
+    expression: &'t [&'a str],
+    position: usize,
+) -> Vec<&'a str> {
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![(expression, position)];
+    while let Some((expression, position)) = pending.pop() {
+        match expression {
+            ["c" | "list" | "unique", "(", rest @ ..] => {
+                pending.extend(arguments(rest).into_iter().map(|item| (item, position)));
+            }
+            [_, "=", value @ ..] => pending.push((value, position)),
+            [first, ..] if string(first).is_some() => found.extend(string(first)),
+            [variable, ..] if seen.insert((*variable, position)) => {
+                let binding = (0..position).rev().find_map(|start| match &tokens[start..] {
+                    [name, "<-" | "<<-" | "=" | "in", value @ ..] if name == variable => {
+                        Some(vec![(value, start)])
+                    }
+                    ["function" | "\\", "(", name, ..] if name == variable => {
+                        Some(callers(tokens, start))
+                    }
+                    _ => None,
+                });
+                pending.extend(binding.unwrap_or_default());
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// The first arguments of the function that is defined at `position`, and where they stand.
+fn callers<'t, 'a>(tokens: &'t [&'a str], position: usize) -> Vec<(&'t [&'a str], usize)> {
+    let name = match tokens[..position] {
+        [.., name, "<-" | "="] if name != "FUN" => Some(name),
+        _ => None,
+    };
+    let calls = (0..tokens.len()).filter_map(|start| match &tokens[start..] {
+        [function, "(", rest @ ..] if Some(*function) == name => Some((rest, start)),
+        [function, "(", rest @ ..] if is_apply(function) => {
+            let [vector, applied, ..] = arguments(rest)[..] else { return None };
+            // The function follows the name, the parenthesis, the vector, a comma and perhaps `FUN =`.
+            let is_inline = matches!(position.checked_sub(start + vector.len()), Some(3 | 5));
+            (is_inline || applied.last().copied() == name).then_some((vector, start))
+        }
+        _ => None,
+    });
+    calls.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn vectors_and_loops_give_their_packages_and_never_their_variables() {
+        for code in [
+            "library(aa); require('bb', quietly = TRUE) # library(cc)\nprint('dd::x'); stats::lm",
+            "aa::f(bb:::g); if (requireNamespace('cc')) cc::h()",
+            "p_load(aa,\n bb, install = FALSE)",
+            "pkg <- 'cc'; all <- c('aa', # it's first\n 'bb')\nfor (pkg in all) library(pkg, character.only = TRUE)",
+            "all = c('aa'); all <- c(all, 'bb'); lapply(all, require, character.only = T)",
+            "sapply(c('aa', 'bb'), function(pkg) library(pkg, character.only = TRUE)); sapply(c('cc'), f)",
+            "use <- function(pkg) { library(pkg, character.only = TRUE) }\nuse('aa'); lapply(c('bb'), use)",
+            "all <- c('aa', 'bb'); for (i in 1:2) library(all[i], character.only = TRUE); library(",
+        ] {
+            assert_eq!(Vec::from_iter(super::loaded(code).packages), ["aa", "bb"], "{code}");
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Lets micromamba choose versions from a local copy of the part of the index that matters.
+//!
+//! So micromamba sees no URL, token or setting of the user, and nothing of the host's hardware. It
+//! has no option for a date, but it avoids builds by the number of their `track_features`: those
+//! express our preferences, and stated versions still win.
+
+use crate::{
+    Error, Event, Session,
+    error::at,
+    sources::conda::{Index, Record, name_in},
+    version::Version,
+};
+use protocol::{
+    DAY_MS,
+    linux::{Day, Package},
+};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt,
+    process::Command,
+};
+
+/// The version of `sysroot_linux-64` in new locks.
+pub(crate) const GLIBC: &str = "2.34";
+pub(crate) const KERNEL: &str = "5.15";
+/// More than the features that channels give to a build.
+const PENALTY: u64 = 4;
+const SHORT_TREE_LINES: usize = 20;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Preferences<'a> {
+    pub(crate) as_of: Option<Day>,
+    pub(crate) locked: &'a [Package],
+    /// Whether locked packages must stay, or only should.
+    pub(crate) keeps_versions: bool,
+}
+
+impl Preferences<'_> {
+    pub(crate) fn days_late(&self, record: &Record) -> u64 {
+        self.as_of.map_or(0, |day| record.built_ms().saturating_sub(day.start().0) / DAY_MS)
+    }
+
+    fn apply(&self, established: &[(&str, Version)], name: &str, records: &mut Vec<Record>) {
+        let locked = self.locked.iter().find(|package| package.name_and_version().0 == name);
+        let locked = locked
+            .and_then(|package| records.iter().find(|record| record.sha256 == package.sha256))
+            .cloned();
+        for record in records.iter_mut() {
+            // MKL chooses its code by the maker of the processor.
+            let is_mkl = record.build.split('_').any(|part| part == "mkl");
+            let lateness = self
+                .days_late(record)
+                .checked_ilog2()
+                .map_or(0, |log| 2 * PENALTY + u64::from(log));
+            let is_too_new = established.iter().any(|(name, latest)| exceeds(record, name, latest));
+            let penalty = lateness
+                + PENALTY * (u64::from(is_mkl || is_too_new) + u64::from(locked.is_some()));
+            let added = (0..penalty).map(|number| format!("p{number}"));
+            let features: Vec<_> = record.track_features.take().into_iter().chain(added).collect();
+            record.track_features = Some(features.join(" ")).filter(|text| !text.is_empty());
+        }
+        if let Some(locked) = locked {
+            let is_same =
+                |record: &Record| record.version == locked.version && record.build == locked.build;
+            records.retain(|record| !self.keeps_versions && !is_same(record));
+            records.push(locked);
+        }
+    }
+}
+
+/// Channels need months to rebuild their packages for a new Python or R, and a lock with it could
+/// not grow. An established series has a third as many packages as the best one.
+fn latest_established(index: &Index) -> Result<Vec<(&'static str, Version)>, Error> {
+    let mut found = Vec::new();
+    for (name, tag) in [("python", "py"), ("r-base", "r")] {
+        let counts = index.packages_by_series(tag);
+        let most = counts.values().copied().max().unwrap_or(0);
+        let is_established = |version: &Version| {
+            let digits = version.series().replace('.', "");
+            counts.get(digits.as_str()).is_some_and(|count| 3 * count >= most)
+        };
+        let versions = index.records(name)?.into_iter().map(|record| Version::of(&record.version));
+        if let Some(latest) = versions.filter(is_established).max() {
+            found.push((name, latest));
+        }
+    }
+    Ok(found)
+}
+
+/// Whether a build is a later version of an interpreter, or needs one.
+fn exceeds(record: &Record, interpreter: &str, latest: &Version) -> bool {
+    if record.name == interpreter {
+        return Version::of(&record.version) > *latest;
+    }
+    let rests = record.depends.iter().filter_map(|spec| spec.strip_prefix(interpreter));
+    let bounds = rests.filter_map(|rest| rest.strip_prefix(" >=").or(rest.strip_prefix("_abi ")));
+    bounds
+        .filter_map(|bounds| bounds.split([',', ' ']).next())
+        .any(|lowest| Version::of(lowest) > *latest)
+}
+
+/// Returns each package after those that it depends on.
+pub(crate) fn solve(
+    session: &Session<'_>,
+    index: &Index,
+    specs: &BTreeSet<String>,
+    preferences: Preferences<'_>,
+) -> Result<Vec<Record>, Error> {
+    (session.on_event)(Event::Step("choosing the versions of the packages"));
+    let mut seen: BTreeSet<String> = specs.iter().map(|spec| name_in(spec).into()).collect();
+    let mut pending: Vec<_> = seen.iter().cloned().collect();
+    let established = latest_established(index)?;
+    let mut candidates = BTreeMap::new();
+    while let Some(name) = pending.pop() {
+        let mut records = index.records(&name)?;
+        preferences.apply(&established, &name, &mut records);
+        // micromamba adds it to every Python.
+        let pip = (name == "python").then_some("pip");
+        for record in records {
+            for dependency in record.dependencies().chain(pip) {
+                if seen.insert(dependency.into()) {
+                    pending.push(dependency.into());
+                }
+            }
+            candidates.insert(record.file_name.clone(), record);
+        }
+    }
+    let mut chosen = BTreeMap::new();
+    for link in run(session, &candidates, specs, preferences.keeps_versions)? {
+        let record = link["fn"].as_str().and_then(|file_name| candidates.remove(file_name));
+        let record = record.ok_or_else(|| Error::Solver("it chose an unknown package".into()))?;
+        chosen.insert(record.name.clone(), record);
+    }
+    let mut ordered = Vec::new();
+    while let Some((_, record)) = chosen.pop_first() {
+        append(record, &mut chosen, &mut ordered);
+    }
+    Ok(ordered)
+}
+
+fn append(record: Record, rest: &mut BTreeMap<String, Record>, ordered: &mut Vec<Record>) {
+    for name in record.dependencies() {
+        if let Some(dependency) = rest.remove(name) {
+            append(dependency, rest, ordered);
+        }
+    }
+    ordered.push(record);
+}
+
+fn run(
+    session: &Session<'_>,
+    candidates: &BTreeMap<String, Record>,
+    specs: &BTreeSet<String>,
+    keeps_versions: bool,
+) -> Result<Vec<Value>, Error> {
+    let directory = session.archives.temporary_directory()?;
+    let root = directory.path();
+    let (newer, older): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        candidates.iter().partition(|(name, _)| name.ends_with(".conda"));
+    let repodata =
+        serde_json::to_string(&BTreeMap::from([("packages", older), ("packages.conda", newer)]));
+    let repodata = repodata.expect("records have only strings as keys");
+    for (subdir, text) in [("linux-64", repodata.as_str()), ("noarch", r#"{"packages":{}}"#)] {
+        let path = root.join("channel").join(subdir);
+        fs::create_dir_all(&path)
+            .and_then(|()| fs::write(path.join("repodata.json"), text))
+            .map_err(at(root))?;
+    }
+    let program = session.archives.path(&Package::installer());
+    // A node stores the installer like any other archive.
+    if fs::metadata(&program).map_err(at(&program))?.permissions().mode() & 0o100 == 0 {
+        fs::set_permissions(&program, Permissions::from_mode(0o755)).map_err(at(&program))?;
+    }
+    let output = Command::new(std::path::absolute(&program).map_err(at(&program))?)
+        .args("create --dry-run --json --no-rc --name new --platform linux-64".split(' '))
+        .args(["--override-channels", "--channel", "./channel"])
+        .args(specs)
+        .current_dir(root)
+        .env_clear()
+        .env("HOME", root)
+        .env("MAMBA_ROOT_PREFIX", root.join("root"))
+        .env("CONDA_OVERRIDE_GLIBC", GLIBC)
+        .env("CONDA_OVERRIDE_LINUX", KERNEL)
+        .env("CONDA_OVERRIDE_ARCHSPEC", "x86_64_v3")
+        .env("CONDA_OVERRIDE_CUDA", "")
+        .output()
+        .map_err(|error| Error::Solver(error.to_string()))?;
+    // A crash leaves no JSON, and is reported below with its own words.
+    let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    if answer["solver_problems"].is_array() {
+        let log = answer["log_history"].as_array().into_iter().flatten();
+        let lines = log.filter_map(|entry| entry["message"].as_str()).flat_map(str::lines);
+        let mut tree: Vec<_> = lines.filter_map(|line| line.strip_prefix("  ")).collect();
+        // The deepest branches say the least.
+        for indent in [14, 11, 8] {
+            if tree.len() > SHORT_TREE_LINES {
+                tree.retain(|line| line.chars().take(indent + 1).any(char::is_alphanumeric));
+            }
+        }
+        let explanation =
+            crate::pattern!(r"(?m)( =\*)? \*([ ,;.]|$)").replace_all(&tree.join("\n"), "$2").into();
+        return Err(Error::Conflict { explanation, keeps_versions });
+    }
+    let links = answer["actions"]["LINK"].as_array().filter(|_| output.status.success());
+    links.cloned().ok_or_else(|| {
+        let words = String::from_utf8_lossy(if output.stderr.is_empty() {
+            &output.stdout
+        } else {
+            &output.stderr
+        });
+        Error::Solver(format!("{}: {}", output.status, words.trim()))
+    })
+}

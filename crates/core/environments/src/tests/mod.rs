@@ -1,0 +1,14 @@
+//! Tests with a mirror on loopback. Those in `solving` use the real micromamba.
+
+mod downloads;
+mod mirror;
+mod reading;
+mod solving;
+
+use std::{fs, path::Path};
+
+fn write(root: &Path, name: &str, content: impl AsRef<[u8]>) {
+    let path = root.join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, content).unwrap();
+}

@@ -1,0 +1,135 @@
+//! What projects need, by their lists and their scripts.
+
+use super::write;
+use crate::{Error, Project, Wanted, need::Certainty, project::Findings};
+use std::collections::BTreeSet;
+
+/// The first file is the script.
+fn read(files: &[(&str, impl AsRef<[u8]>)]) -> Result<Findings, Error> {
+    let root = tempfile::tempdir().unwrap();
+    for (name, content) in files {
+        write(root.path(), name, content);
+    }
+    let wanted = Wanted { scripts: vec![root.path().join(files[0].0)], ..Wanted::default() };
+    Project::around(root.path()).findings(&wanted, None)
+}
+
+#[track_caller]
+fn check(files: &[(&str, &str)], expected: &str) {
+    let as_windows_saves = |text: &str| -> Vec<u8> {
+        format!("\u{feff}{}", text.replace('\n', "\r\n"))
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect()
+    };
+    let saved: Vec<_> = files.iter().map(|(name, text)| (*name, as_windows_saves(text))).collect();
+    for findings in [read(files), read(&saved)] {
+        let needs = findings.unwrap().needs.into_iter().filter(|need| need.applies("3.12", ""));
+        let words = needs.map(|need| {
+            let mark = if need.certainty == Certainty::Optional { "?" } else { "" };
+            format!("{}{}{mark}", need.key(), need.bounds)
+        });
+        assert_eq!(Vec::from_iter(words.collect::<BTreeSet<_>>()).join(" "), expected);
+    }
+}
+
+#[test]
+fn local_modules_are_followed_and_their_namesakes_never_installed() {
+    let main = "'''\nimport nothing\n'''\nimport os, utils as u, far\ntry:\n  import ujson\nexcept: pass\nimport PIL.Image";
+    check(
+        &[
+            ("main.py", main),
+            ("utils.py", "from models import (\n  fit,\n)\nimport main"),
+            ("models/fit.py", "from . import deep"),
+            ("models/deep.py", "def f():\n  from sklearn.svm import SVC"),
+            ("elsewhere/far.py", ""),
+            ("unused.py", "import torch"),
+        ],
+        "pillow python scikit-learn ujson?",
+    );
+}
+
+#[test]
+fn documents_notebooks_and_shell_scripts_bring_their_tools() {
+    let report = "---\noutput: bookdown::html_document2\n---\nIt's library(prose) `r scales::comma(1)`\n\
+        ```{r}\nsource('R/a.R')\n```\n```{r, eval=FALSE}\nlibrary(never)\n```\n";
+    check(
+        &[("a.Rmd", report), ("R/a.R", "library(lme4)")],
+        "pandoc r-base r-bookdown r-lme4 r-rmarkdown r-scales",
+    );
+    check(
+        &[("a.qmd", "```{python}\nimport numpy\n```")],
+        "ipykernel nbclient numpy python pyyaml quarto",
+    );
+    let notebook =
+        r#"{"cells": [{"cell_type": "code", "source": ["%matplotlib inline\n", "import yaml"]}]}"#;
+    check(&[("a.ipynb", notebook)], "ipykernel matplotlib-base nbclient python pyyaml");
+    let shell = "# julia\necho go | N=1 octave a.m && Rscript \"a.R\"";
+    check(&[("a.sh", shell), ("a.R", "MASS::f()")], "octave r-base r-mass");
+}
+
+#[test]
+fn a_list_takes_the_place_of_the_imports_of_its_language() {
+    let list = "-r more.txt\nNumPy == 1.26.4 \\\n --hash=sha256:0\n-e .\nwmi; os_name=='nt' # no\nsix @ file:///a";
+    check(
+        &[
+            ("a.sh", "python a.py; Rscript a.R"),
+            ("a.py", "import other"),
+            ("a.R", "library(lme4)"),
+            ("requirements.txt", list),
+            ("more.txt", "torch>=2, <3"),
+        ],
+        "numpy==1.26.4 python pytorch>=2,<3 r-base r-lme4 six",
+    );
+    check(
+        &[("pyproject.toml", "[project]\nrequires-python = '>=3.9'\ndependencies = ['a[b]~=1.2']")],
+        "a~=1.2 python>=3.9",
+    );
+    check(
+        &[("pyproject.toml", "[tool.poetry.dependencies]\na = '^0.2.1'\nb = {version = '*'}")],
+        "a>=0.2.1,==0.2.* b",
+    );
+    check(
+        &[(
+            "DESCRIPTION",
+            "Depends: R (>= 3.5)\nImports:\n  stats,\n  lme4 (>=\n 1.1-26),\nSuggests: no",
+        )],
+        "r-base>=3.5 r-lme4>=1.1-26",
+    );
+    let renv = r#"{"R": {"Version": "4.3.1"}, "Packages": {"MASS": {"Version": "7.3-60"}}}"#;
+    check(&[("renv.lock", renv)], "r-base=4.3.1 r-mass==7.3-60");
+}
+
+#[test]
+fn an_export_of_a_mac_keeps_its_versions_and_lists_each_change() {
+    let export = "channels:\n- defaults\ndependencies:\n- appnope=0.1.2\n- libgfortran=5.0.0=h1\n\
+        - numpy=1.21.2=py39h4b4dc7a_0\n- scipy >=1,<=2\n- pip:\n  - pyabf==2.3\nprefix: /Users/ada";
+    check(&[("environment.yml", export)], "numpy=1.21.2 pyabf==2.3 scipy>=1,<=2");
+    let notes = read(&[("environment.yml", export)]).unwrap().notes.join("\n");
+    for change in ["appnope", "libgfortran", "py39h4b4dc7a_0", "Anaconda"] {
+        assert!(notes.contains(change), "{notes}");
+    }
+}
+
+#[test]
+fn a_list_that_cannot_be_locked_is_refused_by_name_without_its_tokens() {
+    for (name, text, reason) in [
+        ("requirements.txt", "git+https://s3cret@host/a.git", "a URL"),
+        ("requirements.txt", "-r requirements.txt", "includes itself"),
+        ("requirements.txt", "numpy pandas", "not a package"),
+        ("requirements.txt", "numpy==", "not a package"),
+        ("environment.yml", "name: a", "no list"),
+        ("environment.yml", "dependencies: [", "line"),
+        (
+            "renv.lock",
+            r#"{"R": {"Version": "4"}, "Packages": {"a": {"Source": "GitHub"}}}"#,
+            "GitHub",
+        ),
+    ] {
+        let error = read(&[(name, text)]).err().unwrap().to_string();
+        assert!(
+            error.starts_with(name) && error.contains(reason) && !error.contains("s3cret"),
+            "{error}"
+        );
+    }
+}

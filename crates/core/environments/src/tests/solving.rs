@@ -1,0 +1,177 @@
+//! Locks from the real micromamba.
+
+use super::mirror::{User, day};
+use crate::Wanted;
+use protocol::linux::Lock;
+use std::{fs, thread, time::Duration};
+
+fn adding(package: &str) -> Wanted {
+    Wanted { add: vec![package.into()], ..Wanted::default() }
+}
+
+/// The lock has files that begin like these, in this order.
+#[track_caller]
+fn check(lock: &Lock, stems: &str) {
+    let mut files = lock.packages.iter().map(|package| &package.file_name);
+    assert!(stems.split(' ').all(|stem| files.any(|file| file.starts_with(stem))), "{lock}");
+}
+
+fn user_of_r() -> User {
+    let user = User::with_solver();
+    user.conda("r-base-3.6.3-0", 2020, &[]);
+    user.conda("r-aa-1-0", 2020, &["r-base"]);
+    user.write("fit.R", "library(aa)");
+    user
+}
+
+#[test]
+fn a_lock_changes_only_for_a_new_package_or_on_request() {
+    let user = user_of_r();
+    let first = user.lock(Wanted::default()).unwrap();
+    check(&first, "r-base-3.6.3 r-aa-1");
+    user.conda("r-aa-2-0", 2022, &["r-base"]);
+    user.conda("r-svglite-1-0", 2021, &["r-aa"]);
+    user.conda("r-svglite-2-0", 2022, &["r-aa >=2"]);
+    user.conda("r-new-1-0", 2022, &["r-aa >=2"]);
+    user.mirror().requests.clear();
+    assert_eq!(user.lock(Wanted::default()).unwrap(), first);
+    assert!(user.mirror().requests.is_empty());
+
+    let missing = |stderr| user.project().missing_package(stderr, &first);
+    assert_eq!(missing("there is no package called ‘aa’"), None);
+    assert_eq!(missing("No module named 'sklearn'").unwrap(), "scikit-learn");
+    let package = missing("The package \"svglite\" is required to save as SVG.").unwrap();
+    let second = user.lock(adding(&package)).unwrap();
+    check(&second, "r-aa-1 r-svglite-1");
+
+    let error = user.lock(adding("r-new")).unwrap_err();
+    assert!(
+        error.to_string().contains("r-aa >=2") && error.next_step().contains("--update"),
+        "{error}"
+    );
+    assert_eq!(user.lock(Wanted::default()).unwrap(), second);
+    check(
+        &user.lock(Wanted { update: true, ..adding("r-new") }).unwrap(),
+        "r-aa-2 r-new-1 r-svglite-2",
+    );
+    assert!(user.notes.lock().unwrap().contains("Changed r-aa from 1 to 2."));
+}
+
+#[test]
+fn stated_versions_beat_the_date_and_openblas_beats_mkl() {
+    let user = user_of_r();
+    user.conda("r-base-4.0.0-0", 2021, &[]);
+    for (version, year) in [(1, 2020), (2, 2021), (3, 2022), (4, 2025)] {
+        user.conda(&format!("r-aa-{version}-0"), year, &["r-base"]);
+        user.conda(&format!("r-bb-{version}-0"), year, &["libblas"]);
+    }
+    user.conda("r-cc-1-0", 2023, &["r-bb >=3"]);
+    user.conda("libblas-3-openblas", 2019, &["__glibc 2.34.*", "__archspec 1 x86_64_v3"]);
+    user.conda("libblas-3-1_mkl", 2020, &[]);
+    user.write("environment.yml", "dependencies: [r-base=3.6, r-aa, r-cc=1]");
+    let lock = user.lock(Wanted { as_of: Some(day(2021)), ..Wanted::default() }).unwrap();
+    check(&lock, "libblas-3-openblas r-base-3.6.3 r-aa-2 r-bb-3 r-cc-1");
+    assert!(user.notes.lock().unwrap().contains("fit: r-bb 3, r-cc 1."));
+    user.write("environment.yml", "dependencies: [r-base=3.6, r-aa=4, r-cc=1]");
+    check(&user.lock(Wanted::default()).unwrap(), "r-base-3.6.3 r-aa-4 r-bb-3");
+}
+
+#[test]
+fn wheels_come_only_when_asked_for_and_take_their_dependencies_from_the_channel() {
+    let user = User::with_solver();
+    user.conda("python-3.11.1-0", 2022, &[]);
+    user.conda("python-3.13.1-0", 2024, &[]);
+    user.conda("numpy-1-0", 2020, &["python"]);
+    user.conda("numpy-2-0", 2024, &["python"]);
+    user.wheel(
+        "rare-1-cp311-cp311-manylinux2014_x86_64",
+        &["small", "picky", "absent; extra == 'x'"],
+    );
+    user.wheel("picky-1-py3-none-any", &["small (<2)", "numpy<2; python_version < '3.12'"]);
+    user.wheel("small-1-py3-none-any", &[]);
+    user.wheel("small-2-py3-none-any", &["numpy>=2"]);
+    user.write("a.py", "import rare");
+    let error = user.lock(Wanted::default()).unwrap_err();
+    assert_eq!(error.to_string(), "a.py needs rare, which is not in conda-forge");
+    assert!(user.mirror().requests.iter().all(|path| !path.contains("simple")));
+    assert!(!user.project().lock_path().exists());
+
+    let lock = user.lock(adding("pypi:rare")).unwrap();
+    check(&lock, "python-3.11 numpy-1 small-1 picky-1 rare-1");
+    let wheel = user.archives().path(lock.packages.last().unwrap());
+    fs::remove_file(&wheel).unwrap();
+    assert_eq!(user.lock(Wanted::default()).unwrap(), lock);
+    assert!(wheel.exists());
+    user.wheel("picky-2-py3-none-any", &[]);
+    check(&user.lock(adding("make")).unwrap(), "make picky-1");
+}
+
+#[test]
+fn cran_serves_the_packages_and_versions_that_no_channel_has() {
+    let user = user_of_r();
+    user.on_cran("PACKAGES", "Package: Faux\nVersion: 2.0\n\nPackage: tiny\nVersion: 1.0\n");
+    user.r_source("Faux_2.0", "Imports: aa,\n tiny, stats\nDate/Publication: 2024-01-01 10:00");
+    user.r_source("tiny_1.0", "Depends: R (>= 3.5)");
+    user.r_source("Archive/Faux/Faux_1.0-1", "");
+    user.r_source("Archive/aa/aa_0.9", "");
+    user.on_cran("Archive/Faux/", r#"<a href="Faux_1.0-1.tar.gz">Faux</a> 2020-05-01 10:00"#);
+    user.write("fit.R", "library(Faux)");
+    check(&user.lock(Wanted::default()).unwrap(), "make r-aa-1 tiny_1.0 Faux_2.0");
+    check(
+        &user.lock(Wanted { as_of: Some(day(2021)), ..Wanted::default() }).unwrap(),
+        "Faux_1.0-1",
+    );
+    user.write(
+        "renv.lock",
+        r#"{"R": {"Version": "3.6.3"}, "Packages": {"aa": {"Version": "0.9"}}}"#,
+    );
+    check(&user.lock(Wanted::default()).unwrap(), "aa_0.9 Faux_1.0-1");
+    let error = user.lock(adding("r-typo")).unwrap_err().to_string();
+    assert!(error.contains("typo, which neither your channels nor CRAN have"), "{error}");
+}
+
+#[test]
+fn two_commands_at_once_download_once_and_archives_stay_as_long_as_their_lock() {
+    let user = user_of_r();
+    let lock = || user.lock(Wanted::default()).unwrap();
+    let [one, other] = thread::scope(|scope| {
+        [scope.spawn(lock), scope.spawn(lock)].map(|run| run.join().unwrap())
+    });
+    assert_eq!(one, other);
+    assert_eq!(user.mirror().requests.iter().filter(|path| path.contains("r-aa")).count(), 1);
+    let removed = |age| user.archives().remove_unused(age).unwrap().0;
+    assert_eq!(removed(Duration::ZERO), 0);
+    fs::remove_file(user.project().lock_path()).unwrap();
+    assert_eq!(removed(Duration::MAX), 0);
+    assert_eq!(removed(Duration::ZERO), one.all_archives().count());
+}
+
+#[test]
+fn the_dependencies_of_wheels_choose_python_and_wheels_replace_builds_that_conflict() {
+    let user = User::with_solver();
+    user.conda("python-3.11.1-0", 2022, &[]);
+    user.conda("python-3.13.1-0", 2024, &[]);
+    user.conda("numpy-1-0", 2022, &["python 3.11.*"]);
+    user.conda("pure-2-0", 2024, &["python 3.13.*", "numpy"]);
+    for version in [1, 2] {
+        user.wheel(&format!("pure-{version}-py3-none-any"), &["numpy"]);
+        user.write("requirements.txt", &format!("pure=={version}"));
+        let lock = user.lock(Wanted::default()).unwrap();
+        check(&lock, &format!("python-3.11 numpy-1 pure-{version}-py3"));
+    }
+}
+
+#[test]
+fn an_interpreter_without_packages_is_chosen_only_when_stated() {
+    let user = User::with_solver();
+    user.conda("r-base-4.5.3-0", 2025, &[]);
+    user.conda("r-base-4.6.0-0", 2026, &[]);
+    user.conda("r-aa-1-r45h1_0", 2025, &["r-base 4.5.*"]);
+    user.conda("python-3.14.1-0", 2025, &[]);
+    user.conda("python-3.15.1-0", 2026, &[]);
+    user.conda("nlopt-1-py314h1_0", 2025, &["python >=3.14,<3.15"]);
+    user.conda("nlopt-2-0", 2026, &["python >=3.15,<3.16"]);
+    user.write("fit.R", "print(1)");
+    check(&user.lock(adding("nlopt")).unwrap(), "python-3.14 r-base-4.5.3");
+    check(&user.lock(adding("r-base=4.6")).unwrap(), "r-base-4.6.0");
+}

@@ -1,0 +1,167 @@
+//! The commands, files and variables of Linux tasks that the verifier understands.
+
+use super::{
+    computation::Computation,
+    roles::{Role, python_module, split_last},
+};
+use crate::{
+    layout::OWN_DIR,
+    linux_command::{ScriptCommand, ScriptKind},
+    read,
+    verify::description::{Argument, Batch},
+};
+use objects::Cid;
+use protocol::linux::{CPUS_VARIABLE, LOGS_VARIABLE};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+pub(super) const PROGRAM_NAME: &str = "Linux programs in a locked environment";
+/// Moves the start of a task's clock, in seconds since 1970.
+pub(super) const CLOCK_VARIABLE: &str = "SOURCE_DATE_EPOCH";
+
+/// The lists below have words, separated by spaces.
+const SOURCE_ENDINGS: &str = "r rmd qmd rnw sh bash jl m c cc cpp h hpp f f90 pl rb lua awk stan";
+const EXECUTABLE_ENDINGS: &str = "so o a jar class oct mex mexa64 wasm";
+const SERIALIZED_ENDINGS: &str = "rds rda rdata rdb rdx qs qs2 jls jld jld2 pt ckpt dill";
+/// The beginnings of names of files and directories that programs read without being told to.
+const START_UP_NAMES: &str = ". Rprofile Renviron Makevars _quarto _metadata. _variables. \
+    _environment _extensions _freeze _output. _site. _bookdown. jupyter_ ipython_ startup. PKG_ADD \
+    pyvenv.cfg";
+/// The beginnings of variables that the loader, shells and interpreters read.
+const SETTING_PREFIXES: &str = "LD_ GLIBC_ GCONV_ MALLOC_ LC_ XDG_ BASH R_ _R_ RENV_ RSTUDIO_ \
+    RETICULATE_ KNITR_ QUARTO_ DENO_ LUA_ JUPYTER IPYTHON CONDA_ JULIA_ OCTAVE_ PERL RUBY NODE_ \
+    JAVA_ _JAVA_ OMP_ OPENBLAS_ MKL_ NUMBA_ FONTCONFIG_";
+const SETTINGS: &str = "PATH HOME ENV IFS PS4 SHELL SHELLOPTS CDPATH LANG LOCPATH TMPDIR CC CXX FC \
+    SED TAR";
+/// R reads these options even after the name of its script.
+const R_OPTIONS: &str = "-e -g --gui --encoding";
+
+fn has_word(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+fn has_prefix_of(list: &str, name: &str) -> bool {
+    list.split(' ').any(|start| name.starts_with(start))
+}
+
+/// The position and the name of the script, if the command of every task is one that Polity builds.
+pub(super) fn script_of<'b>(batch: &'b Batch<'_>) -> Option<(usize, &'b str)> {
+    let words: Vec<_> = batch.arguments.iter().map(|argument| argument.text.clone()).collect();
+    let ScriptCommand { kind, args, script: _ } = ScriptCommand::recognize(&words)?;
+    let at = words.len() - args.len() - 1;
+    let is_for_script = |arg: &String| match kind {
+        ScriptKind::R | ScriptKind::RMarkdown => {
+            !has_word(R_OPTIONS, arg.split('=').next().unwrap_or_default())
+        }
+        // Other options of Quarto can add filters, or replace the document's code.
+        ScriptKind::Quarto => !arg.starts_with('-') || has_word("-P --to", arg),
+        ScriptKind::Shell | ScriptKind::Python | ScriptKind::Notebook => true,
+    };
+    let is_understood = batch.rows().all(|row| {
+        let filled = row.arguments.as_ref().unwrap_or(&words);
+        filled.strip_prefix(&words[..=at]).is_some_and(|args| args.iter().all(is_for_script))
+    });
+    is_understood.then_some((at, &batch.arguments[at].text))
+}
+
+/// The command, with a name in place of the code that Polity puts before a document.
+pub(super) fn shown_command(batch: &Batch<'_>, script: Option<(usize, &str)>) -> Vec<Argument> {
+    let mut command = batch.arguments.clone();
+    let before = command.iter_mut().take(script.map_or(0, |(at, _)| at));
+    for code in before.filter(|argument| argument.text.contains(' ')) {
+        *code = Argument { text: "Polity's runner".into(), is_template: false };
+    }
+    command
+}
+
+/// What a file is to the programs of an environment, beyond what it is to Polity's interpreters.
+pub(super) fn role_at(path: &str) -> Role {
+    let name = split_last(path).1.to_lowercase();
+    // As in `libm.so.6` and `fit.rds.gz`.
+    let mut endings = name.split('.').skip(1).collect::<Vec<_>>();
+    endings.retain(|end| end.parse::<u32>().is_err() && !has_word("gz bz2 xz zst", end));
+    let ends_with = |list| endings.last().is_some_and(|end| has_word(list, end));
+    if path.split('/').any(|part| part != OWN_DIR && has_prefix_of(START_UP_NAMES, part)) {
+        Role::StartUp
+    } else if ends_with(EXECUTABLE_ENDINGS) {
+        Role::Executable
+    } else if ends_with(SERIALIZED_ENDINGS) {
+        Role::Pickle
+    } else if ends_with(SOURCE_ENDINGS) || name == "makefile" {
+        Role::Module
+    } else {
+        Role::Data
+    }
+}
+
+/// The report explains these variables itself.
+pub(super) fn is_understood(variable: &str) -> bool {
+    [CPUS_VARIABLE, LOGS_VARIABLE, CLOCK_VARIABLE].contains(&variable)
+}
+
+pub(super) fn is_setting(variable: &str) -> bool {
+    has_word(SETTINGS, variable) || has_prefix_of(SETTING_PREFIXES, variable)
+}
+
+/// Whether one of the sources has a word outside of its comments.
+pub(super) fn is_named_in(sources: &BTreeMap<Cid, String>, word: &str) -> bool {
+    let lines = sources.values().flat_map(|text| text.lines());
+    lines.filter_map(|line| line.split('#').next()).any(|code| code.contains(word))
+}
+
+impl Computation {
+    /// Gives roles that the names of files do not show.
+    pub(super) fn inspect_linux_inputs(&mut self, found: &BTreeMap<Cid, PathBuf>) {
+        let Some(environment) = &self.environment else { return };
+        let libraries: BTreeSet<_> = environment
+            .packages()
+            .map(|(package, _)| package.name_and_version().0.replace('-', "_"))
+            .collect();
+        self.reassign(Role::Shadow, |input| {
+            input.role == Role::Module
+                && python_module(&input.name).is_some_and(|(_, name)| libraries.contains(name))
+        });
+        let data = self.with_role(Role::Data);
+        let roles: BTreeMap<_, _> = data
+            .filter_map(|input| Some((input.cid, role_of_content(found.get(&input.cid)?)?)))
+            .collect();
+        for role in [Role::Executable, Role::Pickle, Role::Module] {
+            self.reassign(role, |input| {
+                input.role == Role::Data && roles.get(&input.cid) == Some(&role)
+            });
+        }
+    }
+
+    /// No list has the settings of all packages. They are in capitals, so the command or a source
+    /// must account for each such variable.
+    pub(super) fn unexplained_variables(
+        &self,
+        sources: &BTreeMap<Cid, String>,
+    ) -> BTreeSet<String> {
+        let settings = self.settings();
+        let is_unexplained = |name: &&String| {
+            let mut arguments = self.arguments.iter().flatten();
+            name.len() > "ID".len()
+                && !name.contains(char::is_lowercase)
+                && !is_understood(name)
+                && !settings.contains(name)
+                && !is_named_in(sources, name)
+                && !arguments.any(|argument| argument.text.contains(&format!("{{{name}}}")))
+        };
+        self.variables.keys().filter(is_unexplained).cloned().collect()
+    }
+}
+
+fn role_of_content(path: &Path) -> Option<Role> {
+    match read::magic_of(path)? {
+        [0x7f, b'E', b'L', b'F', ..] => Some(Role::Executable),
+        [b'#', b'!', b'/', ..] => Some(Role::Module),
+        // R's `save` and `saveRDS` without compression, and Python's pickles.
+        [b'R', b'D', b'A' | b'X', _, b'\n', ..]
+        | [b'X', b'\n', 0, ..]
+        | [0x80, 4 | 5, 0x95, ..] => Some(Role::Pickle),
+        _ => None,
+    }
+}

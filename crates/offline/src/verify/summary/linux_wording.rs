@@ -1,0 +1,165 @@
+//! The facts and doubts that a report has only for Linux tasks.
+
+use super::{
+    Summary,
+    linux_forms::CLOCK_VARIABLE,
+    wording::{Wording, introduced},
+};
+use crate::{
+    text::{self, plural},
+    verify::{PackageListing, linux::NO_BLAME},
+};
+use protocol::{Time, linux::Package};
+
+/// Nobody takes a log with such a name for a result.
+const LOG_SUFFIXES: [&str; 4] = [".log", ".err", ".out", ".Rout"];
+/// The report names these packages first.
+const INTERPRETERS: [&str; 4] = ["r-base", "python", "julia", "octave"];
+/// Every lock has these.
+const BASE_PACKAGES: &str =
+    "sysroot_linux-64 bash coreutils sed grep gawk findutils which tzdata tar gzip";
+/// What a look-up can find, with the words for the first line and for the doubt.
+const LISTINGS: [(PackageListing, &str, &str); 3] = [
+    (
+        PackageListing::OtherHash,
+        "packages differ from their channel's",
+        "Your channels have other contents under the names of these packages",
+    ),
+    (
+        PackageListing::Withdrawn,
+        "packages are withdrawn",
+        "Your channels have withdrawn these packages, or never had them",
+    ),
+    (
+        PackageListing::AddedCode,
+        "the author added packages",
+        "These packages are added code, which anybody can publish and which can replace any \
+         library. Check who made them",
+    ),
+];
+
+impl Summary {
+    /// What in the environment can replace the computation that a reader sees.
+    pub(super) fn linux_replacements(&self) -> Vec<&'static str> {
+        let mut found = Vec::new();
+        let Some(environment) = &self.computation.environment else { return found };
+        if environment.lock().is_none() {
+            found.push("the environment is unknown");
+        } else if environment.listings.is_none() {
+            found.push("the packages are unchecked");
+        }
+        for (wanted, words, _) in LISTINGS {
+            if environment.packages().any(|(_, listing)| listing == wanted) {
+                found.push(words);
+            }
+        }
+        if !environment.overwriting.is_empty() {
+            found.push("packages overwrite each other");
+        }
+        if !self.computation.settings().is_empty() {
+            found.push("variables can change what ran");
+        }
+        found
+    }
+}
+
+impl Wording<'_> {
+    pub(super) fn doubts_about_reruns(&self) -> Vec<String> {
+        let Summary { divergences, .. } = self.summary;
+        let shown = if self.is_detailed { divergences.len() } else { 1 };
+        let explained = divergences.iter().take(shown);
+        let mut doubts: Vec<_> =
+            explained.map(|(task, divergence)| divergence.text(task, self.is_detailed)).collect();
+        if let Some(last) = doubts.last_mut() {
+            let others = self.names(divergences.iter().skip(shown).map(|(task, _)| task));
+            last.extend(introduced((" Nor did these tasks repeat", others)));
+            *last += &format!(" {NO_BLAME}");
+        }
+        doubts
+    }
+
+    pub(super) fn doubts_about_environment(&self) -> Vec<String> {
+        let Summary { computation, sources, logs, .. } = self.summary;
+        let mut doubts = Vec::new();
+        let Some(environment) = &computation.environment else { return doubts };
+        if environment.lock().is_none() {
+            doubts.push(
+                "The lock is not here, so any programs may have run. Ask the author for \
+                 .polity/environment.lock among the results."
+                    .into(),
+            );
+        } else if environment.listings.is_none() {
+            doubts.push(
+                "The packages are unchecked, and the author could have changed them. With a \
+                 network, 'polity verify --rerun --allow-linux' looks them up."
+                    .into(),
+            );
+        }
+        for (wanted, _, introduction) in LISTINGS {
+            let packages = environment.packages().filter(|(_, listing)| *listing == wanted);
+            let names = self.names(packages.map(|(package, _)| &package.file_name));
+            doubts.extend(introduced((introduction, names)));
+        }
+        let misleading =
+            logs.iter().filter(|log| !LOG_SUFFIXES.iter().any(|end| log.ends_with(end)));
+        let lists = [
+            ("These packages overwrite files of others", self.names(&environment.overwriting)),
+            (
+                "No script names these variables, so they may be settings of a library",
+                self.names(&sources.unexplained_variables),
+            ),
+            (
+                "These files may look like results, but are logs that nothing checks",
+                self.names(misleading),
+            ),
+        ];
+        doubts.extend(lists.into_iter().filter_map(introduced));
+        doubts
+    }
+
+    /// The whole list is in the description.
+    pub(super) fn packages(&self) -> String {
+        let Some(environment) = &self.summary.computation.environment else { return String::new() };
+        let Some(lock) = environment.lock() else { return format!("unknown: {}", environment.cid) };
+        let is_requested = |name: &str| {
+            let mut specs = lock.requirements.iter().map(|requirement| &requirement.spec);
+            specs.any(|spec| spec.split([' ', '=', '<', '>', '~', '!']).next() == Some(name))
+                && !BASE_PACKAGES.split(' ').any(|base| base == name)
+        };
+        let mut main: Vec<_> = lock.packages.iter().map(Package::name_and_version).collect();
+        main.retain(|(name, _)| is_requested(name));
+        main.sort_by_key(|(name, _)| (!INTERPRETERS.contains(name), *name));
+        let main = main
+            .iter()
+            .map(|(name, version)| format!("{} {}", self.quote(name), self.quote(version)));
+        let state =
+            if environment.listings.is_some() { "looked up in your channels" } else { "unchecked" };
+        match self.list(main) {
+            main if main.is_empty() => format!("{}: {state}", lock.packages.len()),
+            main => format!("{}, including {main}: {state}", lock.packages.len()),
+        }
+    }
+
+    pub(super) fn clock(&self) -> String {
+        let computation = &self.summary.computation;
+        let Some(environment) = &computation.environment else { return String::new() };
+        let Some(values) = computation.variables.get(CLOCK_VARIABLE) else {
+            return environment
+                .lock()
+                .map(|lock| format!("starts on {}", lock.day))
+                .unwrap_or_default();
+        };
+        let starts = values.iter().map(|(_, value)| match value.parse::<u32>() {
+            Ok(seconds) => text::format_time(Time(u64::from(seconds) * 1_000)),
+            Err(_) => self.quote(value),
+        });
+        format!("starts at {}, as {CLOCK_VARIABLE} says", self.list(starts))
+    }
+
+    pub(super) fn logs(&self) -> String {
+        match self.summary.logs.as_slice() {
+            [] => String::new(),
+            logs => format!("{}, not compared: {}", plural(logs.len(), "file"), self.names(logs)),
+        }
+    }
+}

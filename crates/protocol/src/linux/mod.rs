@@ -1,0 +1,63 @@
+//! Linux tasks: native programs in a locked environment (decision 110).
+//!
+//! The program of such a job is a [`Lock`], and the arguments of a task are its whole command.
+
+mod day;
+mod lock;
+mod package;
+
+pub use day::Day;
+pub use lock::{Lock, Requirement};
+pub use package::{Package, PackageFormat};
+
+use crate::{Job, Kind, Outcome, TaskSpec, TaskTable};
+use identity::{Digest, canonical};
+
+/// The first rules of the ledger with Linux tasks.
+pub const LINUX_RULES: u32 = 10;
+
+/// The processor of every Linux task, as nodes name it.
+pub const ARCH: &str = "x86_64";
+
+/// The variable with the number of cores that a task sees. Without it, a task sees one.
+pub const CPUS_VARIABLE: &str = "POLITY_CPUS";
+
+/// The variable with the outputs that need not repeat: files or directories, separated by `:`.
+pub const LOGS_VARIABLE: &str = "POLITY_LOGS";
+
+/// Names the version of all that a box fixes for its task, such as the clock and the randomness.
+pub fn linux_engine() -> Digest {
+    Digest::of("polity linux task", &[b"1"])
+}
+
+/// Whether a table names an output as a log.
+pub fn is_log(table: &TaskTable, path: &str) -> bool {
+    let lists = table.common().env.iter().filter(|(name, _)| name == LOGS_VARIABLE);
+    let logs = lists.flat_map(|(_, list)| list.split(':'));
+    logs.filter_map(|log| path.strip_prefix(log))
+        .any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether two runs of a Linux task have the same end, stdout and files. Logs and stderr may differ.
+pub fn repeats(table: &TaskTable, first: &Outcome, second: &Outcome) -> bool {
+    let [one, other] = [first, second]
+        .map(|outcome| outcome.outputs.iter().filter(|output| !is_log(table, &output.path)));
+    first.end == second.end && first.stdout == second.stdout && one.eq(other)
+}
+
+impl Job {
+    /// Whether the order names the engine for Linux tasks if it is of that kind, and only then.
+    pub fn has_engine_of_its_kind(&self) -> bool {
+        (self.kind == Kind::Linux) == (self.engine == linux_engine())
+    }
+
+    /// The seed of the random numbers of a task from [`TaskTable::row_of`]. That of a Linux task
+    /// depends on no file, so a new comment in a script changes no draw.
+    pub fn random_seed_of(&self, table: &TaskTable, row: &TaskSpec) -> Digest {
+        if self.kind != Kind::Linux {
+            return table.seed_of_row(&self.seed_for(table), row);
+        }
+        let given = canonical::encode(&(table.args_of(row), &row.params));
+        Digest::of("polity linux task seed", &[self.seed.as_bytes(), &given])
+    }
+}
