@@ -5,7 +5,10 @@
 
 use super::root::{self, PLAIN, ROOT, Root, STAGE, STDIN, path_of};
 use crate::{IoContext, Isolation, state};
-use nix::mount::{MsFlags, mount};
+use nix::{
+    mount::{MsFlags, mount},
+    sys::personality::{self, Persona},
+};
 use rustix::{
     fs::{Mode, OFlags, XattrFlags},
     process::{Resource, Rlimit, getrlimit, setrlimit},
@@ -137,7 +140,7 @@ impl LinuxRoot {
         }
         // If the machine runs out of memory, the kernel ends a task and not its node.
         fs::write("/proc/self/oom_score_adj", "1000")?;
-        super::personality::fix_addresses().context("addresses stay random")?;
+        personality::set(Persona::ADDR_NO_RANDOMIZE).context("addresses stay random")?;
         let stack = Rlimit { current: Some(STACK_BYTES), ..getrlimit(Resource::Stack) };
         setrlimit(Resource::Stack, stack).context("'ulimit -Hs' is below 8192")?;
         let files = getrlimit(Resource::Nofile).maximum.map(|most| most.min(OPEN_FILES));

@@ -10,7 +10,6 @@ mod kernel_files;
 mod linux_root;
 mod loopback;
 mod oci;
-mod personality;
 mod root;
 mod runsc_limits;
 mod seccomp;
