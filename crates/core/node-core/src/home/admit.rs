@@ -81,6 +81,13 @@ impl OrderChecker<'_> {
             return Err(ApiError::new(Code::NotAdmitted, message)
                 .next("list the admitted nodes with: polity node list"));
         }
+        // This node's owner would reuse the unchecked results of such a job, or run it again.
+        if job.kind == protocol::Kind::Linux
+            && roster.owner_of(&self.me) != Some(Job::submitter(&order))
+        {
+            return Err(refused("this node takes Linux jobs only from its owner")
+                .next("submit it to a node of your own"));
+        }
         self.check_kind(job)?;
         self.check_times(job)?;
         ledger.check_payer_of_segments(&order).map_err(|refusal| {
@@ -619,6 +626,19 @@ mod tests {
         let chain = chain().await;
         let order = Signed::new(job(&chain), chain.network(), &key(1));
         assert_eq!(check(&chain, order), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_linux_job_of_another_owner_is_refused() {
+        let chain = chain_of(2).await;
+        let job = Job {
+            kind: protocol::Kind::Linux,
+            engine: protocol::linux::linux_engine(),
+            verification: Verification::SINGLE,
+            ..job(&chain)
+        };
+        let error = refusal(&chain, Signed::new(job, chain.network(), &key(2))).unwrap_err();
+        assert!(error.message.contains("only from its owner"), "{error}");
     }
 
     #[tokio::test]
