@@ -18,6 +18,9 @@ use std::{
 
 /// Other code, such as a pickled function, may contain data.
 const SOURCE_SUFFIXES: [&str; 8] = [".py", ".js", ".mjs", ".R", ".r", ".Rmd", ".qmd", ".sh"];
+/// Linux programs read tokens and passwords from files whose names end like this.
+const CREDENTIAL_SUFFIXES: [&str; 8] =
+    ["Renviron", ".Rprofile", ".env", ".netrc", ".httr-oauth", ".condarc", ".pgpass", "pip.conf"];
 
 pub(super) fn decide(
     plan: &mut PublishPlan,
@@ -74,7 +77,21 @@ pub(super) fn decide(
         file.is_private = file.cid.is_some_and(|cid| private.contains(&cid));
         file.withheld = file.cid.and_then(|cid| withheld.get(&cid).copied());
     }
+    if !plan.locks.is_empty() {
+        warn_of_credentials(plan);
+    }
     check(plan, study, &withheld)
+}
+
+fn warn_of_credentials(plan: &mut PublishPlan) {
+    for (path, file) in &plan.files {
+        if file.withheld.is_none() && CREDENTIAL_SUFFIXES.iter().any(|end| path.ends_with(end)) {
+            plan.notes.push(format!(
+                "{} may hold passwords or tokens. If it does, repeat its step without them.",
+                text::escape(path)
+            ));
+        }
+    }
 }
 
 /// Refuses a choice that leaves reviewers nothing to read, or that cannot be carried out.
