@@ -163,6 +163,8 @@ fn whatever_can_replace_the_script_is_doubted() {
     for (file, words) in [
         ((".Rprofile", "q()"), "BUT start-up files came with it"),
         (("_quarto.yml", "a"), "BUT start-up files came with it"),
+        (("a.dist-info/entry_points.txt", "a"), "BUT start-up files came with it"),
+        (("ipykernel_launcher.py", "a"), "BUT start-up files came with it"),
         (("libm.so.6", "a"), "BUT executables came with it"),
         (("data.csv", "\x7fELF\x02\x01\x01\0"), "BUT executables came with it"),
         (("fit.RDS", "a"), "BUT data can run code"),
@@ -172,12 +174,25 @@ fn whatever_can_replace_the_script_is_doubted() {
     ] {
         expect(&LinuxStep { files: &[SCRIPT, file], ..step() }.run().repeated(None), 0, &[words]);
     }
-    for name in ["LD_PRELOAD", "R_PROFILE_USER", "BASH_ENV", "PATH", "PYTHONSTARTUP"] {
+    for name in [
+        "LD_PRELOAD",
+        "R_PROFILE_USER",
+        "BASH_ENV",
+        "PATH",
+        "PYTHONSTARTUP",
+        "RHOME",
+        "LD",
+        "POLITY_CPUS",
+        "SOURCE_DATE_EPOCH",
+    ] {
         let project = LinuxStep { variables: &[(name, "a")], ..step() }.run();
         expect(&project.repeated(None), 0, &["BUT variables can change what ran"]);
     }
     let project = LinuxStep { variables: &[("GDAL_DRIVER_PATH", ".")], ..step() }.run();
     project.expect(0, &["settings of a library: GDAL_DRIVER_PATH"]);
+    LinuxStep { variables: &[("ROUND", "1")], ..step() }.run().expect(0, &["of a library: ROUND"]);
+    let pattern = LinuxStep { files: &[("fit[1].R", "1"), ("fit1.R", "2")], ..step() };
+    pattern.run().expect(0, &["BUT no script shows what ran"]);
     for command in ["Rscript -e 1 fit.R", "Rscript fit.R -e 1", "bash fit.R", "Rscript other.R"] {
         let project = LinuxStep { command, ..step() }.run();
         expect(&project.repeated(None), 0, &["BUT no script shows what ran", command]);
@@ -185,6 +200,27 @@ fn whatever_can_replace_the_script_is_doubted() {
     let decoy =
         LinuxStep { command: "Rscript {}.R", files: &[("{}.R", "1"), ("task.R", "2")], ..step() };
     decoy.run().expect(0, &["BUT no script shows what ran"]);
+}
+
+#[test]
+fn a_module_replaces_a_library_whose_package_has_another_name() {
+    let script = ("a.py", "import torch, cv2, IPython");
+    for name in ["torch.py", "torch/__init__.py", "torch.abi3.so", "cv2.py", "IPython.py"] {
+        let lock = lock(&["conda c/noarch pytorch-2-0.conda", "conda c/noarch ipython-9-0.conda"]);
+        let project = LinuxStep { lock, files: &[script, (name, "1")], ..step() }.run();
+        expect(&project.repeated(None), 0, &["BUT libraries may be replaced"]);
+    }
+}
+
+#[test]
+fn a_log_that_looks_like_a_result_is_in_the_headline() {
+    let logged = |name| {
+        LinuxStep { variables: &[("POLITY_LOGS", name)], output: [name, TABLE], ..step() }.run()
+    };
+    for name in ["figure.pdf", "model.out", "fit.Rout"] {
+        let words = ["BUT some outputs are unchecked logs", "You trust the author until"];
+        expect(&logged(name).repeated(Some("other")), 0, &words);
+    }
 }
 
 #[test]
@@ -267,6 +303,7 @@ fn a_difference_is_explained_and_refutes_nobody() {
         (TABLE, "k,x\n1,0.5\n", "in line 3 (signed \"2,100\", here \"\").", "random"),
         ("0 1", "-0 NaN", "here \"-0 NaN\").", "random"),
         ("Elapsed 3", "Elapsed 4", "in line 1", "a measured duration"),
+        ("time 3\np 0.01", "time 4\np 0.9", "a made-up result looks the same", "random"),
         ("<a at 0x1f>", "<a at 0x2f>", "in line 1", "a printed memory address"),
         ("\0\nab", "\0\nac", "at byte 4.", "a time stamp"),
     ] {

@@ -17,8 +17,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub(in crate::verify) const NO_BLAME: &str =
-    "Honest Linux programs can differ too, so this refutes nobody, and confirms nothing.";
+pub(in crate::verify) const NO_BLAME: &str = "Honest Linux programs can differ too, so this \
+    refutes nobody. But a made-up result looks the same: if a second rerun gives the same \
+    difference, ask the author to explain it.";
 /// The contents of this many files of a task are compared.
 const MAX_EXPLAINED_FILES: usize = 20;
 /// Sums in single precision differ by about this much if their order changes.
@@ -71,12 +72,7 @@ impl Divergence {
                 file.difference = file.compare(valid, &written)?;
             }
         }
-        // A table says more about the cause than the figure that was drawn from it.
-        files.sort_by_key(|file| match &file.difference {
-            Some(FileDifference { largest: Some(_), .. }) => 0,
-            Some(FileDifference { excerpts: Some(_), .. }) => 1,
-            _ => 2,
-        });
+        files.sort_by(|one, other| other.weight().total_cmp(&one.weight()));
         let ends =
             (signed.end != here.end).then(|| [signed.end, here.end].map(|end| end.to_string()));
         let likely_cause = match ends {
@@ -103,6 +99,18 @@ impl Divergence {
 }
 
 impl DifferingFile {
+    /// The report leads with the gravest difference, so that a harmless one cannot cover it. A table
+    /// says more than the figure that was drawn from it.
+    fn weight(&self) -> f64 {
+        match &self.difference {
+            Some(FileDifference { has_same_lines: true, .. }) => 0.0,
+            Some(FileDifference { largest: Some(largest), .. }) => largest.relative,
+            Some(FileDifference { excerpts: None, .. }) => -1.0,
+            None if self.signed.is_some() && self.here.is_some() => -1.0,
+            _ => ROUNDING,
+        }
+    }
+
     fn compare(
         &self,
         valid: &ValidReceipt,
@@ -158,21 +166,38 @@ fn open(cid: Cid, path: Option<&PathBuf>) -> Result<Option<Box<dyn BufRead>>, Fa
 }
 
 fn likely_cause(difference: Option<&FileDifference>) -> &'static str {
-    let Some(FileDifference { excerpts: Some([signed, _]), largest, has_same_lines, .. }) =
+    let Some(FileDifference { excerpts: Some([signed, _]), largest, has_same_lines, line, .. }) =
         difference
     else {
         return "a time stamp or random numbers that the box cannot fix, or a race between threads";
     };
+    // The first line that differs does not explain a larger difference in another one.
+    let is_chief = largest.is_none_or(|largest| largest.line == *line);
     if *has_same_lines {
         "parallel workers that finish in another order, since the lines are the same"
     } else if largest.is_some_and(|largest| largest.relative < ROUNDING) {
         "rounding, which depends on the processor and on the order of threads"
-    } else if signed.contains("0x") {
+    } else if is_chief && signed.contains("0x") {
         "a printed memory address"
-    } else if TIME_WORDS.iter().any(|word| signed.to_lowercase().contains(word)) {
+    } else if is_chief && TIME_WORDS.iter().any(|word| signed.to_lowercase().contains(word)) {
         "a measured duration, which belongs on stderr or in a log"
     } else {
         "random numbers that the box cannot fix, such as the processor's own (RDRAND), or a race \
          between threads"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_harmless_difference_does_not_cover_a_grave_one() {
+        let weight = |here: &str| {
+            let difference = FileDifference::between(["1\n2\n", here].map(str::as_bytes)).unwrap();
+            DifferingFile { path: None, signed: None, here: None, difference }.weight()
+        };
+        let rising = ["\0", "2\n1\n", "1\n2.00000001\n", "1\nnone\n", "1\n3\n"].map(weight);
+        assert!(rising.is_sorted_by(|one, next| one < next), "{rising:?}");
     }
 }

@@ -128,7 +128,7 @@ impl Computation {
             let mut is_setting = SETTING_PREFIXES.iter().any(|start| name.starts_with(start));
             if self.environment.is_some() {
                 is_setting = (is_setting || linux_forms::is_setting(name))
-                    && !linux_forms::is_understood(name);
+                    && !values.iter().all(|(_, value)| linux_forms::is_understood(name, value));
             }
             if is_setting && !is_of_wheels {
                 settings.push(name);

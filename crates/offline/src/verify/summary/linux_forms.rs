@@ -2,7 +2,7 @@
 
 use super::{
     computation::Computation,
-    roles::{Role, python_module, split_last},
+    roles::{Role, is_standard, python_module, split_last},
 };
 use crate::{
     layout::OWN_DIR,
@@ -22,19 +22,24 @@ pub(super) const PROGRAM_NAME: &str = "Linux programs in a locked environment";
 pub(super) const CLOCK_VARIABLE: &str = "SOURCE_DATE_EPOCH";
 
 /// The lists below have words, separated by spaces.
-const SOURCE_ENDINGS: &str = "r rmd qmd rnw sh bash jl m c cc cpp h hpp f f90 pl rb lua awk stan";
+const SOURCE_ENDINGS: &str = "r rmd qmd rnw sh bash jl m c cc cpp h hpp f f90 pl rb lua awk stan \
+    ipynb pm pyx mk smk sty cls";
+const SOURCE_NAMES: &str = "makefile gnumakefile snakefile";
 const EXECUTABLE_ENDINGS: &str = "so o a jar class oct mex mexa64 wasm";
 const SERIALIZED_ENDINGS: &str = "rds rda rdata rdb rdx qs qs2 jls jld jld2 pt ckpt dill";
 /// The beginnings of names of files and directories that programs read without being told to.
 const START_UP_NAMES: &str = ". Rprofile Renviron Makevars _quarto _metadata. _variables. \
     _environment _extensions _freeze _output. _site. _bookdown. jupyter_ ipython_ startup. PKG_ADD \
-    pyvenv.cfg";
+    pyvenv.cfg entry_points.txt latexmkrc ipykernel_launcher";
 /// The beginnings of variables that the loader, shells and interpreters read.
 const SETTING_PREFIXES: &str = "LD_ GLIBC_ GCONV_ MALLOC_ LC_ XDG_ BASH R_ _R_ RENV_ RSTUDIO_ \
     RETICULATE_ KNITR_ QUARTO_ DENO_ LUA_ JUPYTER IPYTHON CONDA_ JULIA_ OCTAVE_ PERL RUBY NODE_ \
-    JAVA_ _JAVA_ OMP_ OPENBLAS_ MKL_ NUMBA_ FONTCONFIG_";
+    JAVA_ _JAVA_ OMP_ OPENBLAS_ MKL_ NUMBA_ FONTCONFIG_ JDK_ PKG_ GCC_ PANDOC TEXMF OPENSSL_";
 const SETTINGS: &str = "PATH HOME ENV IFS PS4 SHELL SHELLOPTS CDPATH LANG LOCPATH TMPDIR CC CXX FC \
-    SED TAR";
+    SED TAR RHOME LD AR AS F77 CPATH CFLAGS CXXFLAGS CPPFLAGS FFLAGS LDFLAGS LIBRARY_PATH MAKE \
+    MAKEFLAGS MAKEFILES CLASSPATH AWKPATH AWKLIBPATH TAR_OPTIONS TEXINPUTS";
+/// Modules of Python whose packages have unrelated names.
+const RENAMED_MODULES: &str = "cv2 Bio skimage skbio skopt sksurv imblearn osgeo pywt fitz Crypto";
 /// R reads these options even after the name of its script.
 const R_OPTIONS: &str = "-e -g --gui --encoding";
 
@@ -49,7 +54,11 @@ fn has_prefix_of(list: &str, name: &str) -> bool {
 /// The position and the name of the script, if the command of every task is one that Polity builds.
 pub(super) fn script_of<'b>(batch: &'b Batch<'_>) -> Option<(usize, &'b str)> {
     let words: Vec<_> = batch.arguments.iter().map(|argument| argument.text.clone()).collect();
-    let ScriptCommand { kind, args, script: _ } = ScriptCommand::recognize(&words)?;
+    let ScriptCommand { kind, args, script } = ScriptCommand::recognize(&words)?;
+    // R's launcher and Quarto expand patterns, so that `fit[1].R` can run `fit1.R`.
+    if matches!(kind, ScriptKind::R | ScriptKind::Quarto) && script.contains(['*', '?', '[']) {
+        return None;
+    }
     let at = words.len() - args.len() - 1;
     let is_for_script = |arg: &String| match kind {
         ScriptKind::R | ScriptKind::RMarkdown => {
@@ -89,26 +98,42 @@ pub(super) fn role_at(path: &str) -> Role {
         Role::Executable
     } else if ends_with(SERIALIZED_ENDINGS) {
         Role::Pickle
-    } else if ends_with(SOURCE_ENDINGS) || name == "makefile" {
+    } else if ends_with(SOURCE_ENDINGS) || has_word(SOURCE_NAMES, &name) {
         Role::Module
     } else {
         Role::Data
     }
 }
 
-/// The report explains these variables itself.
-pub(super) fn is_understood(variable: &str) -> bool {
-    [CPUS_VARIABLE, LOGS_VARIABLE, CLOCK_VARIABLE].contains(&variable)
+/// The report explains these variables itself. A shell runs code that stands in place of a number.
+pub(super) fn is_understood(variable: &str, value: &str) -> bool {
+    variable == LOGS_VARIABLE
+        || ([CPUS_VARIABLE, CLOCK_VARIABLE].contains(&variable) && value.parse::<u64>().is_ok())
 }
 
 pub(super) fn is_setting(variable: &str) -> bool {
-    has_word(SETTINGS, variable) || has_prefix_of(SETTING_PREFIXES, variable)
+    variable == CLOCK_VARIABLE
+        || has_word(SETTINGS, variable)
+        || has_prefix_of(SETTING_PREFIXES, variable)
 }
 
-/// Whether one of the sources has a word outside of its comments.
+/// Whether one of the sources has a whole word outside of its comments.
 pub(super) fn is_named_in(sources: &BTreeMap<Cid, String>, word: &str) -> bool {
     let lines = sources.values().flat_map(|text| text.lines());
-    lines.filter_map(|line| line.split('#').next()).any(|code| code.contains(word))
+    let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
+    lines.filter_map(|line| line.split('#').next()).any(|code| {
+        code.match_indices(word).any(|(at, _)| {
+            !code[..at].ends_with(is_in_word) && !code[at + word.len()..].starts_with(is_in_word)
+        })
+    })
+}
+
+/// The likely name of a package's module: `torch` for `pytorch`, and `umap` for `umap_learn`.
+fn module_of(package: &str) -> &str {
+    let mut starts = ["python_", "py_", "py"].into_iter();
+    let name = starts.find_map(|start| package.strip_prefix(start)).unwrap_or(package);
+    let mut ends = ["_base", "_core", "_learn", "_python", "_py"].into_iter();
+    ends.find_map(|end| name.strip_suffix(end)).unwrap_or(name)
 }
 
 impl Computation {
@@ -117,11 +142,24 @@ impl Computation {
         let Some(environment) = &self.environment else { return };
         let libraries: BTreeSet<_> = environment
             .packages()
-            .map(|(package, _)| package.name_and_version().0.replace('-', "_"))
+            .map(|(package, _)| package.name_and_version().0.replace('-', "_").to_lowercase())
             .collect();
-        self.reassign(Role::Shadow, |input| {
-            input.role == Role::Module
-                && python_module(&input.name).is_some_and(|(_, name)| libraries.contains(name))
+        let is_library = |name: &str| {
+            let lower = name.to_lowercase();
+            has_word(RENAMED_MODULES, name)
+                || libraries.iter().any(|package| *package == lower || module_of(package) == lower)
+        };
+        self.reassign(Role::Shadow, |input| match input.role {
+            Role::Module => python_module(&input.name).is_some_and(|(directory, name)| {
+                libraries.contains(name) || (directory.is_empty() && is_library(name))
+            }),
+            // Python also imports `numpy.abi3.so`, whichever step has built it.
+            Role::Executable if input.name.ends_with(".so") => {
+                let stem = input.name.split('.').next().unwrap_or_default();
+                let name = stem.trim_end_matches("/__init__");
+                is_library(name) || is_standard(name)
+            }
+            _ => false,
         });
         let data = self.with_role(Role::Data);
         let roles: BTreeMap<_, _> = data
@@ -145,7 +183,7 @@ impl Computation {
             let mut arguments = self.arguments.iter().flatten();
             name.len() > "ID".len()
                 && !name.contains(char::is_lowercase)
-                && !is_understood(name)
+                && ![CPUS_VARIABLE, LOGS_VARIABLE, CLOCK_VARIABLE].contains(&name.as_str())
                 && !settings.contains(name)
                 && !is_named_in(sources, name)
                 && !arguments.any(|argument| argument.text.contains(&format!("{{{name}}}")))

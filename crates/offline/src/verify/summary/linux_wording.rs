@@ -11,8 +11,8 @@ use crate::{
 };
 use protocol::{Time, linux::Package};
 
-/// Nobody takes a log with such a name for a result.
-const LOG_SUFFIXES: [&str; 4] = [".log", ".err", ".out", ".Rout"];
+/// Nobody takes a log with such a name for a result. Many programs put their estimates in `.out`.
+const LOG_SUFFIXES: [&str; 2] = [".log", ".err"];
 /// The report names these packages first.
 const INTERPRETERS: [&str; 4] = ["r-base", "python", "julia", "octave"];
 /// Every lock has these.
@@ -59,7 +59,14 @@ impl Summary {
         if !self.computation.settings().is_empty() {
             found.push("variables can change what ran");
         }
+        if self.misleading_logs().next().is_some() {
+            found.push("some outputs are unchecked logs");
+        }
         found
+    }
+
+    fn misleading_logs(&self) -> impl Iterator<Item = &String> {
+        self.logs.iter().filter(|log| !LOG_SUFFIXES.iter().any(|end| log.ends_with(end)))
     }
 }
 
@@ -79,7 +86,7 @@ impl Wording<'_> {
     }
 
     pub(super) fn doubts_about_environment(&self) -> Vec<String> {
-        let Summary { computation, sources, logs, .. } = self.summary;
+        let Summary { computation, sources, .. } = self.summary;
         let mut doubts = Vec::new();
         let Some(environment) = &computation.environment else { return doubts };
         if environment.lock().is_none() {
@@ -100,8 +107,6 @@ impl Wording<'_> {
             let names = self.names(packages.map(|(package, _)| &package.file_name));
             doubts.extend(introduced((introduction, names)));
         }
-        let misleading =
-            logs.iter().filter(|log| !LOG_SUFFIXES.iter().any(|end| log.ends_with(end)));
         let lists = [
             ("These packages overwrite files of others", self.names(&environment.overwriting)),
             (
@@ -110,7 +115,7 @@ impl Wording<'_> {
             ),
             (
                 "These files may look like results, but are logs that nothing checks",
-                self.names(misleading),
+                self.names(self.summary.misleading_logs()),
             ),
         ];
         doubts.extend(lists.into_iter().filter_map(introduced));
