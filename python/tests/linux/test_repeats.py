@@ -107,3 +107,17 @@ def test_r_installs_nothing_and_uses_only_the_locked_library(run, project, tmp_p
     printed = run("install.sh", script, "--input=profile", env=personal).stdout
     assert printed.startswith("hello /opt/env/lib/R/library\n")
     assert "polity install environment --add r-absent" in printed
+
+
+def test_forked_workers_of_r_share_a_seed_only_if_the_script_has_set_one(run):
+    script = """
+        count <- function() {
+          workers <- parallel::makeForkCluster(2)
+          on.exit(parallel::stopCluster(workers))
+          length(unique(parallel::clusterEvalQ(workers, runif(1))))
+        }
+        unseeded <- count()
+        set.seed(1)
+        cat(unseeded, count())
+    """
+    assert run("workers.R", script).stdout.split() == ["2", "1"]

@@ -31,6 +31,9 @@ static struct timeval timeval_of(struct timespec time) {
 struct timespec task_time(void) {
     struct timespec time = timespec_of(shared()->slept_ns + this_thread()->elapsed_ns);
     time.tv_sec += conditions()->start_seconds;
+    // make warns of files from the future.
+    if (is_make)
+        time.tv_sec += file_lead_seconds();
     return time;
 }
 

@@ -44,18 +44,17 @@ static struct dirent *next_record(struct reader *reader) {
     return record;
 }
 
-// A directory that cannot be read counts as empty.
-long count_entries(int dir, const char *path, long limit) {
-    int earlier_error = errno;
-    struct reader reader = {.file = KERNEL(SYS_openat, dir, (long)path, OPEN_FLAGS)};
-    long count = 0;
-    if (reader.file >= 0) {
-        while (count < limit && next_record(&reader))
-            count++;
-        KERNEL(SYS_close, reader.file);
+bool visit_entries(int dir, bool (*visit)(int dir, const char *name, int other), int other) {
+    struct reader reader = {.file = KERNEL(SYS_openat, dir, (long)".", OPEN_FLAGS)};
+    if (reader.file < 0)
+        return false;
+    for (struct dirent *record; (record = next_record(&reader));) {
+        const char *name = record->d_name;
+        if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !visit(dir, name, other))
+            break;
     }
-    errno = earlier_error;
-    return count;
+    KERNEL(SYS_close, reader.file);
+    return reader.filled == 0;
 }
 
 static int by_name(const void *one, const void *other) {

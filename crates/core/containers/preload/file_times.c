@@ -1,134 +1,226 @@
-// Hides the times of files, and the sizes that depend on the file system.
+// The times of files. An input's time follows from its path, and lies before the task's start. A
+// written file gets the next time of a counter when a program closes it or asks for its status.
+//
+// The library stamps that time on the disk, in a form that the kernel's clock never gives. So it
+// notices every later write, also by a static program or within one tick of the kernel.
 
 #include "preload.h"
 
 #include <fcntl.h>
+#include <limits.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/time.h>
-#include <utime.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
 
 #define ENVIRONMENT "/opt/env/"
-// On disk, these nanoseconds mark a time that the task has set itself.
-#define CHOSEN_MARK_NS 314159265
-#define BLOCK_BYTES 4096
-#define SECTOR_BYTES 512
-// Bounds the cost of asking for the status of a directory.
-#define COUNTED_ENTRIES 200
+// Inputs differ by whole microseconds, because Python and R keep times as doubles.
+#define INPUT_SPAN_SECONDS 1000
+// 1980-01-02. A zip archive holds no earlier year.
+#define EARLIEST_START_SECONDS 315619200
+// The disk has the times from the oldest input onwards as 100 days of 1973.
+#define STAMP_SECONDS 100000000
+#define STAMP_SPAN_SECONDS 8640000
+// It has any other time that the task has set with these nanoseconds.
+#define CHOSEN_MARK_NS 999999937
+// The number of looks at a changing directory often varies. A file's larger step absorbs that.
+#define FILE_STEP_NS (100 * MICROSECOND_NS)
+#define DIRECTORY_STEP_NS MICROSECOND_NS
 
-static struct timespec shown_time(int dir, const char *path, const struct stat *status) {
-    if (is_null(path) || !*path)
-        path = ".";
-    // The environment's bytecode and font caches are valid only with this time.
-    if (strncmp(path, ENVIRONMENT, strlen(ENVIRONMENT)) == 0)
-        return (struct timespec){.tv_sec = GIVEN_FILE_SECONDS};
-    if (status->st_mtim.tv_nsec == CHOSEN_MARK_NS)
-        return (struct timespec){.tv_sec = status->st_mtim.tv_sec};
-    // Python finds a new module only if the time of its directory has changed.
-    long entries = S_ISDIR(status->st_mode) ? count_entries(dir, path, COUNTED_ENTRIES) : 0;
-    return (struct timespec){conditions()->start_seconds, entries * MICROSECOND_NS};
+enum origin { SYSTEM, INPUT, WRITTEN };
+
+// The path of a descriptor, which also serves one that was opened with O_PATH.
+struct link {
+    char path[40];
+};
+
+static struct link link_of(int file) {
+    struct link link;
+    snprintf(link.path, sizeof link.path, "/proc/thread-self/fd/%d", file);
+    return link;
 }
 
-static void fix(int dir, const char *path, struct stat *status) {
-    status->st_atim = status->st_ctim = status->st_mtim = shown_time(dir, path, status);
-    if (S_ISDIR(status->st_mode)) {
-        status->st_size = BLOCK_BYTES;
-        // As on Btrfs, this says that the number of subdirectories is unknown.
+static int64_t first_write_seconds(void) {
+    int64_t start = conditions()->start_seconds;
+    return start > EARLIEST_START_SECONDS ? start : EARLIEST_START_SECONDS;
+}
+
+static int64_t oldest_input_seconds(void) {
+    return first_write_seconds() - INPUT_SPAN_SECONDS;
+}
+
+static struct timespec time_after(int64_t seconds, int64_t ns) {
+    return (struct timespec){seconds + ns / SECOND_NS, ns % SECOND_NS};
+}
+
+static bool is_before(struct timespec one, struct timespec other) {
+    return one.tv_sec != other.tv_sec ? one.tv_sec < other.tv_sec : one.tv_nsec < other.tv_nsec;
+}
+
+static bool is_within(struct timespec time, int64_t from_seconds, int64_t span_seconds) {
+    return time.tv_sec >= from_seconds && time.tv_sec < from_seconds + span_seconds;
+}
+
+static struct timespec next_time(int64_t step_ns, int64_t least_ns) {
+    _Atomic int64_t *counter = &shared()->written_ns;
+    int64_t last = *counter;
+    int64_t next;
+    do
+        next = ((last > least_ns ? last : least_ns) / step_ns + 1) * step_ns;
+    while (!__c11_atomic_compare_exchange_weak(counter, &last, next, __ATOMIC_SEQ_CST,
+                                               __ATOMIC_SEQ_CST));
+    return time_after(first_write_seconds(), shared()->slept_ns + next);
+}
+
+void skip_file_second(void) {
+    shared()->written_ns += SECOND_NS;
+}
+
+// No written file is this far ahead of any thread's date.
+int64_t file_lead_seconds(void) {
+    int64_t newest = first_write_seconds() + shared()->written_ns / SECOND_NS;
+    return newest + 1 - conditions()->start_seconds;
+}
+
+static struct timespec encode(struct timespec time) {
+    if (!is_within(time, oldest_input_seconds(), STAMP_SPAN_SECONDS))
+        return (struct timespec){time.tv_sec, CHOSEN_MARK_NS};
+    return time_after(time.tv_sec - oldest_input_seconds() + STAMP_SECONDS, time.tv_nsec);
+}
+
+static bool is_stamp(struct timespec time) {
+    return time.tv_nsec == CHOSEN_MARK_NS || is_within(time, STAMP_SECONDS, STAMP_SPAN_SECONDS);
+}
+
+static struct timespec decode(struct timespec stamp) {
+    if (stamp.tv_nsec == CHOSEN_MARK_NS)
+        return (struct timespec){.tv_sec = stamp.tv_sec};
+    return time_after(stamp.tv_sec - STAMP_SECONDS + oldest_input_seconds(), stamp.tv_nsec);
+}
+
+static bool store(int file, struct timespec stamp) {
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, stamp};
+    struct link link = link_of(file);
+    return KERNEL(SYS_utimensat, AT_FDCWD, (long)link.path, (long)times) == 0;
+}
+
+static bool is_in_environment(const char *path) {
+    return strncmp(path, ENVIRONMENT, strlen(ENVIRONMENT)) == 0;
+}
+
+// An overlay may show a directory whose files have their own times, even future ones. Its writes
+// have this machine's clock, unlike those on NFS.
+static bool predates_box(const struct stat *status) {
+    struct stat box;
+    return is_before(status->st_ctim, status->st_mtim) ||
+           (KERNEL(SYS_stat, (long)"/polity/conditions", (long)&box) == 0 &&
+            is_before(status->st_mtim, box.st_mtim));
+}
+
+static bool has_kept_time(const struct stat *status) {
+    return status->st_mtime == GIVEN_FILE_SECONDS && status->st_mtim.tv_nsec != 0;
+}
+
+// For a file without a stamp. An input also gets its microseconds after the oldest time.
+static enum origin find_origin(int file, const struct stat *status, long *input_us) {
+    bool is_given = status->st_mtime == GIVEN_FILE_SECONDS;
+    struct statfs disk = {0};
+    if (!is_given && (KERNEL(SYS_fstatfs, file, (long)&disk) < 0 || disk.f_flags & ST_RDONLY ||
+                      disk.f_type == PROC_SUPER_MAGIC))
+        return SYSTEM;
+    char path[PATH_MAX];
+    struct link link = link_of(file);
+    long length = KERNEL(SYS_readlink, (long)link.path, (long)path, sizeof path - 1);
+    path[length < 0 ? 0 : length] = '\0';
+    if (is_in_environment(path))
+        return SYSTEM;
+    if (!is_given && !(disk.f_type == OVERLAYFS_SUPER_MAGIC && predates_box(status)))
+        return WRITTEN;
+    uint64_t hash = 0;
+    for (long at = 0; at < length && !S_ISDIR(status->st_mode); at++)
+        hash = derive(hash, DRAW, path[at]);
+    *input_us = has_kept_time(status) ? status->st_mtim.tv_nsec : 1 + hash % (CHOSEN_MARK_NS - 1);
+    return INPUT;
+}
+
+static void assign_time(int dir, const char *path, struct stat *status) {
+    mode_t mode = status->st_mode;
+    bool is_system = is_in_environment(path) || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode));
+    bool opens = !is_system && (*path || dir == AT_FDCWD);
+    int flags = O_PATH | O_CLOEXEC | (S_ISLNK(mode) ? O_NOFOLLOW : 0);
+    int file = opens ? KERNEL(SYS_openat, dir, (long)(*path ? path : "."), flags) : dir;
+    long input_us = 0;
+    enum origin origin = is_system || file < 0 ? SYSTEM : find_origin(file, status, &input_us);
+    // Tasks share files by hard links. gzip refuses such a file, and cp a copy onto its other name.
+    if (origin != WRITTEN && S_ISREG(mode) && status->st_nlink > 1 && !has_kept_time(status)) {
         status->st_nlink = 1;
+        status->st_ino ^= input_us << 32;
     }
-    long blocks = (status->st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
-    status->st_blksize = BLOCK_BYTES;
-    status->st_blocks = blocks * (BLOCK_BYTES / SECTOR_BYTES);
+    // The environment's bytecode and font caches are valid only with this time.
+    status->st_mtim = (struct timespec){.tv_sec = GIVEN_FILE_SECONDS};
+    if (origin == INPUT)
+        status->st_mtim = time_after(oldest_input_seconds(), input_us * MICROSECOND_NS);
+    if (origin == WRITTEN) {
+        status->st_mtim = next_time(S_ISDIR(mode) ? DIRECTORY_STEP_NS : FILE_STEP_NS, 0);
+        // If this fails, the file only looks newly written again.
+        store(file, encode(status->st_mtim));
+    }
+    if (opens && file >= 0)
+        KERNEL(SYS_close, file);
 }
 
-EXPORT int fstatat(int dir, const char *path, struct stat *status, int flags) {
-    if (KERNEL(SYS_newfstatat, dir, (long)path, (long)status, flags) < 0)
-        return -1;
-    fix(dir, path, status);
-    return 0;
-}
-ALIAS(fstatat64, fstatat);
-
-EXPORT int fstat(int file, struct stat *status) {
-    if (KERNEL(SYS_fstat, file, (long)status) < 0)
-        return -1;
-    fix(file, "", status);
-    return 0;
-}
-ALIAS(fstat64, fstat);
-
-EXPORT int stat(const char *path, struct stat *status) {
-    return fstatat(AT_FDCWD, path, status, 0);
-}
-ALIAS(stat64, stat);
-
-EXPORT int lstat(const char *path, struct stat *status) {
-    return fstatat(AT_FDCWD, path, status, AT_SYMLINK_NOFOLLOW);
-}
-ALIAS(lstat64, lstat);
-
-// Programs built for glibc before 2.33 call these four, with the version of `struct stat` first.
-EXPORT int __fxstatat(int, int dir, const char *path, struct stat *status, int flags) {
-    return fstatat(dir, path, status, flags);
-}
-ALIAS(__fxstatat64, __fxstatat);
-
-EXPORT int __fxstat(int, int file, struct stat *status) {
-    return fstat(file, status);
-}
-ALIAS(__fxstat64, __fxstat);
-
-EXPORT int __xstat(int, const char *path, struct stat *status) {
-    return stat(path, status);
-}
-ALIAS(__xstat64, __xstat);
-
-EXPORT int __lxstat(int, const char *path, struct stat *status) {
-    return lstat(path, status);
-}
-ALIAS(__lxstat64, __lxstat);
-
-EXPORT int statx(int dir, const char *path, int flags, unsigned mask, struct statx *status) {
-    if (KERNEL(SYS_statx, dir, (long)path, flags, mask | STATX_BASIC_STATS, (long)status) < 0)
-        return -1;
-    struct stat plain = {.st_mode = status->stx_mode,
-                         .st_nlink = status->stx_nlink,
-                         .st_size = status->stx_size,
-                         .st_mtim = {status->stx_mtime.tv_sec, status->stx_mtime.tv_nsec}};
-    fix(dir, path, &plain);
-    struct statx_timestamp time = {.tv_sec = plain.st_mtime, .tv_nsec = plain.st_mtim.tv_nsec};
-    status->stx_atime = status->stx_btime = status->stx_ctime = status->stx_mtime = time;
-    status->stx_mask |= STATX_BTIME;
-    status->stx_nlink = plain.st_nlink;
-    status->stx_size = plain.st_size;
-    status->stx_blksize = plain.st_blksize;
-    status->stx_blocks = plain.st_blocks;
-    return 0;
+void fix_time_and_links(int dir, const char *path, struct stat *status) {
+    int earlier_error = errno;
+    if (is_stamp(status->st_mtim) && !is_in_environment(path))
+        status->st_mtim = decode(status->st_mtim);
+    else
+        assign_time(dir, path, status);
+    // The order of inputs means nothing, so it must not cause a build.
+    if (is_build_tool && is_within(status->st_mtim, oldest_input_seconds(), INPUT_SPAN_SECONDS))
+        status->st_mtim = (struct timespec){.tv_sec = oldest_input_seconds()};
+    errno = earlier_error;
 }
 
-static int set_times(int dir, const char *path, const struct timespec times[2], int flags) {
-    struct timespec marked[2] = {{.tv_nsec = UTIME_NOW}, {.tv_nsec = UTIME_NOW}};
+void stamp_if_written(int file) {
+    int earlier_error = errno;
+    struct stat status;
+    if (KERNEL(SYS_fstat, file, (long)&status) == 0 && S_ISREG(status.st_mode) &&
+        status.st_mtime != GIVEN_FILE_SECONDS && !is_stamp(status.st_mtim))
+        assign_time(file, "", &status);
+    errno = earlier_error;
+}
+
+// Before an input gets another path. src/linux/outputs.rs still knows it by the seconds.
+bool keep_input_time(int file, const struct stat *status) {
+    long input_us;
+    return is_stamp(status->st_mtim) || find_origin(file, status, &input_us) != INPUT ||
+           store(file, (struct timespec){GIVEN_FILE_SECONDS, input_us});
+}
+
+// R touches a file by giving it the date, rounded to a double. That counts as a write.
+static struct timespec ordered_if_now(struct timespec time) {
+    if (!is_within(time, first_write_seconds(), STAMP_SPAN_SECONDS))
+        return time;
+    struct timespec now = task_time();
+    if (labs((now.tv_sec - time.tv_sec) * SECOND_NS + now.tv_nsec - time.tv_nsec) > MICROSECOND_NS)
+        return time;
+    int64_t ns = (time.tv_sec - first_write_seconds()) * SECOND_NS + time.tv_nsec;
+    struct timespec next = next_time(DIRECTORY_STEP_NS, 0);
+    next_time(DIRECTORY_STEP_NS, ns - shared()->slept_ns);
+    return is_before(time, next) ? next : time;
+}
+
+int set_times(int dir, const char *path, const struct timespec times[2], int flags) {
+    struct timespec stored[2] = {{.tv_nsec = UTIME_NOW}, {.tv_nsec = UTIME_NOW}};
     if (times)
-        memcpy(marked, times, sizeof marked);
-    if (marked[1].tv_nsec >= 0 && marked[1].tv_nsec < SECOND_NS)
-        marked[1].tv_nsec = CHOSEN_MARK_NS;
-    return KERNEL(SYS_utimensat, dir, (long)path, (long)marked, flags);
-}
-
-EXPORT int utimensat(int dir, const char *path, const struct timespec times[2], int flags) {
-    return set_times(dir, path, times, flags);
-}
-
-EXPORT int futimens(int file, const struct timespec times[2]) {
-    return set_times(file, NULL, times, 0);
-}
-
-EXPORT int utime(const char *path, const struct utimbuf *times) {
-    if (!times)
-        return set_times(AT_FDCWD, path, NULL, 0);
-    struct timespec both[2] = {{.tv_sec = times->actime}, {.tv_sec = times->modtime}};
-    return set_times(AT_FDCWD, path, both, 0);
-}
-
-EXPORT int utimes(const char *path, const struct timeval times[2]) {
-    return utime(path, times ? &(struct utimbuf){times[0].tv_sec, times[1].tv_sec} : NULL);
+        memcpy(stored, times, sizeof stored);
+    struct timespec time = stored[1];
+    if (time.tv_nsec == UTIME_NOW) {
+        stored[1] = encode(next_time(FILE_STEP_NS, 0));
+    } else if (time.tv_nsec >= 0 && time.tv_nsec < SECOND_NS) {
+        stored[1] = encode(ordered_if_now(time));
+    }
+    return KERNEL(SYS_utimensat, dir, (long)path, (long)stored, flags);
 }

@@ -54,6 +54,8 @@ struct conditions {
 struct shared {
     // The total time of all `sleep` commands.
     _Atomic int64_t slept_ns;
+    // The time of the last written file, without `slept_ns`.
+    _Atomic int64_t written_ns;
     // For each process id, the key of the next program that starts under it, or zero.
     _Atomic uint64_t next_keys[PROCESS_SLOTS];
 };
@@ -102,8 +104,20 @@ void advance_clock(int64_t ns);
 // waits.c
 long wait_on_futex(const long args[6]);
 
-// directories.c
-long count_entries(int dir, const char *path, long limit);
+// file_times.c. An empty path stands for `dir` itself.
+void fix_time_and_links(int dir, const char *path, struct stat *status);
+void stamp_if_written(int file);
+bool keep_input_time(int file, const struct stat *status);
+int set_times(int dir, const char *path, const struct timespec times[2], int flags);
+int64_t file_lead_seconds(void);
+void skip_file_second(void);
+
+// tools.c
+extern bool is_make;
+extern bool is_build_tool;
+
+// directories.c. Visits unlisted entries too, in any order, until `visit` fails.
+bool visit_entries(int dir, bool (*visit)(int dir, const char *name, int other), int other);
 
 // unlisted.c. Returns the number of entries that remain, or -1.
 struct dirent;

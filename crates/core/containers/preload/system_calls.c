@@ -3,6 +3,7 @@
 #include "preload.h"
 
 #include <sched.h>
+#include <stdio.h>
 #include <sys/random.h>
 
 // The kernel returns an error as a negative number down to this one.
@@ -36,6 +37,10 @@ EXPORT long syscall(long number, long a, long b, long c, long d, long e, long f)
         return wait_on_futex(args);
     case SYS_statx:
         return statx(a, (const char *)b, c, d, (struct statx *)e);
+    case SYS_renameat2:
+        return renameat2(a, (const char *)b, c, (const char *)d, e);
+    case SYS_utimensat:
+        return set_times(a, (const char *)b, (const struct timespec *)c, d);
     case SYS_sched_getaffinity:
         if (sched_getaffinity(a, (unsigned)b, (cpu_set_t *)c) < 0)
             return -1;

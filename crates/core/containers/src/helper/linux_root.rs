@@ -117,6 +117,8 @@ impl LinuxRoot {
     fn mount_working_dir(&self, root: &Root, layers: &str) -> io::Result<()> {
         let [lower, upper, work] = [LOWER, UPPER, "work"].map(|name| format!("{layers}/{name}"));
         [&upper, &work].into_iter().try_for_each(fs::create_dir)?;
+        // An overlay shows the time of this directory, and a copy has that of the inputs.
+        File::open(&upper)?.set_modified(fs::metadata(&lower)?.modified()?)?;
         let target = root.directory(WORKING_DIR)?;
         // Without `volatile`, the end of each task would sync the whole disk.
         let options =

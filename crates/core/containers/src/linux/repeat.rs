@@ -163,7 +163,7 @@ mod tests {
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
         assert_eq!(
             Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "hdylucwxtippygj3l5yw5rhak4ypm4gblhfjgn5if3bu6ntkqu7q",
+            "2u7ntmzausfuuldrf6ih6fhho4dkqq6is72qxcoyszj2unphqwxa",
             "signed results depend on these bytes: after a release, keep them and add a version"
         );
     }

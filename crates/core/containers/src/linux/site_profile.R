@@ -43,12 +43,14 @@ local({
   for (name in c("activate", "load", "restore")) replace("renv", name, skip)
 
   # R's own seed contains the process id, which varies when several programs start at once.
+  unused_seed <- NULL
   seed <- function() {
     if (!exists(".Random.seed", globalenv(), inherits = FALSE)) {
       device <- file("/dev/urandom", "rb", raw = TRUE)
       on.exit(close(device))
       # One of the 2^32 values reads as NA.
       set.seed(sum(readBin(device, "integer"), na.rm = TRUE))
+      unused_seed <<- globalenv()$.Random.seed
     }
   }
   seed()
@@ -56,6 +58,17 @@ local({
     function() {
       original()
       seed()
+    }
+  })
+  # Plain R has no seed before its first draw, so workers that it forks until then draw differently.
+  replace("parallel", "mcfork", function(original) {
+    function(...) {
+      process <- original(...)
+      if (inherits(process, "masterProcess") && identical(globalenv()$.Random.seed, unused_seed)) {
+        rm(".Random.seed", envir = globalenv())
+        seed()
+      }
+      process
     }
   })
 

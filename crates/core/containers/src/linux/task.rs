@@ -24,7 +24,7 @@ use protocol::{
 use std::{collections::BTreeMap, fs, io, path::Path, str::FromStr, sync::Arc};
 
 /// A task works on copies of inputs up to this size and number. Above them it gets an overlay, in
-/// which `rename` cannot move a directory of inputs.
+/// which only `preload/renames.c` can move a directory of inputs.
 const COPIED_BYTES: u64 = 4 << 20;
 const COPIED_FILES: usize = 256;
 /// The preloaded library leaves the paths in this file out of listings, until they change.
