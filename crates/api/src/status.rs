@@ -200,6 +200,8 @@ pub struct LedgerSync {
     /// How long no block has come since this node sent a valid transaction; 0 if it has sent none
     /// since the last block.
     pub pending_ms: u64,
+    /// Whether the validators have certified blocks that do not continue this node's ledger.
+    pub forked: bool,
 }
 
 impl LedgerSync {

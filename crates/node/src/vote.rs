@@ -2,11 +2,11 @@
 
 use anyhow::{Context, bail};
 use disk::{Disk, RealDisk};
-use futures::StreamExt;
+use futures::{StreamExt, future::try_join_all};
 use identity::PublicKey;
 use node_core::chain::{Chain, catch_up};
-use protocol::{Certificate, Height, port::Streams};
-use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
+use protocol::{Certificate, Distinct, Height, port::Streams};
+use std::{collections::BTreeSet, path::Path, pin::pin, sync::Arc, time::Duration};
 use tokio::time::MissedTickBehavior;
 
 /// The file that marks a data directory whose node has a journal of votes.
@@ -16,6 +16,10 @@ const MARK_FILE: &str = "validator";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a validator that has lost its journal asks whether it was replaced, and may follow.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many followers a sole validator asks for later blocks.
+const ASKED_FOLLOWERS: usize = 8;
+/// How long it waits for them. By default they dial it every five seconds.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Prepares the journal of votes. An existing one is used. A new one is created only if the chain,
 /// as enough other validators know it, has no trace of this key: otherwise the key has voted from
@@ -55,6 +59,29 @@ pub(crate) async fn may_vote(
     // needs no mark.
     write_mark(root).with_context(|| format!("cannot write {}", mark.display()))?;
     Ok(true)
+}
+
+/// Lets a sole validator fetch the blocks that it has forgotten, if its disk is an old copy. Only its
+/// followers can know them (decision 104).
+pub(crate) async fn ask_followers(chain: &Chain, streams: &dyn Streams) -> anyhow::Result<()> {
+    let (ledger, me) = (chain.ledger(), streams.me());
+    let is_one_machine = chain.genesis().params.distinct == Distinct::Nodes;
+    if is_one_machine || ledger.validators() != [me] || ledger.tip().height == Height(0) {
+        return Ok(());
+    }
+    let members = ledger.roster().nodes().map(|(node, _)| *node).filter(|node| *node != me);
+    let holds: Vec<_> = members.take(ASKED_FOLLOWERS).map(|node| streams.hold(node)).collect();
+    let connected = || streams.peers().into_iter().filter(|peer| chain.admits(peer));
+    // A follower that has moved, or is behind a router, must dial this node.
+    let mut events = pin!(streams.events().take_until(tokio::time::sleep(FOLLOWER_TIMEOUT)));
+    while connected().count() < holds.len() && events.next().await.is_some() {}
+    let followers: Vec<_> = connected().take(ASKED_FOLLOWERS).collect();
+    try_join_all(followers.into_iter().map(|follower| catch_up(chain, streams, follower))).await?;
+    let blocks = chain.head().borrow().0 - ledger.tip().height.0;
+    if blocks > 0 {
+        tracing::warn!(blocks, "this validator had lost blocks, and got them from other nodes");
+    }
+    Ok(())
 }
 
 /// Writes the mark outside of the journal's directory.

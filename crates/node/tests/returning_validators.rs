@@ -149,3 +149,54 @@ fn a_single_machine_explains_what_to_do_when_its_ledger_is_lost() {
     node.ready(1);
     grow(&node, 5);
 }
+
+/// Returns an old copy of a sole validator, in which `l/x` is "old", and a follower that saw "new".
+fn restored_sole_validator(dir: &Path) -> (PathBuf, Node) {
+    let mut nodes = up_all(dir, &found(dir, 2, 1, Params::default()));
+    nodes.iter_mut().for_each(|node| node.ready(2));
+    until("the newest rules", || nodes[0].status()?.get("owner_keys").map(drop));
+    nodes[0].run("kv create l/ --consistency ledger").ok();
+    nodes[0].run("kv set l/x old").ok();
+    let (data, copy) = (nodes.remove(0).stop(), dir.join("copy"));
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    let mut validator = Node::up(&data, &[], None);
+    validator.ready(2);
+    validator.run("kv set l/x new").ok();
+    nodes[0].until_height(validator.height());
+    fs::remove_dir_all(validator.kill()).unwrap();
+    fs::rename(copy, &data).unwrap();
+    (data, nodes.remove(0))
+}
+
+#[test]
+fn a_sole_validator_from_an_old_copy_gets_its_later_blocks_from_a_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, follower) = restored_sole_validator(dir.path());
+    let mut validator = Node::up(&data, &[], None);
+    validator.ready(2);
+    validator.run("kv set l/y later").ok();
+    assert_eq!(validator.run("kv get l/x").ok().out.trim(), "new");
+    follower.until_height(validator.height());
+}
+
+#[test]
+fn a_follower_that_missed_such_a_restore_names_the_fork_and_the_cure() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, follower) = restored_sole_validator(dir.path());
+    let (height, follower) = (follower.height(), follower.stop());
+    let mut validator = Node::up(&data, &[], None);
+    validator.ready(1);
+    until("the fork to be the longer chain", || {
+        validator.run("kv set l/y later").ok();
+        (validator.height() > height + 5).then_some(())
+    });
+    let mut follower = Node::up(&follower, &[], None);
+    until("the fork to be found", || (follower.status()?["sync"]["forked"] == true).then_some(()));
+    let report = follower.run("doctor").out;
+    assert!(report.contains("The ledger has forked") && report.contains("'chain'"), "{report}");
+    let data = follower.stop();
+    fs::rename(data.join("chain"), dir.path().join("forked")).unwrap();
+    let mut follower = Node::up(&data, &[], None);
+    follower.ready(2);
+    follower.until_height(validator.height());
+}

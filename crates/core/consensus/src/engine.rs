@@ -34,7 +34,7 @@ use commonware_consensus::{
         elector::RoundRobin,
         types::{Activity, Context},
     },
-    types::{Height, ViewDelta},
+    types::{Epoch, Height, ViewDelta},
 };
 use commonware_cryptography::{Digested, Digestible, certificate::Verifier, sha256};
 use commonware_macros::select;
@@ -164,6 +164,15 @@ pub(crate) async fn run<E: Runtime, N: EngineNetwork>(
     }
 }
 
+async fn report_last_certificate(store: &Store, epoch: Epoch, seen: &mut SeenVotes) {
+    if let Some((height, _)) = store.get_info(marshal::Identifier::Latest).await
+        && let Some(certificate) = store.get_finalization(height).await
+        && certificate.epoch() == epoch
+    {
+        seen.report(Activity::Finalization(certificate));
+    }
+}
+
 /// An engine that is being assembled.
 struct EngineBuilder<E> {
     context: E,
@@ -189,9 +198,10 @@ impl<E: Runtime> EngineBuilder<E> {
         } = channels;
         let Channels { backfill, blocks, recall, blocker, peers, .. } = channels;
         let (store, applied) = self.start_store(backfill, blocks, blocker.clone(), peers).await?;
-        let (seen, recalled) = self.start_recall(recall, &store).await;
+        let (mut seen, recalled) = self.start_recall(recall, &store).await;
         let unread = [&mut votes.1, &mut certificates.1, &mut resolver.1, &mut mempool.1];
         self.until_restored(unread).await?;
+        report_last_certificate(&store, self.setup.epochs.present(), &mut seen).await;
         self.start_gossip(mempool, blocker.clone());
         self.until_recalled(recalled, [&mut votes.1, &mut certificates.1, &mut resolver.1]).await?;
         self.setup.mempool.set_block_wanted(self.setup.app.wants_block());
@@ -289,11 +299,15 @@ impl<E: Runtime> EngineBuilder<E> {
         [votes, certificates, resolver, mempool]: [&mut R; 4],
     ) -> Result<(), String> {
         let mut progress = self.setup.progress.subscribe();
-        let anchor = self.setup.anchor.map_or(0, |(height, _)| height.0);
+        let required = match self.setup.validators.len() {
+            // No other validator would keep it from deciding the ledger's last blocks again.
+            1 => self.setup.app.height().0,
+            _ => self.setup.anchor.map_or(0, |(height, _)| height.0),
+        };
         loop {
             let ValidatorProgress { stage, applied, .. } = *progress.borrow_and_update();
             let is_lacking = matches!(stage, Stage::Lacking(_));
-            if stage == Stage::Voting && applied.0 >= anchor {
+            if stage == Stage::Voting && applied.0 >= required {
                 return Ok(());
             }
             select! {
@@ -315,12 +329,7 @@ impl<E: Runtime> EngineBuilder<E> {
     ) -> (SeenVotes, oneshot::Receiver<()>) {
         let epoch = self.setup.epochs.present();
         let mut seen = SeenVotes::default();
-        if let Some((height, _)) = store.get_info(marshal::Identifier::Latest).await
-            && let Some(certificate) = store.get_finalization(height).await
-            && certificate.epoch() == epoch
-        {
-            seen.report(Activity::Finalization(certificate));
-        }
+        report_last_certificate(store, epoch, &mut seen).await;
         let scheme = self.setup.epochs.scheme().clone();
         let recall = Recall { scheme, epoch, me: self.setup.me.clone(), seen: seen.clone() };
         let (ready, recalled) = oneshot::channel();

@@ -39,6 +39,7 @@ pub(super) async fn start(
     let announcing =
         polity::announce(chain.clone(), streams.clone(), gossip, startup.clock.clone());
     tasks.spawn("the announcement of blocks", announcing);
+    vote::ask_followers(chain, streams.as_ref()).await?;
     let role = roles.begin().await?;
     tasks.spawn("consensus", roles.run(role));
     Ok((recovery, engine))

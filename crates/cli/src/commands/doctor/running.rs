@@ -269,6 +269,18 @@ fn validators(node: &NodeAnswers) -> Check {
 /// Checks whether new blocks arrive.
 fn ledger(node: &NodeAnswers) -> Check {
     let status = &node.status;
+    if status.sync.forked {
+        let message = format!(
+            "The ledger has forked: the validators have signed another block {} than this node \
+             has. This happens when they start from an old copy of their disks, and they have \
+             then lost what was written after that copy.",
+            status.height
+        );
+        return Check::bad("ledger", message).next(
+            "tell their owners. To follow them, stop this node, move its directory 'chain' to a \
+             safe place, start the node again, and repeat the lost writes",
+        );
+    }
     let age = text::format_duration(Duration::from_millis(status.head_age_ms()));
     let every = text::format_duration(Duration::from_millis(status.heartbeat_ms));
     let message = format!(

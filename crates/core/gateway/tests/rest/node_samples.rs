@@ -32,6 +32,7 @@ pub(crate) fn status() -> Status {
             tip: Height(12),
             waiting_ms: 4,
             pending_ms: 6,
+            forked: false,
             lagging: [(PublicKey([3; 32]), 40)].into(),
         },
         uptime_ms: Some(5),

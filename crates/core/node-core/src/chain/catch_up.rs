@@ -5,7 +5,7 @@ use super::{
     run_to_end,
 };
 use futures::future::join_all;
-use identity::PublicKey;
+use identity::{Digest, PublicKey};
 use ledger::Ledger;
 use protocol::{
     Block, Certificate, ChainReply, ChainRequest, CheckpointRequest, HashedBlock, Height,
@@ -202,17 +202,26 @@ async fn fetch_blocks(
             continue;
         };
         let epoch = blocks.last().and_then(|(_, certificate)| Some(certificate.as_ref()?.epoch));
-        if first.header.parent != ledger.tip().digest()
-            && epoch.is_some_and(|of| of != ledger.epoch())
-        {
+        let parent = first.header.parent;
+        let is_forked = parent != ledger.tip().digest();
+        if is_forked && epoch.is_some_and(|of| of != ledger.epoch()) {
             // The peer may be honest, and on the other side of a recovery.
             chain.0.recovery.send_modify(|state| state.needs_survey = true);
             return Ok(Fetched::Failed);
         }
         let blocks = blocks.into_iter().map(|(block, proof)| (HashedBlock::new(block), proof));
         let blocks: Vec<_> = blocks.collect();
-        if let Err(offence) = check(&ledger, &blocks) {
+        if let Err(offence) = check(&ledger, parent, &blocks) {
             streams.penalise(peer, offence);
+            return Ok(Fetched::Failed);
+        }
+        if is_forked {
+            let block = ledger.tip().height;
+            if blocks[0].0.header.height != block.next() {
+                streams.penalise(peer, Offence::BadContent);
+            } else if chain.peer_heights().report_fork(block) {
+                tracing::error!(%block, "the ledger has forked; see: polity doctor");
+            }
             return Ok(Fetched::Failed);
         }
         late_replies = 0;
@@ -260,10 +269,13 @@ fn until_hand_over(
     blocks
 }
 
-/// Checks that the blocks continue this node's chain and that the last one has a certificate. That
+/// Checks that the blocks form a chain from `parent` and that the last one has a certificate. That
 /// certificate also covers the blocks before; certificates in between must be valid too.
-fn check(ledger: &Ledger, blocks: &[(HashedBlock, Option<Certificate>)]) -> Result<(), Offence> {
-    let mut parent = ledger.tip().digest();
+fn check(
+    ledger: &Ledger,
+    mut parent: Digest,
+    blocks: &[(HashedBlock, Option<Certificate>)],
+) -> Result<(), Offence> {
     let mut is_parent_certified = true;
     for (block, certificate) in blocks {
         // Receipts cannot prove a block with the certificate of a recovery that follows it.

@@ -27,6 +27,8 @@ struct State {
     behind_since: Option<Instant>,
     /// The last height at which this node sent a valid transaction, and when it first did so there.
     pending: Option<(Height, Instant)>,
+    /// The last height at which the validators were found to have certified another block.
+    fork: Option<Height>,
 }
 
 /// The report of a validator.
@@ -90,6 +92,11 @@ impl PeerHeights {
         self.update(|state| state.certified = state.certified.max(height));
     }
 
+    /// Records that the validators certified another block at this height. True if that is news.
+    pub(super) fn report_fork(&self, height: Height) -> bool {
+        self.lock().fork.replace(height) != Some(height)
+    }
+
     /// Whether any validator reports more blocks than this node has, which is reason enough to ask
     /// for them.
     pub(crate) fn are_ahead(&self) -> bool {
@@ -132,6 +139,7 @@ impl PeerHeights {
         LedgerSync {
             pending_ms: pending.map_or(0, |(_, since)| ms(since)),
             tip: self.tip_in(&state),
+            forked: state.fork == Some(state.head),
             waiting_ms: state.behind_since.map_or(0, ms),
             lagging: state.reports.iter().filter_map(behind).collect(),
         }
