@@ -7,6 +7,10 @@ use objects::Cid;
 use protocol::{JobId, port::BlobError};
 use storage::exchange::FetchError;
 
+/// The next step when no connected node has some content.
+pub const UNAVAILABLE_ADVICE: &str = "if the machines that had it are lost, put the same files \
+    again or repeat the job; otherwise try again when more nodes are connected: polity node list";
+
 pub fn internal(error: impl std::fmt::Display) -> ApiError {
     ApiError::new(Code::Internal, error.to_string()).next("look at the node's log")
 }
@@ -77,7 +81,7 @@ pub fn incomplete(what: &str, error: ObjectError) -> ApiError {
         ObjectError::Fetch(FetchError::Store(error)) => blob_error(error),
         error @ ObjectError::Fetch(_) => {
             ApiError::new(Code::ObjectUnavailable, format!("{what}: {error}"))
-                .next("try again when more nodes are connected: polity node list")
+                .next(UNAVAILABLE_ADVICE)
         }
         error => ApiError::new(Code::Refused, error.to_string()),
     }

@@ -46,7 +46,8 @@ fn describe(saved: &SavedCluster) -> String {
         "The old machines will no longer belong to this cluster: if one of them still runs, answer \
          no. Jobs that you submitted after the copy was made are not in it: submit them again. \
          The cluster's keys of 'polity kv' go back to their values in the copy, and its list of \
-         finished jobs returns.",
+         finished jobs returns. The copy has no programs, inputs or results: bring them back with \
+         'polity import', or run those jobs again.",
     );
     format!(
         "Cluster {} ({}) of {}. The copy ends with entry {} in term {}, at {}, and has {}.\n{what}",

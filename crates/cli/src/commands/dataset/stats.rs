@@ -14,7 +14,9 @@ use protocol::datasets::{
     receipt::QuestionReceipt,
 };
 use statistics::{
-    CLIPPED_NOTE, Estimate, Estimates, Layout, RESULT_FILE, UNGROUPED_NOTE, warning_of,
+    CLIPPED_NOTE, Estimate, Estimates, Layout, RESULT_FILE, UNGROUPED_NOTE,
+    training::{COEFFICIENTS_FILE, model_file::MODEL_FILE},
+    warning_of,
 };
 use std::{
     fs,
@@ -40,6 +42,9 @@ Examples:
 const WARNING: &str = "Warning: ";
 const MARK_BYTES: u64 = 512;
 const FIT_RECEIPT: &str = "fit-receipt.polity";
+/// All that questions and fits write. They are kept together, since a receipt needs its table.
+pub(super) const SAVED_FILES: [&str; 5] =
+    [RESULT_FILE, COEFFICIENTS_FILE, MODEL_FILE, RECEIPT, FIT_RECEIPT];
 const OLDER_NODES: &str = "if that node runs version 0.2, it may need an update for this question";
 
 type Answered = (Layout, StatisticsAnswer);
@@ -241,8 +246,7 @@ impl AskOptions {
         if let Some(dir) = &self.output {
             let (result, receipt) = (dir.join(RESULT_FILE), dir.join(RECEIPT));
             if fs::read(&receipt).is_ok_and(|earlier| earlier[..] != answer.receipt.0[..])
-                && let Some(copy) =
-                    client::job::kept::files(dir, &[RESULT_FILE, RECEIPT, FIT_RECEIPT])?
+                && let Some(copy) = client::job::kept::files(dir, &SAVED_FILES)?
             {
                 context.out.print_message(copy.message());
             }

@@ -15,7 +15,7 @@ use futures::{FutureExt, StreamExt, stream};
 use identity::{Digest, PublicKey};
 use node_core::{
     RoutesTo,
-    errors::{blob_error, internal, store_error},
+    errors::{UNAVAILABLE_ADVICE, blob_error, internal, store_error},
     fetch::ObjectFetcher,
 };
 use objects::Cid;
@@ -257,7 +257,7 @@ fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
         return blob_error(error).next("see the tiers with: polity storage tier list");
     }
     ApiError::new(Code::ObjectUnavailable, error.to_string())
-        .next("try again when more nodes are connected: polity node list")
+        .next(UNAVAILABLE_ADVICE)
 }
 
 pub(crate) fn parse_label(label: String) -> Result<Label, ApiError> {

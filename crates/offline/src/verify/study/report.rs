@@ -381,13 +381,9 @@ impl StudyWording<'_> {
         data.sort_by_key(|name| name.contains(".polity"));
         let mut unnamed = trace.scripts.clone();
         for step in trace.steps.iter().map(|at| &study.steps[*at]) {
-            let mut own = Vec::new();
-            for input in &step.inputs {
-                if unnamed.remove(&input.file) {
-                    own.push(input);
-                }
-            }
+            let mut own = Vec::from_iter(&step.inputs);
             own.sort_by_key(|input| input.kind != FileKind::Script);
+            own.retain(|input| unnamed.remove(&input.file));
             let title = (step.kind != StepKind::Job).then(|| step.title.clone());
             let names = self.list(own.iter().map(|input| self.files([&input.file])).chain(title));
             scripts.extend((!names.is_empty()).then_some(names));

@@ -1,7 +1,7 @@
 //! Sends the rounds of one fit to the sites, and continues without those that drop out.
 
 use super::{Args, FitReport, recorder::Recorder};
-use crate::{context::Context, local_node::connect};
+use crate::{commands::dataset::stats::SAVED_FILES, context::Context, local_node::connect};
 use api::{
     Code,
     datasets::{Base64, LeftOutSite, RoundAnswer, SiteChoice},
@@ -134,7 +134,7 @@ impl<'a> Rounds<'a> {
         let Some(dir) = &self.args.output else { return Ok(()) };
         // The sites may have spent their budgets on the earlier fit.
         if self.saved_rounds == 0
-            && let Some(copy) = kept::files(dir, &[name, RECEIPT])?
+            && let Some(copy) = kept::files(dir, &SAVED_FILES)?
         {
             self.say(&copy.message());
         }

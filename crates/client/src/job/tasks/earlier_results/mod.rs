@@ -217,7 +217,11 @@ impl EarlierResults {
             self.notes.insert(format!("Skipping failed tasks. {failed}"));
             return Ok(());
         }
-        let advice = "fix that step and run it again, or leave those tasks out with --skip-failed";
+        let advice = format!(
+            "fix that step and run it again, or leave those tasks out with --skip-failed. If you \
+             no longer need {}, delete it",
+            source.shown
+        );
         self.refuse(Failure::usage(failed).next(advice), policy)
     }
 
