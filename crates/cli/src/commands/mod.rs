@@ -119,7 +119,7 @@ enum Command {
     Account(account::Command),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
-    /// Install the runtime for Python, JavaScript or models
+    /// Install a runtime, or the packages of a project
     Install(install::Args),
     /// Print the script that runs a Jupyter notebook
     Notebook(notebook::Args),
