@@ -9,7 +9,9 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
-use test_network::{Node, crate_dir, found, free_address, inputs, polity, program, until, up_all};
+use test_network::{
+    Node, crate_dir, fast_blocks, found, free_address, inputs, polity, program, until, up_all,
+};
 
 /// More blocks than the engine keeps for others when it is configured to keep one: it deletes them
 /// in groups of 16, and checks every 16 blocks.
@@ -152,7 +154,7 @@ fn a_single_machine_explains_what_to_do_when_its_ledger_is_lost() {
 
 /// Returns an old copy of a sole validator, in which `l/x` is "old", and a follower that saw "new".
 fn restored_sole_validator(dir: &Path) -> (PathBuf, Node) {
-    let mut nodes = up_all(dir, &found(dir, 2, 1, Params::default()));
+    let mut nodes = up_all(dir, &found(dir, 2, 1, fast_blocks()));
     nodes.iter_mut().for_each(|node| node.ready(2));
     until("the newest rules", || nodes[0].status()?.get("owner_keys").map(drop));
     nodes[0].run("kv create l/ --consistency ledger").ok();
