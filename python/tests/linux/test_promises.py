@@ -1,4 +1,4 @@
-"""What a publication must tell its author about the files of a Linux step."""
+"""What a publication must tell its author about a Linux step."""
 
 
 def test_the_author_is_warned_before_credentials_are_published(user, project):
@@ -7,3 +7,13 @@ def test_the_author_is_warned_before_credentials_are_published(user, project):
     user.polity("run", "a.sh", "--input=.Renviron", "-o", "out", cwd=project)
     done = user.polity("publish", "out", "-o", "paper", "--dry-run", cwd=project)
     assert ".Renviron may hold passwords" in " ".join((done.stdout + done.stderr).split())
+
+
+def test_the_suggested_rerun_names_the_network(user, new_user, project):
+    (project / "a.sh").write_text("echo 2 > two.txt")
+    user.polity("run", "a.sh", "-o", "out", cwd=project)
+    publish = ["publish", "out", "-o", "paper"]
+    listed = user.polity(*publish, "--with-packages", "--dry-run", cwd=project)
+    assert (listed.stdout + listed.stderr).count(".polity/packages/") == 1
+    advice = user.polity(*publish, "--yes", cwd=project).stderr
+    new_user().polity("verify", "paper", *advice.split()[-2:], cwd=project)

@@ -40,7 +40,7 @@ pub struct PublishPlan {
     /// What the verifier doubts before any witness is asked, each with its steps.
     pub doubts: BTreeMap<String, Vec<String>>,
     #[serde(skip)]
-    pub(super) genesis: Genesis,
+    pub genesis: Genesis,
     #[serde(skip)]
     pub(super) root: PathBuf,
     #[serde(skip)]

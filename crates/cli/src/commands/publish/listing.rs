@@ -75,7 +75,8 @@ fn table<'a>(
     for (name, file) in files {
         let path = Path::new(name);
         let step = path.ancestors().find(|dir| steps.contains(dir));
-        let extension = path.extension().filter(|_| step.is_none());
+        let extension =
+            path.extension().filter(|_| step.is_none() && !name.starts_with(".polity/packages/"));
         let kind = match (file.withheld, file.is_private) {
             (Some(reason), _) => format!("{}, {reason}", file.role.name()),
             (None, true) => format!("{}, PRIVATE", file.role.name()),

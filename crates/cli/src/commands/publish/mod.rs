@@ -187,7 +187,7 @@ fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Dest
     let mut command = format!("polity verify{} --rerun", quoted(&destination.path));
     let mut place = "";
     if plan.locks().next().is_some() {
-        command += " --allow-linux";
+        command += &format!(" --allow-linux --genesis {}", plan.genesis.network());
         place = ", on a machine that has not joined a network";
     }
     if plan.files.values().any(|file| file.withheld.is_some()) {
