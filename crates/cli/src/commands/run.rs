@@ -43,7 +43,7 @@ are skipped and reported. Stored outputs stay on this machine.
 
 R and shell scripts, and any program with --linux, run as Linux tasks: once, on
 your own machines, without a network. The first run writes polity.lock and
-downloads the packages, even with --dry-run. With --linux, Jupyter runs the
+downloads the packages; --dry-run does neither. With --linux, Jupyter runs the
 whole notebook, and writes NAME.executed.ipynb.
 
 The command writes results to the directory DIR of -o as they become final:

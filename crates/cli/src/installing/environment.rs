@@ -22,7 +22,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// The scripts of a project that has rested this long may fail with today's packages.
+/// The scripts of a project without a commit for this long may fail with today's packages.
 const OLD_PROJECT_MS: u64 = 365 * DAY_MS;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_QUEUED_EVENTS: usize = 1_024;
@@ -46,7 +46,8 @@ pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failu
         return Err(Failure::usage(format!("--as-of {day} is in the future"))
             .next("leave it out for today's versions"));
     }
-    if wanted.as_of.is_none() && !wanted.update && !project.lock_path().exists() {
+    if wanted.as_of.is_none() && !wanted.update && !wanted.dry_run && !project.lock_path().exists()
+    {
         wanted.as_of = offer_date(&project, today, context)?;
     }
     in_session(context, |session| session.lock(&project, &wanted, today))
@@ -132,7 +133,7 @@ fn show(events: mpsc::Receiver<Event>, context: &Context<'_>) {
     let mut step = ("preparing the environment", None);
     loop {
         let mut print = |line: &str| {
-            // Takes the bar off the line.
+            // Clears the progress bar.
             display = StepDisplay::new(context.out);
             context.out.print_message(text::escape_controls(line));
         };

@@ -102,6 +102,7 @@ pub(crate) fn prepare(
             .next("run this job through a node of your own"));
     }
     block_on_several(async { linux::check_versions(&connect::node(&data)?).await })?;
+    let wanted = &Wanted { dry_run: is_dry_run, ..wanted.clone() };
     match context.launch.check_linux() {
         Ok(()) if is_dry_run => environment::lock(wanted, context),
         Err(reason) if block_on_several(has_other_machines(&data))? => {

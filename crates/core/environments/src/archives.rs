@@ -27,7 +27,7 @@ use tempfile::{NamedTempFile, TempDir};
 /// Temporary files of this age belong to a command that was killed.
 const ABANDONED_AFTER: Duration = Duration::from_millis(protocol::DAY_MS);
 
-/// A machine's directory of environments, as far as it holds downloads.
+/// The downloads in a machine's directory of environments.
 #[derive(Clone, Debug)]
 pub struct Archives {
     root: PathBuf,
@@ -92,6 +92,7 @@ impl Archives {
     /// # Errors
     /// If a project's lock is unreadable, or a file cannot be removed.
     pub fn remove_unused(&self, age: Duration) -> Result<(usize, u64), Error> {
+        let _guard = self.begin_downloads(&|| ())?;
         let mut used = BTreeSet::new();
         for record in entries(&self.directory("projects")?)? {
             let path = fs::read(&record).map_err(at(&record))?;
@@ -110,7 +111,6 @@ impl Archives {
                 fs::remove_dir_all(directory).map_err(at(directory))?;
             }
         }
-        drop(self.begin_downloads(&|| ())?);
         Ok((sizes.len(), sizes.iter().sum()))
     }
 

@@ -32,7 +32,7 @@ impl Error {
             Self::File { .. } => "check the permissions and the free space there",
             Self::Invalid { .. } => "correct it, and try again",
             Self::DamagedLock { .. } => {
-                "restore the file, or delete it to choose all versions anew"
+                "restore the file, or delete it to choose all versions again"
             }
             Self::Unavailable { next, .. } => next,
             Self::Conflict { keeps_versions: true, .. } => {
@@ -48,8 +48,8 @@ impl Error {
                 "try again or use another source; if polity.lock was edited, restore it"
             }
             Self::Solver(_) => {
-                "it needs x86-64 Linux with glibc, and a directory where programs may run: \
-                 POLITY_ENVIRONMENTS names another"
+                "it needs x86-64 Linux with glibc, and a directory where programs may run; \
+                 to use another directory, set POLITY_ENVIRONMENTS"
             }
         }
     }

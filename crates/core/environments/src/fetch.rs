@@ -167,7 +167,9 @@ impl Session<'_> {
             PackageFormat::Wheel => {
                 let wheels = pypi::list(self, name)?.into_iter();
                 wheels
-                    .filter(|wheel| wheel.file_name == *file_name)
+                    .filter(|wheel| {
+                        wheel.file_name == *file_name && wheel.is_local() == (channel == "local")
+                    })
                     .map(|wheel| wheel.url)
                     .collect()
             }
@@ -206,7 +208,8 @@ impl Session<'_> {
         }
         Err(Error::Unavailable {
             reason: format!("your channels and mirrors do not have {name}"),
-            next: "use a mirror that has it; in your own project, state another version or run: \
+            next: "use a mirror that has it, or set PIP_FIND_LINKS for a wheel that was built \
+                   locally; in your own project, state another version or run: \
                    polity install environment --update"
                 .into(),
         })

@@ -69,7 +69,12 @@ impl Http {
             match status.as_u16() {
                 200 => {}
                 404 | 410 => return Ok(false),
-                _ => return Err(Error::download(describe(url), format!("the answer is {status}"))),
+                _ => {
+                    return Err(Error::download(
+                        describe(url),
+                        format!("the server answered {status}"),
+                    ));
+                }
             }
             while let Some(chunk) = response.chunk().await.map_err(failed)? {
                 sink(&chunk)?;

@@ -5,6 +5,7 @@
 
 mod archives;
 mod error;
+mod exports;
 mod fetch;
 mod http;
 mod locking;

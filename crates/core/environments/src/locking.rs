@@ -8,6 +8,7 @@ use crate::{
     resolve::Resolver,
     solver::{GLIBC, Preferences},
 };
+use objects::{Cid, Codec};
 use protocol::linux::{Day, Lock, Package, PackageFormat};
 use std::{collections::BTreeSet, fs::Permissions, io::Write, os::unix::fs::PermissionsExt};
 
@@ -38,8 +39,17 @@ impl Session<'_> {
         let is_new = |need: &&Need| need.applies(python, "") && !is_met(need, &keys, &recorded);
         let new: Vec<_> = findings.needs.iter().filter(is_new).collect();
         if let Some(lock) = kept.filter(|_| new.is_empty()) {
-            self.fetch_from(&channels, lock.all_archives())?;
+            if !wanted.dry_run {
+                self.fetch_from(&channels, lock.all_archives())?;
+            }
             return Ok(lock.clone());
+        }
+        if wanted.dry_run {
+            self.note(format!(
+                "A real run would first write {} and download its packages.",
+                Lock::FILE_NAME
+            ));
+            return Ok(empty_lock(today));
         }
 
         self.note(announcement(&new, kept.is_some()));
@@ -87,6 +97,11 @@ impl Session<'_> {
     }
 }
 
+pub(crate) fn empty_lock(day: Day) -> Lock {
+    let archives = Cid::of(Codec::Raw, b"");
+    Lock { day, as_of: None, archives, requirements: BTreeSet::new(), packages: Vec::new() }
+}
+
 fn is_met(need: &Need, locked: &BTreeSet<String>, recorded: &[Need]) -> bool {
     let key = need.key();
     let is_direct = need.certainty == Certainty::Direct;
@@ -132,7 +147,15 @@ fn merge(mut needs: Vec<Need>, recorded: Vec<Need>, is_update: bool) -> Vec<Need
     for need in earlier {
         needs.push(if is_update { Need { bounds: String::new(), ..need } } else { need });
     }
-    // An import of a package that may come from PyPI is no separate need.
+    // A package that has to come from PyPI or CRAN must not be asked of the channels too.
+    let direct = needs.iter().filter(|need| need.certainty == Certainty::Direct);
+    let direct: BTreeSet<_> = direct.map(|need| (need.format, need.key())).collect();
+    for need in needs.iter_mut().filter(|need| need.certainty == Certainty::Stated) {
+        if direct.contains(&(need.format, need.key())) {
+            need.certainty = Certainty::Direct;
+        }
+    }
+    // A requirement for a wheel already covers the import of the same name.
     let wheels = needs.iter().filter(|need| need.format == PackageFormat::Wheel);
     let wheels: BTreeSet<_> = wheels.map(Need::key).collect();
     needs.retain(|need| {

@@ -1,6 +1,6 @@
 //! A package that something asks for, in the notations of conda, pip and R.
 
-use crate::{Error, markers, pattern};
+use crate::{Error, markers, pattern, sources::pypi};
 use protocol::linux::{Lock, Package, PackageFormat, Requirement};
 
 /// Packages whose names differ between PyPI and conda-forge.
@@ -8,11 +8,13 @@ const CONDA_NAMES: &str = "torch=pytorch tables=pytables graphviz=python-graphvi
     matplotlib=matplotlib-base opencv-python=py-opencv opencv-python-headless=py-opencv \
     msgpack=msgpack-python tzdata=python-tzdata igraph=python-igraph duckdb=python-duckdb \
     psycopg2-binary=psycopg2 xxhash=python-xxhash blosc=python-blosc kaleido=python-kaleido \
-    fastjsonschema=python-fastjsonschema pyqt5=pyqt brotli=brotli-python";
+    fastjsonschema=python-fastjsonschema pyqt5=pyqt brotli=brotli-python lmdb=python-lmdb \
+    wget=python-wget eccodes=python-eccodes cdo=python-cdo pdal=python-pdal gmsh=python-gmsh \
+    flatbuffers=python-flatbuffers symengine=python-symengine kubernetes=python-kubernetes";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Need {
-    /// Whose name this is. A channel serves the names of PyPI and CRAN too, if it can.
+    /// The kind of registry that uses this name. Channels also serve packages of PyPI and CRAN.
     pub(crate) format: PackageFormat,
     pub(crate) name: String,
     pub(crate) bounds: String,
@@ -29,6 +31,8 @@ pub(crate) enum Certainty {
     Optional,
     /// The name comes from a Python import.
     Guessed,
+    /// A tool wrote down the version of another machine, which the channels may lack.
+    Exported,
     Stated,
     /// It must come in its own format, even if a channel has it.
     Direct,
@@ -58,6 +62,15 @@ impl Need {
         );
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let malformed = || match text.contains('/') {
+            true if format == PackageFormat::Wheel => {
+                // Other parts of a URL may be secret.
+                let name = pattern!(
+                    r"^([[:word:].-]+)(?:\[.*\])? *@ *[a-z+]+:/|[#&]egg=([[:word:].-]+)|/([[:word:].-]+)\.git\b"
+                );
+                let name =
+                    name.captures(&text).map_or("a package", |found| found.extract::<1>().1[0]);
+                pypi::unreleased(origin, name)
+            }
             true => {
                 Error::invalid(origin, "a URL or a path cannot be locked; name a released package")
             }
@@ -116,7 +129,7 @@ impl Need {
         markers::holds(&self.marker, python, extra) == Some(true)
     }
 
-    /// Begins a message about it.
+    /// The start of a message, such as `fit.R needs lme4`.
     pub(crate) fn demand(&self) -> String {
         format!("{} needs {}", self.origin, self.requirement().spec)
     }

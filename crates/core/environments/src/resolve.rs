@@ -2,10 +2,11 @@
 
 use crate::{
     Error, Event, Session,
-    need::{Certainty, Need, key_of, version_in},
+    exports::{self, Relaxed},
+    need::{Certainty, Need, key, key_of, version_in},
     pattern,
     settings::Channel,
-    solver::{Preferences, solve},
+    solver::{Preferences, append_after_dependencies, solve},
     sources::{
         conda::{Index, Record},
         cran, pypi,
@@ -35,6 +36,9 @@ pub(crate) struct Resolver<'a> {
     demands: BTreeMap<String, Need>,
     /// Wheels and R source packages that need no new download.
     known: Vec<Package>,
+    /// The keys of the dependencies of wheels and R source packages, by file name.
+    dependencies: BTreeMap<String, Vec<String>>,
+    relaxed: Relaxed,
 }
 
 #[derive(Default)]
@@ -66,6 +70,8 @@ impl<'a> Resolver<'a> {
             r_series: r.map(|version| Version::of(version).series()),
             demands: BTreeMap::new(),
             known: preferences.locked.to_vec(),
+            dependencies: BTreeMap::new(),
+            relaxed: Relaxed::new(),
         })
     }
 
@@ -89,7 +95,15 @@ impl<'a> Resolver<'a> {
                 && need.certainty == Certainty::Stated
                 && need.bounds.starts_with("==")
         };
-        let (records, mut others) = match self.settle(&needs) {
+        let mut result = self.settle(&needs);
+        if matches!(result, Err(Error::Conflict { .. })) {
+            self.relaxed = exports::relax(&self.index, &needs)?;
+            if !self.relaxed.is_empty() {
+                self.session.note("The channels cannot match all exported versions.".into());
+                result = self.settle(&needs);
+            }
+        }
+        let (records, others) = match result {
             // A channel builds each version only for the libraries of its time.
             Err(Error::Conflict { keeps_versions: false, .. }) if needs.iter().any(is_pin) => {
                 self.session.note(
@@ -105,6 +119,9 @@ impl<'a> Resolver<'a> {
         };
         needs.retain(|need| need.applies(&self.python, ""));
         self.report_late(&records);
+        for change in exports::changes(&self.relaxed, &records) {
+            self.session.note(change);
+        }
         let mut requirements = BTreeSet::new();
         for need in needs {
             let is_other = others.iter().any(|package| key_of(package) == need.key());
@@ -116,16 +133,37 @@ impl<'a> Resolver<'a> {
         // A channel's copy of such a package would mix its files with those of the chosen version.
         let replaced: BTreeSet<_> = others.iter().map(key_of).collect();
         let mut packages = Vec::new();
-        for record in records {
+        for record in &records {
             let package = record.package()?;
-            let is_library = record.dependencies().any(|name| matches!(name, "python" | "r-base"));
-            if !is_library || record.name == "pip" || !replaced.contains(&key_of(&package)) {
+            if !record.is_library() || record.name == "pip" || !replaced.contains(&key_of(&package))
+            {
                 packages.push(package);
             }
         }
-        others.sort_by_key(|package| package.format);
-        packages.append(&mut others);
+        packages.extend(self.in_installation_order(others, &records));
         Ok((requirements, packages))
+    }
+
+    /// R loads a package's dependencies to install it. Those from a channel may in turn load other
+    /// source packages.
+    fn in_installation_order(&self, mut others: Vec<Package>, records: &[Record]) -> Vec<Package> {
+        let conda_key = |name: &str| key(PackageFormat::Conda, name);
+        let mut graph = BTreeMap::new();
+        for record in records {
+            graph.insert(conda_key(&record.name), record.dependencies().map(conda_key).collect());
+        }
+        for package in &others {
+            graph.insert(key_of(package), self.dependencies[&package.file_name].clone());
+        }
+        let mut order = Vec::new();
+        for package in &others {
+            append_after_dependencies(key_of(package), &mut graph, &mut order);
+        }
+        others.sort_by_cached_key(|package| {
+            let key = key_of(package);
+            (package.format, order.iter().position(|other| *other == key))
+        });
+        others
     }
 
     /// The choice of wheels depends on Python's version, which depends on their dependencies.
@@ -192,8 +230,10 @@ impl<'a> Resolver<'a> {
     /// Adds the package and returns true if a channel serves it, and otherwise adds its installers.
     fn add_specs(&self, need: &Need, specs: &mut BTreeSet<String>) -> Result<bool, Error> {
         if let Some(name) = self.in_channels(need)? {
+            let stated = (need.name.clone(), need.bounds.clone());
+            let bounds = self.relaxed.get(&stated).unwrap_or(&need.bounds);
             // Conda has no local versions such as `+cpu`, and writes R's `1.1-26` as `1.1_26`.
-            let bounds = pattern!(r"\+[[:word:].]+").replace_all(&need.bounds, "");
+            let bounds = pattern!(r"\+[[:word:].]+").replace_all(bounds, "");
             let bounds = pattern!(r"==([0-9.]+\*)").replace_all(&bounds, "$1");
             specs.insert(
                 format!("{name} {}", bounds.replace("===", "==").replace('-', "_")).trim().into(),
@@ -206,12 +246,17 @@ impl<'a> Resolver<'a> {
             PackageFormat::Conda => {
                 let names: Vec<_> =
                     self.channels.iter().map(|channel| channel.name.as_str()).collect();
+                let r_names = self.index.names(&key(PackageFormat::RSource, &need.name));
+                let next = match r_names.first().filter(|_| need.certainty != Certainty::Guessed) {
+                    Some(name) => format!("for the R package, write {name}"),
+                    None => "correct the name, or list your packages in environment.yml; for a \
+                             PyPI package that you trust, run: \
+                             polity install environment --add pypi:NAME"
+                        .into(),
+                };
                 return Err(Error::Unavailable {
                     reason: format!("{}, which is not in {}", need.demand(), names.join(" or ")),
-                    next: "correct the name, or list your packages in environment.yml; for a \
-                           package of PyPI that you trust, run: \
-                           polity install environment --add pypi:NAME"
-                        .into(),
+                    next,
                 });
             }
         };
@@ -230,7 +275,7 @@ impl<'a> Resolver<'a> {
             return Ok(None);
         }
         let fits_language = |record: &Record| match (need.format, &self.r_series) {
-            (PackageFormat::Wheel, _) => record.dependencies().any(|name| name == "python"),
+            (PackageFormat::Wheel, _) => record.is_library_of("python"),
             (_, None) => true,
             (_, Some(series)) => {
                 let mut bounds =
@@ -325,6 +370,7 @@ impl<'a> Resolver<'a> {
             PackageFormat::Wheel => pypi::dependencies(&path, origin, &need, &self.python)?,
             _ => cran::dependencies(&cran::description(&path, origin)?, origin)?,
         };
+        self.dependencies.insert(origin.clone(), dependencies.iter().map(Need::key).collect());
         for dependency in dependencies {
             self.visit(&dependency, selection, depth + 1)?;
         }
@@ -360,9 +406,19 @@ impl<'a> Resolver<'a> {
         } else {
             if self.cran_index.is_none() {
                 self.session.note(format!("{}; looking for it on CRAN.", need.demand()));
-                self.cran_index = Some(cran::page(self.session, "PACKAGES")?);
+                let index =
+                    cran::page(self.session, "PACKAGES").map_err(|error| Error::Unavailable {
+                        next: format!(
+                            "check the spelling of {}; if it is right, {}",
+                            need.name,
+                            error.next_step()
+                        ),
+                        reason: error.to_string(),
+                    })?;
+                self.cran_index = Some(index);
             }
-            cran::choose(self.session, self.cran_index.as_deref().unwrap_or_default(), need, as_of)?
+            let index = self.cran_index.as_deref().unwrap_or_default();
+            cran::choose(self.session, index, need, self.r_series.as_deref(), as_of)?
         };
         if !fits(&package) {
             return Err(self.conflict(&need.demand()));
@@ -384,7 +440,7 @@ impl<'a> Resolver<'a> {
             late.map(|record| format!("{} {}", record.name, record.version)).collect();
         if !late.is_empty() {
             self.session.note(format!(
-                "These builds are later, because no earlier ones fit: {}.",
+                "These builds are newer than that day, because no older ones fit: {}.",
                 late.join(", ")
             ));
         }

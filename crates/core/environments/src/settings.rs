@@ -1,10 +1,13 @@
 //! The user's channels, mirrors and proxies, from the settings of conda, pip and R.
 
-use crate::{Error, pattern, project::read_optional};
+use crate::{Error, archives::entries, pattern, project::read_optional};
 use regex::Captures;
 use reqwest::Url;
 use serde_norway::Value;
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 pub(crate) const CONDA_FORGE: &str = "conda-forge";
 
@@ -18,6 +21,8 @@ pub struct Settings {
     channel_alias: String,
     mirrors: BTreeMap<String, String>,
     python_indexes: Vec<String>,
+    /// pip's `find-links`.
+    pub(crate) wheel_directories: Vec<PathBuf>,
     cran: String,
     pub(crate) network: NetworkSettings,
 }
@@ -44,16 +49,21 @@ impl Settings {
             channel_alias: "https://conda.anaconda.org".into(),
             mirrors: BTreeMap::new(),
             python_indexes: Vec::new(),
+            wheel_directories: Vec::new(),
             cran: "https://cloud.r-project.org".into(),
             network: NetworkSettings::default(),
         };
         settings.read_pip(variables)?;
         settings.read_conda(variables)?;
         for (_, text) in files("$HOME/.Rprofile $R_PROFILE_USER", variables)? {
-            let mirror =
-                pattern!(r#"(?m)^[^#\n]*(?:CRAN["'\]]*|repos) *(?:=|<-) *["']([a-z]+://[^"']+)"#);
-            if let Some(found) = mirror.captures(&text) {
-                settings.cran = found[1].into();
+            let named = pattern!(
+                r#"(?m)^[^#\n]*(?:CRAN|RSPM|PPM|P3M)["'\]]* *(?:=|<-)\s*["']([a-z]+://[^"']+)"#
+            );
+            let only = pattern!(
+                r#"(?m)^[^#\n]*repos *(?:=|<-)\s*(?:c\(\s*(?:[[:word:]]+ *= *)?["']([a-z]+://[^"']+)["']\s*\)|["']([a-z]+://[^"']+))"#
+            );
+            if let Some(found) = named.captures(&text).or_else(|| only.captures(&text)) {
+                settings.cran = found.extract::<1>().1[0].into();
             }
         }
         settings.cran = variables("RENV_CONFIG_REPOS_OVERRIDE").unwrap_or(settings.cran);
@@ -61,13 +71,21 @@ impl Settings {
     }
 
     fn read_conda(&mut self, variables: Variables<'_>) -> Result<(), Error> {
-        let places = "/etc/conda/.condarc /etc/conda/condarc $CONDA_ROOT/.condarc \
-            $MAMBA_ROOT_PREFIX/.condarc $HOME/.config/conda/.condarc $XDG_CONFIG_HOME/conda/.condarc \
-            $HOME/.conda/.condarc $HOME/.condarc $HOME/.mambarc $CONDA_PREFIX/.condarc $CONDARC $MAMBARC";
+        // Conda sets CONDA_ROOT only for itself. A shell has CONDA_EXE, which is ROOT/bin/conda.
+        let root = variables("CONDA_EXE").and_then(|program| {
+            Some(Path::new(&program).parent()?.parent()?.to_str()?.to_string())
+        });
+        let variables =
+            &|name: &str| variables(name).or_else(|| root.clone().filter(|_| name == "CONDA_ROOT"));
+        let places = "/etc/conda/* /var/lib/conda/* $CONDA_ROOT/* $MAMBA_ROOT_PREFIX/* \
+            $XDG_CONFIG_HOME/conda/* $HOME/.config/conda/* $HOME/.conda/* $HOME/.condarc \
+            $HOME/.mambarc $CONDA_PREFIX/* $CONDARC $MAMBARC";
+        let places = &pattern!(r"([^ ]+)/\*")
+            .replace_all(places, "$1/.condarc $1/condarc $1/condarc.d $1/.mambarc");
         let string = |value: &Value| value.as_str().map(|text| expand(text, variables));
         for (path, text) in files(places, variables)? {
-            let file: Value =
-                serde_norway::from_str(&text).map_err(|error| Error::invalid(path, error))?;
+            let file: Value = serde_norway::from_str(&text)
+                .map_err(|error| Error::invalid(path.display(), error))?;
             let channels = file["channels"].as_sequence().into_iter().flatten();
             self.channels.splice(..0, channels.filter_map(string));
             if let Some(alias) = string(&file["channel_alias"]) {
@@ -104,26 +122,36 @@ impl Settings {
 
     fn read_pip(&mut self, variables: Variables<'_>) -> Result<(), Error> {
         let places = "/etc/xdg/pip/pip.conf /etc/pip.conf $HOME/.pip/pip.conf \
-            $HOME/.config/pip/pip.conf $XDG_CONFIG_HOME/pip/pip.conf $PIP_CONFIG_FILE";
+            $HOME/.config/pip/pip.conf $XDG_CONFIG_HOME/pip/pip.conf $CONDA_PREFIX/pip.conf \
+            $VIRTUAL_ENV/pip.conf $PIP_CONFIG_FILE";
+        let is_disabled = variables("PIP_CONFIG_FILE").is_some_and(|path| path == "/dev/null");
+        let files = if is_disabled { Vec::new() } else { files(places, variables)? };
         let mut options = BTreeMap::new();
-        for (_, text) in files(places, variables)? {
-            for option in
-                pattern!(r"(?m)^([a-z_-]+) *[=:](.*(?:\n[ \t]+[a-z]+://.*)*)").captures_iter(&text)
-            {
-                options.insert(
-                    option[1].replace('-', "_").to_uppercase(),
-                    option[2].trim().to_string(),
-                );
+        for heading in ["global]", "install]"] {
+            let sections =
+                files.iter().flat_map(|(_, text)| pattern!(r"(?m)^[ \t]*\[").split(text));
+            for section in sections.filter_map(|section| section.strip_prefix(heading)) {
+                let option =
+                    pattern!(r"(?m)^[ \t]*([[:alpha:]_-]+) *[=:](.*(?:\n[ \t]+(?:[a-z]+:/)?/.*)*)");
+                for found in option.captures_iter(section) {
+                    options.insert(
+                        found[1].replace('-', "_").to_uppercase(),
+                        found[2].trim().to_string(),
+                    );
+                }
             }
         }
         let option = |name: &str| variables(&format!("PIP_{name}")).or(options.get(name).cloned());
         self.python_indexes.push(option("INDEX_URL").unwrap_or("https://pypi.org/simple".into()));
         let others = option("EXTRA_INDEX_URL").unwrap_or_default();
         self.python_indexes.extend(others.split_whitespace().map(String::from));
+        for link in option("FIND_LINKS").unwrap_or_default().split_whitespace() {
+            self.wheel_directories.push(link.trim_start_matches("file://").into());
+        }
         if let Some(proxy) = option("PROXY").filter(|proxy| !proxy.is_empty()) {
             self.network.proxies.extend([("http", proxy.clone()), ("https", proxy)]);
         }
-        self.trust(option("CERT"));
+        self.trust(option("CERT").map(|path| expand(&path, variables)));
         self.trust(variables("REQUESTS_CA_BUNDLE"));
         Ok(())
     }
@@ -137,20 +165,23 @@ impl Settings {
     }
 
     /// The channels of the user's own project, then those of the settings, then conda-forge.
-    pub(crate) fn channels(&self, of_project: &[String]) -> Result<Vec<Channel>, Error> {
+    pub(crate) fn channels(&self, project_channels: &[String]) -> Result<Vec<Channel>, Error> {
         let mut channels: Vec<Channel> = Vec::new();
         for entry in
-            of_project.iter().chain(&self.channels).map(String::as_str).chain([CONDA_FORGE])
+            project_channels.iter().chain(&self.channels).map(String::as_str).chain([CONDA_FORGE])
         {
             let name = channel_name(entry);
-            if is_of_anaconda(entry) || channels.iter().any(|channel| channel.name == name) {
+            if is_anaconda_channel(entry) || channels.iter().any(|channel| channel.name == name) {
                 continue;
             }
-            let mut listed = self.channels.iter().chain(of_project);
+            let mut listed = self.channels.iter().chain(project_channels);
             let listed = listed.find(|other| is_address(other) && channel_name(other) == name);
             let usual = format!("{}/{name}", self.channel_alias.trim_end_matches('/'));
             let url = self.mirrors.get(&name).or(listed).unwrap_or(&usual);
-            channels.push(Channel { url: address(url, &format!("the channel {name}"))?, name });
+            channels.push(Channel {
+                url: address(without_subdir(url), &format!("the channel {name}"))?,
+                name,
+            });
         }
         Ok(channels)
     }
@@ -165,11 +196,17 @@ impl Settings {
 }
 
 /// Anaconda's own packages do not mix with those of conda-forge.
-pub(crate) fn is_of_anaconda(channel: &str) -> bool {
-    matches!(channel, "defaults" | "nodefaults" | "anaconda" | "main" | "r")
-        || ["pkgs/main", "pkgs/r", "pkgs/free"]
-            .iter()
-            .any(|end| channel.trim_end_matches('/').ends_with(end))
+pub(crate) fn is_anaconda_channel(channel: &str) -> bool {
+    pattern!(
+        "^(defaults|nodefaults|anaconda|main|free|r|msys2)$|(^|/)pkgs/(main|r|free|pro|msys2)$"
+    )
+    .is_match(without_subdir(channel))
+}
+
+/// A channel may be given with a platform, as in `conda-forge/osx-64`.
+fn without_subdir(channel: &str) -> &str {
+    let end = pattern!("(/(noarch|(linux|osx|win)-(32|64|arm64|aarch64)))?/*$").find(channel);
+    end.map_or(channel, |end| &channel[..end.start()])
 }
 
 fn is_address(channel: &str) -> bool {
@@ -178,8 +215,9 @@ fn is_address(channel: &str) -> bool {
 
 /// Of a URL, only the end of the path is a name: all other parts may be secret.
 fn channel_name(channel: &str) -> String {
+    let channel = without_subdir(channel);
     if !is_address(channel) {
-        return channel.trim_end_matches('/').into();
+        return channel.into();
     }
     let path = Url::parse(channel).map_or(channel.into(), |url| url.path().to_string());
     match path.split('/').filter(|part| !part.is_empty()).collect::<Vec<_>>()[..] {
@@ -199,16 +237,26 @@ fn address(text: &str, setting: &str) -> Result<Url, Error> {
 
 fn expand(text: &str, variables: Variables<'_>) -> String {
     let value = |found: &Captures<'_>| variables(&found[1]).unwrap_or(found[0].into());
-    pattern!(r"\$\{?([[:word:]]+)\}?").replace_all(text, value).into()
+    let text = text.strip_prefix("~/").map_or(text.into(), |rest| format!("$HOME/{rest}"));
+    pattern!(r"\$\{?([[:word:]]+)\}?").replace_all(&text, value).into()
 }
 
-/// The paths and texts of those files that exist.
-fn files(places: &str, variables: Variables<'_>) -> Result<Vec<(String, String)>, Error> {
+/// The paths and texts of the files that exist. A directory stands for its YAML files.
+fn files(places: &str, variables: Variables<'_>) -> Result<Vec<(PathBuf, String)>, Error> {
     let paths = places.split_whitespace().map(|place| expand(place, variables));
     let mut found = Vec::new();
-    for path in paths.filter(|path| !path.starts_with('$')) {
-        if let Some(text) = read_optional(path.as_ref())? {
-            found.push((path, text));
+    for path in paths.filter(|path| !path.starts_with('$')).map(PathBuf::from) {
+        let is_yaml =
+            |path: &PathBuf| path.extension().is_some_and(|end| end == "yml" || end == "yaml");
+        let paths = if path.is_dir() {
+            entries(&path)?.into_iter().filter(is_yaml).collect()
+        } else {
+            vec![path]
+        };
+        for path in paths {
+            if let Some(text) = read_optional(&path)? {
+                found.push((path, text));
+            }
         }
     }
     Ok(found)

@@ -27,7 +27,8 @@ pub(crate) const GLIBC: &str = "2.34";
 pub(crate) const KERNEL: &str = "5.15";
 /// More than the features that channels give to a build.
 const PENALTY: u64 = 4;
-const SHORT_TREE_LINES: usize = 20;
+/// micromamba's tree of a conflict can have thousands of lines. Its summary replaces a long one.
+const MAX_TREE_LINES: usize = 30;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Preferences<'a> {
@@ -133,20 +134,28 @@ pub(crate) fn solve(
         let record = record.ok_or_else(|| Error::Solver("it chose an unknown package".into()))?;
         chosen.insert(record.name.clone(), record);
     }
-    let mut ordered = Vec::new();
-    while let Some((_, record)) = chosen.pop_first() {
-        append(record, &mut chosen, &mut ordered);
+    let mut graph = BTreeMap::new();
+    for (name, record) in &chosen {
+        graph.insert(name.clone(), record.dependencies().map(String::from).collect());
     }
-    Ok(ordered)
+    let mut order = Vec::new();
+    for name in chosen.keys() {
+        append_after_dependencies(name.clone(), &mut graph, &mut order);
+    }
+    Ok(order.iter().filter_map(|name| chosen.remove(name)).collect())
 }
 
-fn append(record: Record, rest: &mut BTreeMap<String, Record>, ordered: &mut Vec<Record>) {
-    for name in record.dependencies() {
-        if let Some(dependency) = rest.remove(name) {
-            append(dependency, rest, ordered);
-        }
+/// One step of a topological sort, which takes the visited names out of the graph.
+pub(crate) fn append_after_dependencies(
+    name: String,
+    graph: &mut BTreeMap<String, Vec<String>>,
+    order: &mut Vec<String>,
+) {
+    let Some(dependencies) = graph.remove(&name) else { return };
+    for dependency in dependencies {
+        append_after_dependencies(dependency, graph, order);
     }
-    ordered.push(record);
+    order.push(name);
 }
 
 fn run(
@@ -187,29 +196,29 @@ fn run(
         .env("CONDA_OVERRIDE_CUDA", "")
         .output()
         .map_err(|error| Error::Solver(error.to_string()))?;
-    // A crash leaves no JSON, and is reported below with its own words.
+    // A crash leaves no JSON, and is reported below with its output.
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-    if answer["solver_problems"].is_array() {
+    if let Some(problems) = answer["solver_problems"].as_array() {
         let log = answer["log_history"].as_array().into_iter().flatten();
         let lines = log.filter_map(|entry| entry["message"].as_str()).flat_map(str::lines);
-        let mut tree: Vec<_> = lines.filter_map(|line| line.strip_prefix("  ")).collect();
-        // The deepest branches say the least.
-        for indent in [14, 11, 8] {
-            if tree.len() > SHORT_TREE_LINES {
-                tree.retain(|line| line.chars().take(indent + 1).any(char::is_alphanumeric));
-            }
-        }
+        let tree: Vec<_> = lines.filter_map(|line| line.strip_prefix("  ")).collect();
+        let text = if (1..=MAX_TREE_LINES).contains(&tree.len()) {
+            tree.join("\n")
+        } else {
+            let summary: Vec<_> = problems.iter().filter_map(Value::as_str).collect();
+            format!("  {}", summary.join("\n  "))
+        };
         let explanation =
-            crate::pattern!(r"(?m)( =\*)? \*([ ,;.]|$)").replace_all(&tree.join("\n"), "$2").into();
+            crate::pattern!(r"(?m)( =\*)? \*([ ,;.]|$)").replace_all(&text, "$2").into();
         return Err(Error::Conflict { explanation, keeps_versions });
     }
     let links = answer["actions"]["LINK"].as_array().filter(|_| output.status.success());
     links.cloned().ok_or_else(|| {
-        let words = String::from_utf8_lossy(if output.stderr.is_empty() {
+        let message = String::from_utf8_lossy(if output.stderr.is_empty() {
             &output.stdout
         } else {
             &output.stderr
         });
-        Error::Solver(format!("{}: {}", output.status, words.trim()))
+        Error::Solver(format!("{}: {}", output.status, message.trim()))
     })
 }

@@ -2,13 +2,18 @@
 
 use super::{Findings, file_name, read_text};
 use crate::{
-    Error, need::Need, pattern, settings::is_of_anaconda, sources::cran, version::Version,
+    Error,
+    need::{Certainty, Need},
+    pattern,
+    settings::is_anaconda_channel,
+    sources::{cran, pypi},
+    version::Version,
 };
 use protocol::linux::PackageFormat;
 use serde_json::Value;
-use std::path::Path;
+use std::{path::Path, slice};
 
-/// Of the lists for one language, the first counts.
+/// In pairs for conda, Python and R. Only the first existing file of a pair is read.
 pub(super) const FILES: [&str; 6] = [
     "environment.yml",
     "environment.yaml",
@@ -70,16 +75,22 @@ impl Findings {
     }
 
     fn add(&mut self, need: Need) {
-        let of_other_systems = pattern!(
+        let system_specific = pattern!(
             "^(appnope|appscript|pyobjc.*|python-app|libcxx.*|cctools.*|ld64.*|tapi|sigtool|.*-(osx|win)-(64|arm64)|\
              pywin32.*|pypiwin32|(py)?winpty|win-inet-pton|wincertstore|vc|vc14-runtime|vs20.*|ucrt|m2w64-.*|msys2-.*|\
-             icc-rt|pkg-resources|sysroot-linux-64|kernel-headers-linux-64)$"
+             icc-rt|pkg-resources|sysroot-linux-64|kernel-headers-linux-64|.*-linux-aarch64|libwinpthread|vcomp14|\
+             pyreadline3?|(console|powershell)-shortcut.*|anaconda-.*|navigator-updater|tensorflow-(intel|metal))$"
         );
-        if of_other_systems.is_match(&need.key()) {
-            self.leave_out(
-                &need.origin,
-                &format!("{}, which belongs to another system", need.name),
-            );
+        // Exports list these with versions that differ between systems. The solver adds its own.
+        let runtimes = pattern!(
+            "^(-.*|libgfortran.*|llvm-openmp|intel-openmp|compiler-rt|ca-certificates|blas|mkl-.*|numpy-base)$"
+        );
+        let key = need.key();
+        let is_pinned = need.bounds.starts_with('=') && !need.bounds.contains('*');
+        let is_exported_mkl = key == "mkl" && need.certainty == Certainty::Exported;
+        if system_specific.is_match(&key) || is_exported_mkl || is_pinned && runtimes.is_match(&key)
+        {
+            self.leave_out(&need.origin, &format!("{}, which depends on the system", need.name));
         } else {
             self.needs.push(need);
         }
@@ -94,10 +105,14 @@ impl Findings {
         if !file["dependencies"].is_array() {
             return Err(Error::invalid(origin, "it has no list 'dependencies'"));
         }
+        // People often delete the prefix of an export, but never pin the certificates themselves.
+        let mut specs = items(&file["dependencies"]).filter_map(Value::as_str);
+        let is_export =
+            file["prefix"].is_string() || specs.any(|spec| spec.starts_with("ca-certificates="));
         self.channels.extend(items(&file["channels"]).filter_map(Value::as_str).map(String::from));
         for item in items(&file["dependencies"]).filter(|item| !item.is_null()) {
             match item.as_str() {
-                Some(spec) => self.read_conda_spec(spec, origin)?,
+                Some(spec) => self.read_conda_spec(spec, origin, is_export)?,
                 None if item.get("pip").is_some() => {
                     for line in items(&item["pip"]) {
                         self.read_pip_line(line.as_str().unwrap_or(&line.to_string()), path, 0)?;
@@ -108,26 +123,31 @@ impl Findings {
                 }
             }
         }
-        if self.channels.iter().any(|channel| is_of_anaconda(channel) && channel != "nodefaults") {
+        if self
+            .channels
+            .iter()
+            .any(|channel| is_anaconda_channel(channel) && channel != "nodefaults")
+        {
             self.leave_out(origin, "Anaconda's own channels; conda-forge takes their place");
         }
         Ok(())
     }
 
-    fn read_conda_spec(&mut self, mut spec: &str, origin: &str) -> Result<(), Error> {
+    fn read_conda_spec(
+        &mut self,
+        mut spec: &str,
+        origin: &str,
+        is_export: bool,
+    ) -> Result<(), Error> {
         if let Some((channel, rest)) = spec.rsplit_once("::") {
-            self.channels
-                .push(pattern!("/(noarch|(linux|osx|win)-[a-z0-9]+)$").replace(channel, "").into());
+            self.channels.push(channel.into());
             spec = rest;
         }
-        let mut need = Need::parse(PackageFormat::Conda, spec, origin)?;
-        // An export lists these with versions that differ between systems. The solver adds its own.
-        let runtimes = pattern!(
-            "^(_.*|libgfortran.*|llvm-openmp|intel-openmp|compiler-rt|ca-certificates|blas|mkl[_-].*|numpy-base)$"
-        );
-        if runtimes.is_match(&need.name) && !need.bounds.is_empty() && !need.bounds.contains('*') {
-            self.leave_out(origin, &format!("{}, which depends on the system", need.name));
-            return Ok(());
+        // `conda env export --from-history` writes ranges in brackets.
+        let spec = pattern!(r#"\[version=['"]?([^'"]*)['"]?\]$"#).replace(spec, " $1");
+        let mut need = Need::parse(PackageFormat::Conda, &spec, origin)?;
+        if is_export {
+            need.certainty = Certainty::Exported;
         }
         if let Some(parts) =
             pattern!("^=*([[:word:].*+!]+)[= ]([[:word:].*]+)$").captures(&need.bounds.clone())
@@ -148,12 +168,18 @@ impl Findings {
         if depth > MAX_NESTING {
             return Err(Error::invalid(file_name(path), "it includes itself"));
         }
+        // A backslash at the end of a comment continues nothing.
+        let text = pattern!(r"(?m)^[ \t]*#.*").replace_all(text, "");
         text.replace("\\\n", " ").lines().try_for_each(|line| self.read_pip_line(line, path, depth))
     }
 
     fn read_pip_line(&mut self, line: &str, path: &Path, depth: usize) -> Result<(), Error> {
         let origin = &file_name(path);
-        let line = pattern!(r"(^|\s)(#|--hash).*").replace(line, "");
+        let line = pattern!(r"(^|\s)(#|--(hash|config-settings|global-option|install-option)).*")
+            .replace(line, "");
+        let is_local = !line.contains("://")
+            && !line.contains('@')
+            && pattern!(r"^(-e|--editable|\.)|\.(whl|zip|tar\.gz)$").is_match(line.trim());
         let line = pattern!("^(-e|--editable)[ =]*").replace(line.trim(), "");
         if let Some(other) = line.strip_prefix("--requirement").or(line.strip_prefix("-r")) {
             let other = other.trim_start_matches([' ', '=']).trim_start_matches("file:");
@@ -166,8 +192,14 @@ impl Findings {
             let other = path.with_file_name(other);
             self.read_pip(&read_text(&other)?, &other, depth + 1)?;
         } else if let Some(option) = pattern!("^(--[a-z-]+|-[a-z])").find(&line) {
-            self.leave_out(origin, &format!("the option {}", option.as_str()));
-        } else if line.starts_with('.') {
+            let option = option.as_str();
+            let advice = match option {
+                "-i" | "--index-url" => "; if you trust that index, set PIP_INDEX_URL",
+                "--extra-index-url" => "; if you trust that index, set PIP_EXTRA_INDEX_URL",
+                _ => "",
+            };
+            self.leave_out(origin, &format!("the option {option}{advice}"));
+        } else if is_local {
             self.leave_out(origin, &format!("the local package '{line}'"));
         } else if let Some((name, _)) = line.split_once(" @ file:") {
             // `pip freeze` writes this for a package that conda has installed.
@@ -179,7 +211,7 @@ impl Findings {
                 Some(spec) => {
                     self.add(Need::parse(PackageFormat::Wheel, &spec.replace('=', "=="), origin)?)
                 }
-                None => self.read_conda_spec(&line, origin)?,
+                None => self.read_conda_spec(&line, origin, line.matches('=').count() > 1)?,
             }
         } else if !line.is_empty() {
             self.add_python(&line, origin)?;
@@ -191,6 +223,9 @@ impl Findings {
         let need = Need::parse(PackageFormat::Wheel, spec, origin)?;
         self.add(match need.key().as_str() {
             "python" => Need { bounds: need.bounds, ..Need::conda("python", origin) },
+            // On PyPI, these are empty packages that only point to the real ones.
+            "sklearn" => Need { name: "scikit-learn".into(), bounds: String::new(), ..need },
+            "bs4" => Need { name: "beautifulsoup4".into(), bounds: String::new(), ..need },
             _ => need,
         });
         Ok(())
@@ -203,36 +238,62 @@ impl Findings {
         for spec in items(&file["project"]["dependencies"]) {
             self.add_python(spec.as_str().unwrap_or_default(), origin)?;
         }
-        let of_poetry = file["tool"]["poetry"]["dependencies"].as_object().into_iter().flatten();
-        for (name, entry) in of_poetry.filter(|(_, entry)| entry["optional"] != true) {
-            let bounds = entry.as_str().or(entry["version"].as_str());
-            let bounds = bounds.ok_or_else(|| {
-                Error::invalid(origin, format!("{name} needs one released version"))
-            })?;
-            let extras: Vec<_> = items(&entry["extras"]).filter_map(Value::as_str).collect();
-            let marker = entry["markers"].as_str().unwrap_or_default();
-            self.add_python(
-                &format!("{name}[{}] {};{marker}", extras.join(","), poetry_bounds(bounds)),
-                origin,
-            )?;
+        for (name, entry) in
+            file["tool"]["poetry"]["dependencies"].as_object().into_iter().flatten()
+        {
+            let alternatives = entry.as_array().map_or(slice::from_ref(entry), Vec::as_slice);
+            for entry in alternatives.iter().filter(|entry| entry["optional"] != true) {
+                self.read_poetry_entry(name, entry, origin)?;
+            }
         }
         Ok(())
+    }
+
+    fn read_poetry_entry(&mut self, name: &str, entry: &Value, origin: &str) -> Result<(), Error> {
+        if entry["path"].is_string() {
+            self.leave_out(origin, &format!("the local package '{name}'"));
+            return Ok(());
+        }
+        if entry["git"].is_string() || entry["url"].is_string() {
+            return Err(pypi::unreleased(origin, name));
+        }
+        let bounds = poetry_bounds(entry.as_str().or(entry["version"].as_str()).unwrap_or("*"));
+        let extras: Vec<_> = items(&entry["extras"]).filter_map(Value::as_str).collect();
+        let mut markers = Vec::from_iter(entry["markers"].as_str().map(|text| format!("({text})")));
+        if let Some(platform) = entry["platform"].as_str() {
+            markers.push(format!("sys_platform == '{platform}'"));
+        }
+        let python = poetry_bounds(entry["python"].as_str().unwrap_or("*"));
+        for bound in pattern!("([<>=!~]+)([^,]+)").captures_iter(&python) {
+            let has_patch = bound[2].split('.').count() > 2;
+            let variable = if has_patch { "python_full_version" } else { "python_version" };
+            markers.push(format!("{variable} {} '{}'", &bound[1], &bound[2]));
+        }
+        self.add_python(
+            &format!("{name}[{}] {bounds};{}", extras.join(","), markers.join(" and ")),
+            origin,
+        )
     }
 
     fn read_renv(&mut self, file: &Value, origin: &str) -> Result<(), Error> {
         let version = file["R"]["Version"].as_str();
         let version = version.ok_or_else(|| Error::invalid(origin, "it states no version of R"))?;
-        self.add(Need::parse(PackageFormat::Conda, &format!("r-base ={version}"), origin)?);
+        let r = Need::parse(PackageFormat::Conda, &format!("r-base ={version}"), origin)?;
+        self.add(Need { certainty: Certainty::Exported, ..r });
         for (name, entry) in file["Packages"].as_object().into_iter().flatten() {
             let source = entry["Source"].as_str().unwrap_or("Repository");
             if name == "renv" || cran::is_part_of_r(name) {
                 continue;
             }
             if !matches!(source, "Repository" | "CRAN" | "Bioconductor") {
-                return Err(Error::invalid(
-                    origin,
-                    format!("{name} comes from {source}, but only released packages can be locked"),
-                ));
+                return Err(Error::Unavailable {
+                    reason: format!(
+                        "{origin}: {name} comes from {source}, but only released packages can be locked"
+                    ),
+                    next: format!(
+                        "remove its entry; if your scripts need it and CRAN has a release, run: polity install environment --add r-{name}"
+                    ),
+                });
             }
             let version = entry["Version"].as_str().unwrap_or_default();
             self.add(Need::parse(PackageFormat::RSource, &format!("{name} =={version}"), origin)?);
@@ -241,8 +302,16 @@ impl Findings {
     }
 }
 
-/// `^1.2` allows all of 1 from there on, and `~1.2` all of 1.2.
+/// Translates to pip's notation. That has no `||`, so only the last alternative is kept.
 fn poetry_bounds(bounds: &str) -> String {
+    let last = bounds.rsplit('|').next().unwrap_or_default();
+    let parts = pattern!("([<>=!~^]+ *)?[^ ,]+").find_iter(last.trim());
+    let parts: Vec<_> = parts.map(|part| poetry_bound(&part.as_str().replace(' ', ""))).collect();
+    parts.join(",")
+}
+
+/// `^1.2` means `>=1.2,<2`, and `~1.2` means `>=1.2,<1.3`.
+fn poetry_bound(bounds: &str) -> String {
     let text = bounds.trim_start_matches(['^', '~']);
     let version = Version::of(text);
     let fixed = match bounds.as_bytes() {

@@ -42,6 +42,8 @@ pub struct Wanted {
     pub add: Vec<String>,
     pub as_of: Option<Day>,
     pub update: bool,
+    /// Downloads nothing and writes no lock. An empty lock stands in for one that would change.
+    pub dry_run: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -177,8 +179,8 @@ impl Project {
         Ok(findings)
     }
 
-    /// The namesakes of the project's Python files and their directories, which a script may reach
-    /// through `sys.path`.
+    /// The packages named like the project's Python files and directories, which a script may
+    /// reach through `sys.path`.
     fn local_modules(&self) -> Result<BTreeSet<String>, Error> {
         let scripts = self.scripts()?;
         let modules = scripts.iter().filter(|path| path.extension().is_some_and(|end| end == "py"));

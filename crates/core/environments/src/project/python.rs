@@ -13,14 +13,15 @@ const PACKAGES: &str = "sklearn=scikit-learn skimage=scikit-image skbio=scikit-b
     docx=python-docx pptx=python-pptx mpl_toolkits=matplotlib pylab=matplotlib osgeo=gdal \
     umap=umap-learn attr=attrs pywt=pywavelets serial=pyserial zmq=pyzmq fitz=pymupdf git=gitpython \
     pkg_resources=setuptools shapefile=pyshp Crypto=pycryptodome community=python-louvain ot=pot \
-    absl=absl-py ruamel=ruamel.yaml stan=pystan pyro=pyro-ppl pyximport=cython";
+    absl=absl-py ruamel=ruamel.yaml stan=pystan pyro=pyro-ppl pyximport=cython magic=python-magic \
+    allel=scikit-allel skfda=scikit-fda skfuzzy=scikit-fuzzy OpenGL=pyopengl openslide=openslide-python";
 
 pub(super) struct Import {
     /// With its dots, also the leading ones.
     pub(super) module: String,
     /// The names after `from MODULE import`, which may be modules too.
     pub(super) members: Vec<String>,
-    /// It stands below `try` or `if`.
+    /// It is inside `try` or `if`.
     pub(super) is_conditional: bool,
 }
 
@@ -47,7 +48,7 @@ pub(super) fn imports(code: &str) -> Vec<Import> {
     for line in code.lines().filter(|line| !line.trim().is_empty()) {
         let indent = line.len() - line.trim_start().len();
         condition_indent = condition_indent.filter(|outer| *outer < indent);
-        let keyword = line.trim_start().split([' ', ':']).next();
+        let keyword = line.trim_start().split([' ', ':', '(']).next();
         if matches!(keyword, Some("try" | "except" | "if" | "elif" | "else"))
             && !line.contains("__name__")
         {

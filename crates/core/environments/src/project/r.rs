@@ -1,12 +1,18 @@
 //! Finds the packages that R code loads, also through vectors and loops.
 
-use crate::{pattern, sources::cran::is_part_of_r};
+use crate::{need::translate, pattern, sources::cran::is_part_of_r};
 use std::collections::BTreeSet;
+
+/// Without these packages, ggplot2 only warns and leaves the layer out of the figure.
+const LAYER_PACKAGES: &str = "geom_smooth=mgcv stat_smooth=mgcv stat_ellipse=MASS \
+    geom_density_2d=MASS geom_density2d=MASS stat_density_2d=MASS geom_hex=hexbin \
+    stat_binhex=hexbin stat_bin_hex=hexbin stat_summary_hex=hexbin median_hilow=Hmisc \
+    geom_quantile=quantreg mean_cl_boot=Hmisc mean_cl_normal=Hmisc mean_sdl=Hmisc";
 
 #[derive(Default)]
 pub(super) struct Loaded<'a> {
     pub(super) packages: BTreeSet<&'a str>,
-    /// The code asks whether these are installed.
+    /// The code may work without these.
     pub(super) optional: BTreeSet<&'a str>,
     /// All its strings, some of which name other scripts.
     pub(super) strings: Vec<&'a str>,
@@ -23,21 +29,24 @@ pub(super) fn loaded(code: &str) -> Loaded<'_> {
         ..Loaded::default()
     };
     let mut mentioned = BTreeSet::new();
+    let mut installed = BTreeSet::new();
     for start in 0..tokens.len() {
         match &tokens[start..] {
             [name, "::" | ":::", ..] => {
                 mentioned.insert(*name);
             }
             [
-                function
-                @ ("library" | "require" | "p_load" | "loadNamespace" | "requireNamespace"),
+                function @ ("library" | "require" | "p_load" | "shelf" | "loadNamespace"
+                | "requireNamespace"),
                 "(",
                 rest @ ..,
             ] => {
                 let list = arguments(rest);
                 let takes_values = function.ends_with("Namespace")
                     || list.iter().any(|item| {
-                        matches!(item, ["character.only", "=", "T" | "TRUE"] | ["char", "=", ..])
+                        // R accepts any prefix of an argument's name.
+                        matches!(item, [name, "=", value, ..]
+                            if "character.only".starts_with(*name) && !matches!(*value, "F" | "FALSE"))
                     });
                 let given = list.iter().filter_map(|item| match item {
                     ["package" | "char", "=", value @ ..] => Some(value),
@@ -56,6 +65,19 @@ pub(super) fn loaded(code: &str) -> Loaded<'_> {
                     }
                 }
             }
+            ["install.packages", "(", rest @ ..] => installed.extend(values(&tokens, rest, start)),
+            ["data" | "system.file", "(", rest @ ..] => {
+                for item in arguments(rest) {
+                    if let ["package", "=", name] = item {
+                        mentioned.extend(string(name));
+                    }
+                }
+            }
+            ["pkg_attach" | "pkg_attach2", "(", rest @ ..] => {
+                for item in arguments(rest) {
+                    found.packages.extend(values(&tokens, item, start));
+                }
+            }
             [function, "(", rest @ ..] if is_apply(function) => {
                 if let [vector, [.., "library" | "require"], ..] = arguments(rest)[..] {
                     found.packages.extend(values(&tokens, vector, start));
@@ -67,6 +89,11 @@ pub(super) fn loaded(code: &str) -> Loaded<'_> {
     // Scripts call these only to install packages, which a lock makes unnecessary.
     mentioned.retain(|name| !matches!(*name, "renv" | "BiocManager" | "remotes"));
     found.packages.extend(mentioned.difference(&found.optional));
+    // The script would try to download these if they were missing.
+    found.packages.extend(installed.intersection(&found.optional));
+    for token in tokens.iter().filter(|token| token.contains('_')) {
+        found.optional.extend(translate(LAYER_PACKAGES, string(token).unwrap_or(token)));
+    }
     let is_package = |name: &&str| {
         pattern!("^[[:alpha:]][[:alnum:].]*[[:alnum:]]$").is_match(name) && !is_part_of_r(name)
     };
@@ -164,6 +191,10 @@ mod tests {
         for code in [
             "library(aa); require('bb', quietly = TRUE) # library(cc)\nprint('dd::x'); stats::lm",
             "aa::f(bb:::g); if (requireNamespace('cc')) cc::h()",
+            "for (pkg in c('aa', 'bb')) library(pkg, character = TRUE)",
+            "for (pkg in c('aa', 'bb')) if (!requireNamespace(pkg)) install.packages(pkg)",
+            "data(dune, package = 'aa'); system.file('cc', package = 'bb')",
+            "shelf(aa); pkg_attach2('bb', message = FALSE)",
             "p_load(aa,\n bb, install = FALSE)",
             "pkg <- 'cc'; all <- c('aa', # it's first\n 'bb')\nfor (pkg in all) library(pkg, character.only = TRUE)",
             "all = c('aa'); all <- c(all, 'bb'); lapply(all, require, character.only = T)",

@@ -101,7 +101,7 @@ impl Scan {
             .captures_iter(text)
         {
             let (whole, [language, options, code]) = chunk.extract();
-            if pattern!(r"\A[^\n]*eval *= *F|#\| *eval: *false").is_match(whole) {
+            if pattern!(r"\A[^\n]*eval *= *F(ALSE)?[ ,}]|#\| *eval: *false").is_match(whole) {
                 continue;
             }
             match language {
@@ -171,8 +171,12 @@ impl Scan {
                 });
             }
         }
-        for name in strings.iter().filter(|name| !name.ends_with("renv/activate.R")) {
-            self.follow(name, path);
+        // A path may come in parts, as in `here("R", "models", "fit.R")`.
+        for parts in (1..=3).flat_map(|count| strings.windows(count)) {
+            let name = parts.join("/");
+            if !name.ends_with("renv/activate.R") {
+                self.follow(&name, path);
+            }
         }
     }
 
@@ -206,12 +210,15 @@ impl Scan {
         for command in code.split(['\n', ';', '|', '&', '(', ')', '`']) {
             let is_prefix = |word: &&str| {
                 word.contains('=')
-                    || translate("if then else do time exec env xargs ! {", word).is_some()
+                    || translate("if then else do time nohup nice exec env xargs ! {", word)
+                        .is_some()
             };
             let program = command.split_whitespace().find(|word| !is_prefix(word));
             self.add(program.and_then(|word| translate(COMMANDS, word)).as_slice(), path);
             for word in command.split_whitespace() {
-                self.follow(word.trim_matches(['"', '\'']), path);
+                // A variable at the start usually holds the directory of the script or the project.
+                let word = word.replace(['"', '\''], "");
+                self.follow(&pattern!(r"^\$[^/]+/").replace(&word, ""), path);
             }
         }
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::{
     collections::{HashMap, HashSet},
-    io::Read,
+    io::{self, Read},
 };
 
 /// Each name belongs to the first channel that has it. Records are parsed only on demand.
@@ -78,8 +78,11 @@ impl Index {
                 }
             }
             if !exists {
-                let what = describe(&below(&channel.url, "repodata.json"));
-                return Err(Error::download(what, format!("it has no channel {}", channel.name)));
+                let host = channel.url.host_str().unwrap_or("this machine");
+                return Err(Error::Unavailable {
+                    reason: format!("{host} has no channel {}", channel.name),
+                    next: "correct or remove that channel in environment.yml, .condarc or CONDA_CHANNELS".into(),
+                });
             }
         }
         for name in index.names.keys() {
@@ -135,6 +138,16 @@ impl Record {
         self.depends.iter().map(|spec| name_in(spec))
     }
 
+    /// Whether it is a package of that language. Some, such as seaborn, only wrap a `-base` package.
+    pub(crate) fn is_library_of(&self, interpreter: &str) -> bool {
+        self.dependencies()
+            .any(|name| name == interpreter || name.strip_suffix("-base") == Some(&self.name))
+    }
+
+    pub(crate) fn is_library(&self) -> bool {
+        self.is_library_of("python") || self.is_library_of("r-base")
+    }
+
     /// Old records count seconds.
     pub(crate) fn built_ms(&self) -> u64 {
         if self.timestamp < 100_000_000_000 { self.timestamp * 1_000 } else { self.timestamp }
@@ -161,17 +174,18 @@ fn repodata(
     subdir: &str,
 ) -> Result<Option<Repodata>, Error> {
     let url = below(&channel.url, &format!("{subdir}/repodata.json"));
-    let text =
-        match session.http.get(&below(&channel.url, &format!("{subdir}/repodata.json.zst")))? {
-            Some(packed) => {
-                let mut text = Vec::new();
-                zstd::Decoder::new(&packed[..])
-                    .and_then(|decoder| decoder.take(MAX_INDEX_BYTES).read_to_end(&mut text))
-                    .map_err(|error| Error::download(describe(&url), error))?;
-                Some(text)
-            }
-            None => session.http.get(&url)?,
-        };
+    let compressed = session.http.get(&below(&channel.url, &format!("{subdir}/repodata.json.zst")));
+    // Mirrors refuse or truncate this optional file. Any other failure shows again with the plain one.
+    let text = match compressed.ok().flatten().and_then(|bytes| decompress(&bytes).ok()) {
+        Some(text) => Some(text),
+        None => session.http.get(&url)?,
+    };
     let parsed = text.map(|text| serde_json::from_slice(&text)).transpose();
     parsed.map_err(|error| Error::download(describe(&url), format!("it is not an index: {error}")))
+}
+
+fn decompress(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    zstd::Decoder::new(bytes)?.take(MAX_INDEX_BYTES).read_to_end(&mut text)?;
+    Ok(text)
 }

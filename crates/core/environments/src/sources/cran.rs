@@ -12,7 +12,7 @@ use flate2::read::GzDecoder;
 use protocol::linux::{Day, Package, PackageFormat};
 use reqwest::Url;
 use std::{
-    cmp::Reverse,
+    collections::BTreeMap,
     fs::File,
     io::{self, Read},
     path::Path,
@@ -36,16 +36,19 @@ pub(crate) fn page(session: &Session<'_>, path: &str) -> Result<String, Error> {
     Ok(String::from_utf8_lossy(&body.unwrap_or_default()).replace('\r', ""))
 }
 
-/// Downloads the stated version, or else the latest that existed on the day. `index` is the text of
-/// PACKAGES.
+/// Downloads the stated version, or else the latest that existed on the day and supports that series
+/// of R, or else the oldest. `index` is the text of PACKAGES.
 pub(crate) fn choose(
     session: &Session<'_>,
     index: &str,
     need: &Need,
+    r_series: Option<&str>,
     as_of: Option<Day>,
 ) -> Result<Package, Error> {
-    let current =
-        index.split("\n\n").find(|entry| field(entry, "Package").eq_ignore_ascii_case(&need.name));
+    // Entries with a path are the copies for the next release of R.
+    let current = index.split("\n\n").find(|entry| {
+        field(entry, "Package").eq_ignore_ascii_case(&need.name) && field(entry, "Path").is_empty()
+    });
     let name = current.map_or(need.name.clone(), |entry| field(entry, "Package"));
     let download = |version: &str| {
         let file_name = format!("{name}_{version}.tar.gz");
@@ -61,31 +64,48 @@ pub(crate) fn choose(
         )?;
         session.archives.keep(received, &package).map(|()| package)
     };
+    let unavailable = || Error::Unavailable {
+        reason: format!("{}, which neither your channels nor CRAN have", need.demand()),
+        next: "check the name and version; for a Bioconductor package, set \
+               CONDA_CHANNELS=conda-forge,bioconda"
+            .into(),
+    };
     if let Some(version) = need.bounds.split(',').find_map(|bound| bound.strip_prefix("==")) {
-        return download(version);
+        return match download(version) {
+            Err(Error::Unavailable { .. }) => Err(unavailable()),
+            result => result,
+        };
     }
     let fits = |version: &str| Version::of(version).is_within(&need.bounds);
-    let is_late = |day: &&str| as_of.is_some_and(|as_of| **day > *as_of.to_string());
-    let version = current.map(|entry| field(entry, "Version")).filter(|version| fits(version));
-    let latest = version.map(|version| download(&version)).transpose()?;
-    if let Some(package) = &latest {
+    let is_late = |day: &str| as_of.is_some_and(|as_of| *day > *as_of.to_string());
+    let r = r_series.map(|series| Version::of(&format!("{series}.99")));
+    let is_too_new = |package: &Package| -> Result<bool, Error> {
         let text = description(&session.archives.path(package), &package.file_name)?;
-        if field(&text, "Date/Publication").get(..10).filter(is_late).is_none() {
-            return Ok(package.clone());
-        }
+        let needs_newer_r = dependencies(&text, &package.file_name)?.iter().any(|need| {
+            need.name == "r-base" && r.as_ref().is_some_and(|r| !r.is_within(&need.bounds))
+        });
+        Ok(needs_newer_r || field(&text, "Date/Publication").get(..10).is_some_and(is_late))
+    };
+    let version = current.map(|entry| field(entry, "Version")).filter(|version| fits(version));
+    let mut chosen = version.map(|version| download(&version)).transpose()?;
+    if let Some(package) = &chosen
+        && !is_too_new(package)?
+    {
+        return Ok(package.clone());
     }
     let archive = page(session, &format!("Archive/{name}/"))?;
     let rows = pattern!(r#"_([0-9.-]+)\.tar\.gz"(?:.*?([0-9]{4}-[0-9]{2}-[0-9]{2}) )?"#)
         .captures_iter(&archive);
-    let best = rows.filter(|row| fits(&row[1])).max_by_key(|row| {
-        (Reverse(row.get(2).map(|day| day.as_str()).filter(is_late)), Version::of(&row[1]))
-    });
-    best.map(|row| download(&row[1])).transpose()?.or(latest).ok_or_else(|| Error::Unavailable {
-        reason: format!("{}, which neither your channels nor CRAN have", need.demand()),
-        next:
-            "check the name; for a package of Bioconductor, set CONDA_CHANNELS=conda-forge,bioconda"
-                .into(),
-    })
+    let mut rows: BTreeMap<_, _> =
+        rows.filter(|row| fits(&row[1])).map(|row| (Version::of(&row[1]), row)).collect();
+    while let Some((_, row)) = rows.pop_last() {
+        // A date in the listing saves a download, but not all mirrors have one in this form.
+        let is_skipped = !rows.is_empty() && row.get(2).is_some_and(|day| is_late(day.as_str()));
+        if !is_skipped && !is_too_new(chosen.insert(download(&row[1])?))? {
+            break;
+        }
+    }
+    chosen.ok_or_else(unavailable)
 }
 
 pub(crate) fn description(path: &Path, file_name: &str) -> Result<String, Error> {

@@ -10,7 +10,7 @@ use protocol::linux::{Package, PackageFormat};
 /// For the file in an archive that lists its dependencies.
 const MAX_METADATA_BYTES: u64 = 16 << 20;
 
-/// Checks a server's words as a lock would, before they become a path.
+/// Validates the fields from a server, before they become part of a path.
 fn checked(
     format: PackageFormat,
     channel: &str,

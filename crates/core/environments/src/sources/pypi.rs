@@ -2,7 +2,8 @@
 
 use super::{MAX_METADATA_BYTES, checked};
 use crate::{
-    Error, Session,
+    Error, Event, Session,
+    archives::entries,
     http::{below, describe},
     need::{Need, normalized},
     pattern,
@@ -14,17 +15,57 @@ use protocol::linux::{Day, Package, PackageFormat};
 use rawzip::{CompressionMethod, ZipArchive};
 use reqwest::Url;
 use serde_json::{Value, json};
-use std::{cmp::Reverse, fs::File, io::Read, path::Path};
+use std::{cell::Cell, cmp::Reverse, fs::File, io::Read, path::Path};
 
-pub(crate) struct Wheel {
+/// From this size on, a download is announced with its size.
+const LARGE_WHEEL_BYTES: u64 = 10 << 20;
+
+/// A wheel or a source archive in an index.
+pub(crate) struct Distribution {
     pub(crate) file_name: String,
     pub(crate) url: Url,
     /// As in PEP 691.
     details: Value,
 }
 
-/// The wheels in the first index that knows the name.
-pub(crate) fn list(session: &Session<'_>, name: &str) -> Result<Vec<Wheel>, Error> {
+/// The error for a requirement that names a repository or an archive.
+pub(crate) fn unreleased(origin: &str, name: &str) -> Error {
+    Error::Unavailable {
+        reason: format!("{origin}: {name} comes from a URL or a path, which cannot be locked"),
+        next: format!(
+            "state a released version instead, or remove the entry; {}",
+            build_advice("URL", "NAME")
+        ),
+    }
+}
+
+/// A build runs the package's code with a network, so it is left to the user.
+fn build_advice(source: &str, name: &str) -> String {
+    format!(
+        "if it is pure Python and you trust it, build a wheel: \
+         pip wheel --no-deps -w wheels {source} && \
+         PIP_FIND_LINKS=wheels polity install environment --add pypi:{name}"
+    )
+}
+
+fn local_wheels(session: &Session<'_>, name: &str) -> Result<Vec<Distribution>, Error> {
+    let wheel = |path: &Path| {
+        let file_name = path.file_name()?.to_str()?;
+        let (package, _) = file_name.strip_suffix(".whl")?.split_once('-')?;
+        let url = Url::from_file_path(std::path::absolute(path).ok()?).ok()?;
+        let wheel = Distribution { file_name: file_name.into(), url, details: Value::Null };
+        (normalized(package) == normalized(name)).then_some(wheel)
+    };
+    let mut wheels = Vec::new();
+    for directory in session.settings.wheel_directories.iter().filter(|path| path.is_dir()) {
+        wheels.extend(entries(directory)?.iter().filter_map(|path| wheel(path)));
+    }
+    Ok(wheels)
+}
+
+/// The user's own wheels of a package, and its files in the first index that knows the name.
+pub(crate) fn list(session: &Session<'_>, name: &str) -> Result<Vec<Distribution>, Error> {
+    let mut found = local_wheels(session, name)?;
     for index in session.settings.python_indexes()? {
         let page = below(&index, &format!("{}/", normalized(name)));
         let Some(body) = session.http.get(&page)? else { continue };
@@ -35,23 +76,23 @@ pub(crate) fn list(session: &Session<'_>, name: &str) -> Result<Vec<Wheel>, Erro
         } else {
             links(&String::from_utf8_lossy(&body))
         };
-        let wheel = |details: Value| {
-            let file_name =
-                details["filename"].as_str().filter(|name| name.ends_with(".whl"))?.into();
+        let distribution = |details: Value| {
+            let file_name = details["filename"].as_str()?.into();
             let mut url = page.join(details["url"].as_str()?).ok()?;
             if url.origin() == page.origin() {
                 url.set_username(page.username()).and(url.set_password(page.password())).ok()?;
             }
             // A server must not name files of this machine.
-            (url.scheme() != "file" || page.scheme() == "file").then_some(Wheel {
+            (url.scheme() != "file" || page.scheme() == "file").then_some(Distribution {
                 file_name,
                 url,
                 details,
             })
         };
-        return Ok(files.into_iter().filter_map(wheel).collect());
+        found.extend(files.into_iter().filter_map(distribution));
+        break;
     }
-    Ok(Vec::new())
+    Ok(found)
 }
 
 fn links(html: &str) -> Vec<Value> {
@@ -73,7 +114,7 @@ fn links(html: &str) -> Vec<Value> {
     details.collect()
 }
 
-impl Wheel {
+impl Distribution {
     fn version(&self) -> Version {
         Version::of(self.file_name.split('-').nth(1).unwrap_or_default())
     }
@@ -85,6 +126,11 @@ impl Wheel {
                 .is_within(self.details["requires-python"].as_str().unwrap_or_default())
             && self.version().is_within(&need.bounds)
             && (!is_yanked || need.bounds.starts_with("==") && !need.bounds.ends_with('*'))
+    }
+
+    /// Whether it lies in a directory of `find-links`.
+    pub(crate) fn is_local(&self) -> bool {
+        self.details.is_null()
     }
 
     fn day(&self) -> Option<&str> {
@@ -129,6 +175,7 @@ pub(crate) fn choose(
         let late = wheel.day().filter(|day| as_of.as_deref().is_some_and(|as_of| *day > as_of));
         let is_compiled = !wheel.file_name.ends_with("-any.whl");
         (
+            wheel.is_local(),
             wheel.version().is_released(),
             Reverse(late),
             wheel.version(),
@@ -136,28 +183,58 @@ pub(crate) fn choose(
             &wheel.file_name,
         )
     });
-    let wheel = best.ok_or_else(|| Error::Unavailable {
-        reason: format!(
-            "{}, but PyPI has no such wheel for Python {python} on Linux",
-            need.demand()
-        ),
-        next: "check the name, or state another version of it or of Python".into(),
-    })?;
-    let Wheel { file_name, url, details } = wheel;
-    if as_of.is_some() && wheel.day().is_none() {
+    let wheel = best.ok_or_else(|| no_wheel(&wheels, need, python))?;
+    let Distribution { file_name, url, details } = wheel;
+    if as_of.is_some() && wheel.day().is_none() && !wheel.is_local() {
         session.note(format!("Your Python index has no dates, so {file_name} may be too new."));
     }
-    session.note(format!("Downloading {file_name} from PyPI for {}.", need.origin));
-    let received = session.download(
-        std::slice::from_ref(url),
-        file_name,
-        details["size"].as_u64(),
-        &|_| (),
-    )?;
+    let (channel, source) =
+        if wheel.is_local() { ("local", "find-links") } else { ("pypi", "PyPI") };
+    session.note(format!("Taking {file_name} from {source} for {}.", need.origin));
+    let size_bytes = details["size"].as_u64();
+    if let Some(size_bytes) = size_bytes.filter(|bytes| *bytes >= LARGE_WHEEL_BYTES) {
+        (session.on_event)(Event::DownloadStarted { packages: 1, size_bytes });
+    }
+    let done_bytes = Cell::new(0);
+    let received =
+        session.download(std::slice::from_ref(url), file_name, size_bytes, &|count| {
+            done_bytes.set(done_bytes.get() + count);
+            if let Some(size_bytes) = size_bytes {
+                (session.on_event)(Event::Downloaded { done_bytes: done_bytes.get(), size_bytes });
+            }
+        })?;
     let sha256 = details["hashes"]["sha256"].as_str().unwrap_or(&received.sha256);
-    let package = checked(PackageFormat::Wheel, "pypi", file_name, sha256, received.size_bytes)?;
+    let package = checked(PackageFormat::Wheel, channel, file_name, sha256, received.size_bytes)?;
     session.archives.keep(received, &package)?;
     Ok(package)
+}
+
+fn no_wheel(files: &[Distribution], need: &Need, python: &str) -> Error {
+    let Need { name, bounds, .. } = need;
+    let has_wheel = files
+        .iter()
+        .any(|file| file.file_name.ends_with(".whl") && file.version().is_within(bounds));
+    let has_source = files.iter().any(|file| {
+        let version = pattern!(r"-([^-]+)\.(tar\.gz|tar\.bz2|zip)$").captures(&file.file_name);
+        version.is_some_and(|version| Version::of(&version[1]).is_within(bounds))
+    });
+    let (cause, next) = if has_wheel {
+        (
+            format!("no wheel of it for Python {python} on Linux"),
+            "state another version of it or of Python".into(),
+        )
+    } else if has_source {
+        let advice = build_advice(&format!("'{name}{bounds}'"), name);
+        (
+            "only its source code".into(),
+            format!("state a version that has a wheel or is in a channel; or {advice}"),
+        )
+    } else if files.is_empty() {
+        ("no such package".into(), "correct the name".into())
+    } else {
+        ("no such version".into(), "state another version".into())
+    };
+    Error::Unavailable { reason: format!("{}, but PyPI has {cause}", need.demand()), next }
 }
 
 pub(crate) fn dependencies(

@@ -4,23 +4,16 @@ use super::{
     mirror::{INDEX, TOKEN, User, day},
     write,
 };
-use crate::{Error, Listing};
-use objects::{Cid, Codec};
+use crate::{Error, Listing, Settings, locking::empty_lock};
 use protocol::linux::{Lock, Package};
-use std::{collections::BTreeSet, fs};
+use std::fs;
 
 fn fetch(user: &User, package: &Package) -> Result<(), Error> {
     user.session(|session| session.fetch_from(&session.settings.channels(&[])?, [package.clone()]))
 }
 
 fn lock_of(packages: Vec<Package>) -> Lock {
-    Lock {
-        day: day(2027),
-        as_of: None,
-        archives: Cid::of(Codec::Raw, b""),
-        requirements: BTreeSet::new(),
-        packages,
-    }
+    Lock { packages, ..empty_lock(day(2027)) }
 }
 
 #[test]
@@ -86,6 +79,7 @@ fn a_lock_is_fetched_and_looked_up_only_in_the_channels_of_its_reader() {
 fn each_way_to_name_a_mirror_is_followed() {
     for setting in [
         "channels: ['URL/conda-forge/']",
+        "channels: ['URL/conda-forge/linux-64/']",
         "custom_channels: {conda-forge: 'URL'}",
         "mirrored_channels: {conda-forge: ['URL/conda-forge']}",
     ] {
@@ -100,4 +94,45 @@ fn each_way_to_name_a_mirror_is_followed() {
         write(user.home.path(), ".mambarc", "# Nothing yet\n");
         fetch(&user, &user.conda("a-1-0", 2020, &[])).unwrap();
     }
+}
+
+#[test]
+fn settings_are_read_where_and_as_their_tools_read_them() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    write(
+        home,
+        "forge/condarc.d/site.yml",
+        "channels: [/m/pkgs/msys2/, lab/osx-64]\nssl_verify: ~/a.pem",
+    );
+    write(
+        home,
+        ".pip/pip.conf",
+        "[install]\n  index-url = /right\n[global]\nindex-url = /a\n[list]\nindex-url = /b",
+    );
+    let variables = |name: &str| match name {
+        "HOME" => Some(home.display().to_string()),
+        "CONDA_EXE" => Some(home.join("forge/bin/conda").display().to_string()),
+        _ => None,
+    };
+    for repos in ["'URL'", "c(\n'URL')", "c(REPO_NAME = 'URL')", "c('file:///a',\n RSPM = 'URL')"] {
+        write(
+            home,
+            ".Rprofile",
+            format!("options(repos = {})", repos.replace("URL", "file:///right")),
+        );
+        assert_eq!(Settings::read(&variables).unwrap().cran().unwrap().path(), "/right", "{repos}");
+    }
+    let settings = Settings::read(&variables).unwrap();
+    assert_eq!(settings.channels(&[]).unwrap()[0].name, "lab");
+    assert_eq!(settings.python_indexes().unwrap()[0].path(), "/right");
+    assert!(settings.network.certificates.contains(&home.join("a.pem")));
+}
+
+#[test]
+fn the_plain_index_replaces_a_damaged_compressed_one() {
+    let user = User::new();
+    let lock = lock_of(vec![user.conda("a-1-0", 2020, &[])]);
+    user.mirror().files.insert(format!("{INDEX}.zst"), "<html>".into());
+    assert_eq!(user.session(|session| session.look_up(&lock)).unwrap()[0].1, Listing::Listed);
 }

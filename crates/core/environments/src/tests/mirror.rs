@@ -98,6 +98,7 @@ impl User {
     pub(super) fn session<T>(&self, work: impl FnOnce(&Session<'_>) -> T) -> T {
         let variables = |name: &str| match name {
             "HOME" => Some(self.home.path().display().to_string()),
+            "PIP_FIND_LINKS" => Some(self.home.path().join("wheels").display().to_string()),
             "TOKEN" => Some(TOKEN.into()),
             _ => None,
         };

@@ -114,7 +114,9 @@ fn an_export_of_a_mac_keeps_its_versions_and_lists_each_change() {
 #[test]
 fn a_list_that_cannot_be_locked_is_refused_by_name_without_its_tokens() {
     for (name, text, reason) in [
-        ("requirements.txt", "git+https://s3cret@host/a.git", "a URL"),
+        ("requirements.txt", "git+https://s3cret@host/a.git", ": a comes from a URL"),
+        ("requirements.txt", "b[c] @ https://host/s3cret/a.zip", ": b comes from a URL"),
+        ("pyproject.toml", "tool.poetry.dependencies.a.git = 's3cret'", ": a comes from a URL"),
         ("requirements.txt", "-r requirements.txt", "includes itself"),
         ("requirements.txt", "numpy pandas", "not a package"),
         ("requirements.txt", "numpy==", "not a package"),
@@ -132,4 +134,31 @@ fn a_list_that_cannot_be_locked_is_refused_by_name_without_its_tokens() {
             "{error}"
         );
     }
+}
+
+#[test]
+fn lists_are_read_as_their_tools_write_them() {
+    let frozen =
+        "# From C:\\work\\\nnumpy\n-e src\nown-1-py3-none-any.whl\nsklearn==0.0\nmkl-fft==1.3.1";
+    check(&[("requirements.txt", frozen)], "numpy scikit-learn");
+    let history = "dependencies:\n- numpy[version='>=1,<2']\n- powershell_shortcut=0.0.1=3";
+    check(&[("environment.yml", history)], "numpy>=1,<2");
+    let poetry = "[tool.poetry.dependencies]\npython = '~2.7 || ^3.8, < 3.13'\na = '>= 1 <2'\n\
+        b = [{version = '1', python = '<3.8'}, {version = '2', python = '^3.8'}]\n\
+        c = {version = '1', platform = 'darwin'}\nd = {path = 'd'}";
+    check(&[("pyproject.toml", poetry)], "a>=1,<2 b==2 python>=3.8,==3.*,<3.13");
+}
+
+#[test]
+fn paths_in_parts_are_followed_and_layers_bring_their_packages() {
+    check(
+        &[
+            ("a.sh", "Rscript \"$ROOT\"/a.R"),
+            ("a.R", "source(file.path('R', 'b.R'))"),
+            ("R/b.R", "library(ggplot2); plot + geom_hex()"),
+        ],
+        "r-base r-ggplot2 r-hexbin?",
+    );
+    let latin1 = read(&[("a.R", b"gr\xf6\xdfe <- '\xe9'\rlibrary(lme4)")]).unwrap();
+    assert!(latin1.needs.iter().any(|need| need.name == "lme4"));
 }

@@ -159,6 +159,8 @@ fn the_dependencies_of_wheels_choose_python_and_wheels_replace_builds_that_confl
         let lock = user.lock(Wanted::default()).unwrap();
         check(&lock, &format!("python-3.11 numpy-1 pure-{version}-py3"));
     }
+    user.conda("later-1-0", 2024, &[]);
+    check(&user.lock(adding("later")).unwrap(), "later-1 pure-2-py3");
 }
 
 #[test]
@@ -174,4 +176,110 @@ fn an_interpreter_without_packages_is_chosen_only_when_stated() {
     user.write("fit.R", "print(1)");
     check(&user.lock(adding("nlopt")).unwrap(), "python-3.14 r-base-4.5.3");
     check(&user.lock(adding("r-base=4.6")).unwrap(), "r-base-4.6.0");
+}
+
+#[test]
+fn a_dry_run_downloads_nothing_and_writes_no_lock() {
+    let user = user_of_r();
+    let dry_run = || user.lock(Wanted { dry_run: true, ..Wanted::default() }).unwrap();
+    assert!(dry_run().packages.is_empty());
+    assert!(user.mirror().requests.is_empty() && !user.project().lock_path().exists());
+    let lock = user.lock(Wanted::default()).unwrap();
+    fs::remove_file(user.archives().path(&lock.packages[0])).unwrap();
+    assert_eq!(dry_run(), lock);
+    assert!(!user.archives().has(&lock.packages[0]));
+}
+
+#[test]
+fn an_export_gives_up_only_system_libraries_and_missing_patch_versions() {
+    let user = User::with_solver();
+    for stem in ["libffi-3.3-0", "libffi-3.4.2-0", "tool-1.0.0-0", "tool-1.0.1-0"] {
+        user.conda(stem, 2020, &[]);
+    }
+    user.conda("python-3.8.12-0", 2021, &["libffi >=3.4"]);
+    user.conda("python-3.9.0-0", 2021, &[]);
+    user.conda("numpy-1.2.3-0", 2021, &["python"]);
+    user.conda("numpy-1.2.4-0", 2021, &["python"]);
+    user.conda("setuptools-60-0", 2021, &["python"]);
+    user.conda("setuptools-84-0", 2026, &["python"]);
+    let list = "dependencies: [setuptools=61, libffi=3.3, python=3.8.11, numpy=1.2.3, tool=1.0.0]";
+    user.write("environment.yml", list);
+    assert!(user.lock(Wanted::default()).unwrap_err().to_string().contains("3.8.11"));
+    user.write("environment.yml", &format!("{list}\nprefix: /home/ada"));
+    for wanted in [Wanted::default(), adding("make")] {
+        check(
+            &user.lock(wanted).unwrap(),
+            "libffi-3.4.2 python-3.8.12 numpy-1.2.3 setuptools-60 tool-1.0.0",
+        );
+    }
+    assert!(user.notes.lock().unwrap().contains("Using python 3.8.12 instead of 3.8.11."));
+    user.mirror().requests.clear();
+    user.lock(Wanted::default()).unwrap();
+    assert!(user.mirror().requests.is_empty());
+}
+
+#[test]
+fn a_source_package_follows_those_that_it_loads_through_a_channel() {
+    let user = user_of_r();
+    user.conda("r-middle-1-0", 2020, &["r-base", "r-zz"]);
+    user.conda("r-zz-1-0", 2020, &["r-base"]);
+    user.r_source("aa_2", "Imports: middle");
+    user.r_source("zz_2", "");
+    user.write(
+        "renv.lock",
+        r#"{"R": {"Version": "3.6.0"}, "Packages": {"aa": {"Version": "2"}, "zz": {"Version": "2"}}}"#,
+    );
+    check(&user.lock(Wanted::default()).unwrap(), "r-base-3.6.3 r-middle zz_2 aa_2");
+    assert!(user.lock(adding("middle")).unwrap_err().next_step().ends_with("write r-middle"));
+}
+
+#[test]
+fn a_source_package_suits_the_day_and_r_without_dates_in_the_listing() {
+    let user = user_of_r();
+    user.r_source("Archive/bb/bb_3", "Date/Publication: 2024-01-01");
+    user.r_source("Archive/bb/bb_2", "Depends: R (>= 4.0)");
+    user.r_source("Archive/bb/bb_1", "");
+    let rows = (0..4).map(|version| format!("<a href=\"bb_{version}.tar.gz\">\n"));
+    user.on_cran("Archive/bb/", rows.collect::<Vec<_>>().concat());
+    user.write("environment.yml", "dependencies: [r-base=3.6]");
+    check(&user.lock(Wanted { as_of: Some(day(2021)), ..adding("r-bb") }).unwrap(), "bb_1");
+}
+
+#[test]
+fn a_missing_wheel_is_explained_and_can_be_built_by_the_user() {
+    let user = User::with_solver();
+    user.conda("python-3.11.1-0", 2022, &[]);
+    user.conda("seaborn-base-1-0", 2022, &["python"]);
+    user.conda("seaborn-1-0", 2022, &["seaborn-base"]);
+    user.wheel("other-1-cp311-cp311-win_amd64", &[]);
+    user.wheel("old-1-py3-none-any", &["seaborn"]);
+    user.mirror().files.insert("simple/old/".into(), r#"<a href="a">old-1.tar.gz</a>"#.into());
+    for (spec, cause) in [
+        ("typo", "no such package"),
+        ("old==2", "no such version"),
+        ("other", "no wheel of it for Python 3.11"),
+        ("old==1", "only its source code"),
+    ] {
+        user.write("requirements.txt", spec);
+        let error = user.lock(Wanted::default()).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+    let wheel = user.mirror().files.remove("simple/old-1-py3-none-any.whl").unwrap();
+    super::write(user.home.path(), "wheels/old-1-py3-none-any.whl", wheel);
+    let lock = user.lock(adding("pypi:old")).unwrap();
+    check(&lock, "seaborn-1-0.conda old-1-py3");
+    fs::remove_file(user.archives().path(lock.packages.last().unwrap())).unwrap();
+    assert_eq!(user.lock(Wanted::default()).unwrap(), lock);
+}
+
+#[test]
+fn a_long_conflict_is_summarized_and_an_unreachable_cran_suggests_a_typo() {
+    let user = user_of_r();
+    for version in 1..40 {
+        user.conda(&format!("wide-{version}-0"), 2020, &[&format!("absent{version}")]);
+    }
+    let error = user.lock(adding("wide")).unwrap_err().to_string();
+    assert!(error.lines().count() < 5 && error.contains("nothing provides absent"), "{error}");
+    super::write(user.home.path(), ".Rprofile", format!("options(repos = 'http://{}')", user.host));
+    assert!(user.lock(adding("r-ggplot")).unwrap_err().next_step().contains("spelling of ggplot"));
 }
