@@ -56,6 +56,8 @@ class Origin:
             return f"the environment lacks {package}; add it with: {_ADD} {package}"
         if self.is_linux and _NEEDS_NETWORK.search(printed):
             return "the script needs the network, but a task has none; give its files in inputs="
+        if self.is_linux and re.search("'(names|mc.cores)' must be >= 1", printed):
+            return "a task sees one core by default, so detectCores() - 1 is 0; add: cpus=2"
         if self.drops_file_name:
             return (
                 "with args= the script gets only those arguments; "

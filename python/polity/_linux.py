@@ -29,17 +29,20 @@ class LinuxProgram(NamedTuple):
     files: dict[str, Path]
 
 
-def refuse(**is_given: bool) -> None:
+def refuse(**options: bool) -> None:
     """Refuses the first of these options that is given."""
-    for name in filter(is_given.get, is_given):
-        raise UsageError(f"{name}= does not work with Linux tasks", "leave it out")
+    for name, is_given in options.items():
+        if is_given:
+            raise UsageError(f"{name}= does not work with Linux tasks", "leave it out")
 
 
 def variables(cpus: object, logs: FilePath | Iterable[FilePath]) -> dict[str, str]:
-    """The variables that sign the number of cores and the logs."""
+    """The variables that make the number of cores and the logs part of the signed task."""
     if type(cpus) is not int or cpus < 0:
         raise UsageError(f"cpus={cpus!r} is not a number of cores", "for example: cpus=4")
-    paths = [*map(PurePosixPath, [logs] if isinstance(logs, str | os.PathLike) else logs)]
+    if isinstance(logs, str | os.PathLike):
+        logs = [logs]
+    paths = [PurePosixPath(log) for log in logs]
     for path in paths:
         if path.is_absolute() or not path.parts or ".." in path.parts or ":" in str(path):
             raise UsageError(f"the log {path} must be below the working directory, without ':'")
@@ -83,7 +86,7 @@ def _run(args: list[str], *, progress: bool) -> LinuxProgram:
                     sys.stderr.write(line)
         if process.returncode:
             problem = problem.removeprefix("error: ").strip()
-            raise UsageError(problem or f"polity ended with {process.returncode}")
+            raise UsageError(problem or f"polity ended with exit code {process.returncode}")
         report.seek(0)
         found = json.load(report)
     files = {name: Path(file) for name, file in found["files"].items()}

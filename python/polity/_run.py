@@ -108,7 +108,7 @@ def run(
         packages of polity.lock. The first call writes that file, and waits for the downloads.
     as_of: for Linux tasks, locks the packages that existed on this day, such as '2021-03-01'.
     logs: files or directories that Linux tasks write and that need not repeat.
-    cpus: the cores reserved for each task. A Linux task sees so many; by default, one.
+    cpus: the cores reserved for each task. A Linux task sees that many, or one by default.
     verify: how many replicas must agree, such as '2of3', or 'single'.
     time: how long each task may run, such as '3h'. It sets fuel, wall and timeout to match. A job
         that only your own machines can run has no limits, unless you set them.

@@ -152,6 +152,13 @@ def test_bad_options_and_inputs_are_refused_before_any_download(new_user, tmp_pa
     [
         ("a.R", "read.csv('https://data.invalid/a.csv')", [], "The script needs the network"),
         ("a.R", "read.csv('raw/x.csv')", [], "Add: --input raw"),
+        ("a.R", "readRDS('raw/x.csv')", [], "Add: --input raw"),
+        ("a.R", "read.csv('../raw/x.csv')", [], "outside the task's working directory"),
+        ("a.R", "pdf('figures/a.pdf')", [], "the script must create it"),
+        ("a.R", "setwd('/home/ana')", [], "Remove the call of setwd()"),
+        ("a.R", "library(parallel); makeCluster(detectCores() - 1)", [], "--cpus 2"),
+        ("a.R", "\ufeff1", [], "without a byte order mark"),
+        ("a.sh", "true\r\n", [], "Windows line endings"),
         ("a.sh", "no-such-tool", [], "lacks the command no-such-tool"),
         ("a.py", "__import__('ya' + 'ml')", ["--linux"], "Add: --input raw/yaml.py"),
         ("a.sh", "tail -f /dev/null", ["--time=1s"], "longer than its time limit"),
@@ -165,6 +172,20 @@ def test_a_failed_task_gets_true_advice(user, project, script, code, options, ex
     assert expected in done.stderr
 
 
+def test_a_sourced_secret_travels_only_as_an_input(user, project):
+    write(project, {"a.sh": ". secrets.sh", "secrets.sh": "true"})
+    assert "does not travel" in user.polity("run", "a.sh", cwd=project, code=1).stderr
+    given = user.polity("run", "a.sh", "--input=secrets.sh", cwd=project)
+    assert "does not travel" not in given.stderr
+
+
+def test_the_warnings_of_successful_tasks_are_counted_and_name_a_missing_package(user, project):
+    write(project, {"a.R": "if (Sys.getenv('index') != 0) get('require')('zoo')"})
+    done = user.polity("run", "a.R", "--array=3", "-o", "out", cwd=project)
+    assert "2 tasks printed warnings; read them in out/.polity/stderr" in done.stderr
+    assert "--add r-zoo" in done.stderr
+
+
 @pytest.mark.usefixtures("as_user")
 def test_the_python_package_runs_scripts_and_commands(project):
     files = {
@@ -172,6 +193,7 @@ def test_the_python_package_runs_scripts_and_commands(project):
         "b.R": 'n <- scan(commandArgs(TRUE)) + as.numeric(Sys.getenv("add"))',
         "x.txt": "1",
         "raw/k": "10",
+        "cores.R": "library(parallel); mclapply(1:2, sqrt, mc.cores = detectCores() - 1)",
         "lacks.R": "get('loadNamespace')(paste0('z', 'oo'))",
     }
     write(project, files)
@@ -181,6 +203,8 @@ def test_the_python_package_runs_scripts_and_commands(project):
     assert polity.run("nproc", linux=True, cpus=2, logs="t").results()[0].stdout == "2\n"
     with pytest.raises(polity.TaskError, match="--add r-zoo"):
         polity.run("lacks.R").results()[0].check()
+    with pytest.raises(polity.TaskError, match="cpus=2"):
+        polity.run("cores.R").results()[0].check()
     with pytest.raises(polity.UsageError, match="private= does not work"):
         polity.run("a.R", private=True)
     with pytest.raises(polity.UsageError, match=r"none\.R"):

@@ -12,7 +12,7 @@ use std::path::Path;
 #[command(next_help_heading = "Linux tasks")]
 pub(crate) struct LinuxOptions {
     /// Run at native speed on your own machines, with the packages of polity.lock. PROGRAM is a
-    /// script, a notebook or a command of those packages. R, Rmd, qmd and sh files always run so
+    /// script, a notebook or a command of those packages. Implied for R, Rmd, qmd and sh files
     #[arg(long)]
     pub(crate) linux: bool,
     /// Lock the packages that existed on this day, such as 2021-03-01. Stated versions win
@@ -44,7 +44,7 @@ impl RunOptions {
         self.linux.linux && command_name(&self.program).is_some()
     }
 
-    /// The variables that sign `--cpus` and `--log`, as `--env` takes them.
+    /// `--cpus` and `--log` as `NAME=VALUE`, which makes them part of the signed task.
     pub(super) fn linux_variables(&self) -> Vec<String> {
         let mut variables = Vec::new();
         if let Some(cpus @ 2..) = self.execution.needs.cpus {
@@ -69,22 +69,22 @@ pub(crate) fn check_supported(
     is_private: bool,
 ) -> Result<(), Failure> {
     let needs = &execution.needs;
-    let own = "they run only on your own nodes";
-    let once = "they run once; 'polity verify DIR --rerun --allow-linux' repeats them";
-    let whole = "they have no checkpoints";
+    let own_nodes = "they run only on your own nodes";
+    let run_once = "they run once; 'polity verify DIR --rerun --allow-linux' repeats them";
+    let no_checkpoints = "they have no checkpoints";
     let options = [
         ("--private", is_private, "members that know a CID can read their files"),
-        ("--verify", execution.verify.is_some_and(|asked| asked != Verification::SINGLE), once),
-        ("--witness", results.witness, once),
-        ("--segments", execution.segments.is_some(), whole),
-        ("--state-limit", execution.state_limit.is_some(), whole),
-        ("--keep-states", results.keep_states, whole),
+        ("--verify", execution.verify.is_some_and(|asked| asked != Verification::SINGLE), run_once),
+        ("--witness", results.witness, run_once),
+        ("--segments", execution.segments.is_some(), no_checkpoints),
+        ("--state-limit", execution.state_limit.is_some(), no_checkpoints),
+        ("--keep-states", results.keep_states, no_checkpoints),
         ("--fuel", execution.fuel.is_some(), "they use no fuel; --time limits them"),
         ("--gpus", needs.gpus.is_some_and(|gpus| gpus > 0), "they see no GPU"),
         ("--arch", needs.arch.as_ref().is_some_and(|arch| arch != ARCH), "they need x86_64"),
-        ("--owner", !needs.owner.is_empty(), own),
-        ("--price", needs.price.is_some(), own),
-        ("--budget", needs.budget.is_some(), own),
+        ("--owner", !needs.owner.is_empty(), own_nodes),
+        ("--price", needs.price.is_some(), own_nodes),
+        ("--budget", needs.budget.is_some(), own_nodes),
     ];
     match options.into_iter().find(|(_, is_given, _)| *is_given) {
         Some((option, _, reason)) => Err(refusal(option, reason)),

@@ -296,10 +296,15 @@ async fn run_request(
         }
         (Err(refusal), None) => return Err(refusal),
     };
-    let how =
-        if plan.box_arch.is_some() { "none: a box is one machine's word".into() } else { how };
-    let how = if plan.lock.is_some() { "single (Linux tasks run once)".into() } else { how };
-    let how = if old_verification { format!("{verification}, as before") } else { how };
+    let how = if old_verification {
+        format!("{verification}, as before")
+    } else if plan.lock.is_some() {
+        "single (Linux tasks run once)".into()
+    } else if plan.box_arch.is_some() {
+        "none: a box is one machine's word".into()
+    } else {
+        how
+    };
     let placement = execution.placement.unwrap_or(Placement::Fast);
     let count = text::plural(plan.table.len(), "task");
     let queue = execution.needs.queue_text().map(|text| format!(", {text}")).unwrap_or_default();

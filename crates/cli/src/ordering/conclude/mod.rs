@@ -60,7 +60,7 @@ pub(crate) struct Ending {
     pub(crate) exit: Exit,
     /// Where the results are, if all tasks have theirs, whatever the witnesses say.
     pub(crate) dir: Option<PathBuf>,
-    /// The package with which the command must start again. No summary was printed then.
+    /// A package to add before the job starts again. If set, no summary was printed.
     pub(crate) missing_package: Option<String>,
 }
 

@@ -2,7 +2,9 @@
 
 use super::run_context::RunContext;
 use crate::{
-    ordering::job::{missing_input, task_notes::TaskNotes, task_reports::TaskReports},
+    ordering::job::{
+        linux_advice, missing_input, task_notes::TaskNotes, task_reports::TaskReports,
+    },
     terminal::out::Out,
 };
 use client::{
@@ -49,11 +51,22 @@ pub(super) fn print(
     texts.sort();
     let mut notes = TaskNotes::default();
     let mut reports = TaskReports::default();
+    let mut warned_tasks = 0;
+    let mut package_advice = None;
     for (_, name, tasks) in texts {
         let path = run.results.dir().join(layout::printed_path("stderr", &name));
         let read = whole_file::read_end(&path, REPORT_BYTES as u64).and_then(|end| {
             let (printed, mut report) = TaskReport::split(&end);
-            if missing_input::is_failed_write(&String::from_utf8_lossy(printed)) {
+            let printed = String::from_utf8_lossy(printed);
+            if let Some(lock) = run.lock.filter(|_| linux_advice::has_warning(&printed)) {
+                warned_tasks += tasks;
+                // Without a package that a layer needs, ggplot2 only warns and leaves the layer out.
+                if package_advice.is_none() {
+                    package_advice =
+                        linux_advice::package_advice(&printed, lock, &run.origin.script_dir);
+                }
+            }
+            if missing_input::is_failed_write(&printed) {
                 report.paths.clear();
             }
             reports.add(report, tasks);
@@ -74,7 +87,13 @@ pub(super) fn print(
     }
     let dir = text::path(&run.results.dir().join(layout::OWN_DIR).join("stderr"));
     notes.lines(&dir).iter().for_each(|line| out.print_message(line));
-    reports.lines(run.table, &run.origin.script_dir, run.results.dir())
+    if with_notes && warned_tasks > 0 {
+        let tasks = text::plural(warned_tasks, "task");
+        out.print_message(format!("{tasks} printed warnings; read them in {dir}"));
+    }
+    let mut advice = reports.lines(run.table, &run.origin.script_dir, run.results.dir());
+    advice.extend(package_advice);
+    advice
 }
 
 /// If the tasks have only printed their results, the directory looks empty.

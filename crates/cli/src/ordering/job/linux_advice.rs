@@ -1,60 +1,119 @@
-//! Recognises why a Linux task failed. The Python package gives the same advice, in `_advice.py`.
+//! Recognises why a Linux task failed. The Python package has some of this advice, in `_advice.py`.
 
 use super::{missing_input, missing_module};
 use crate::installing::environment;
+use client::text;
 use protocol::linux::Lock;
 use std::path::Path;
 
-/// In the words of glibc, curl and R.
-const NETWORK_ERRORS: [&str; 6] = [
-    "Temporary failure in name resolution",
-    "Name or service not known",
-    "Network is unreachable",
-    "t resolve host",
-    "cannot open URL",
-    "cannot open the connection to 'http",
+/// Error messages of glibc, curl, R and bash, and the advice for each group.
+const KNOWN_ERRORS: [(&[&str], &str); 6] = [
+    (
+        &[
+            "Temporary failure in name resolution",
+            "Name or service not known",
+            "Network is unreachable",
+            "t resolve host",
+            "cannot open URL",
+            "cannot open the connection to 'http",
+        ],
+        "The script needs the network, but a task has none. Download its files first, let it read \
+         those, and add: --input FILE",
+    ),
+    (
+        &["numeric 'names' must be >= 1", "'mc.cores' must be >= 1"],
+        "A task sees one core by default, so detectCores() - 1 is 0. Give it more, such as: --cpus 2",
+    ),
+    (
+        &["cannot change working directory", "RStudio not running"],
+        "A task starts in a directory with its inputs, and has neither your other directories nor \
+         RStudio. Remove the call of setwd() or rstudioapi, and name the data with: --input PATH",
+    ),
+    (&["Cannot find directory '"], CREATE_DIRECTORY),
+    (
+        &["\\r': command not found", "\r: invalid option"],
+        "The script has Windows line endings. Convert them with: sed -i 's/\\r$//' SCRIPT",
+    ),
+    (
+        &["invalid multibyte character in parser", "unexpected input in \"\u{feff}"],
+        "R cannot read the script's encoding. Save it as UTF-8 without a byte order mark.",
+    ),
 ];
-/// The text before and after the name of a missing file: R, its `readRDS`, readr, and shell tools.
-const FILE_ERRORS: [(&str, &str); 4] = [
-    ("file '", "': No such file or directory"),
-    ("file '", "', probable reason 'No such file"),
-    ("'", "' does not exist"),
-    (": ", ": No such file or directory"),
-];
+const CREATE_DIRECTORY: &str = "A task has only the directories of its inputs. To write to another, \
+                                the script must create it, as with dir.create() or mkdir.";
+const ADD_PACKAGE: &str =
+    "and repeat your 'polity run' command:\n  polity install environment --add";
+/// The text before the quoted name of a file that R, its `readRDS` or Python could not open.
+const BEFORE_FILE: [&str; 3] =
+    ["not open file '", "not open compressed file '", "No such file or directory: '"];
+/// The text around the name of a missing file, for readr and shell tools.
+const AROUND_FILE: [(&str, &str); 2] =
+    [("'", "' does not exist"), (": ", ": No such file or directory")];
+/// The prefixes of paths that work only on the author's machine.
+const OUTSIDE_PREFIXES: [&str; 5] = ["../", "~/", "/home/", "/Users/", "C:"];
 
-/// The package that a task asked for. A module of the project is never taken for its namesake.
+/// The package that a task asked for. `None` if the project has a module of that name.
 pub(crate) fn missing_package(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
     let is_local = missing_module::local_advice(printed, script_dir).is_some();
     environment::missing_package(printed, lock).filter(|_| !is_local)
 }
 
-pub(super) fn advice(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
-    let add = "and repeat your 'polity run' command:\n  polity install environment --add";
-    if let Some(package) = missing_package(printed, lock, script_dir) {
-        return Some(format!("The environment lacks {package}. Add it, {add} {package}"));
-    }
-    if NETWORK_ERRORS.iter().any(|error| printed.contains(error)) {
-        let advice = "The script needs the network, but a task has none. Download its files \
-                      first, let it read those, and add: --input FILE";
-        return Some(advice.into());
-    }
-    if let Some(command) = between(printed, (": ", ": command not found")) {
-        let command = client::text::escape(command);
-        return Some(format!(
-            "The environment lacks the command {command}. Add its package, {add} PACKAGE"
-        ));
-    }
-    missing_module::local_advice(printed, script_dir).or_else(|| {
-        let path = FILE_ERRORS.into_iter().find_map(|error| between(printed, error))?;
-        // R reports a failed write in the same words.
-        let advice = missing_input::advice_for(path, script_dir)?;
-        Some(match path.contains('/') {
-            true => {
-                format!("{advice}\nIf the script writes that file, let it create the directory.")
-            }
-            false => advice,
-        })
+pub(crate) fn package_advice(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
+    let package = missing_package(printed, lock, script_dir)?;
+    Some(format!("The environment lacks {package}. Add it, {ADD_PACKAGE} {package}"))
+}
+
+/// Whether R or Python printed a warning. R only counts its warnings if there are more than ten.
+pub(crate) fn has_warning(printed: &str) -> bool {
+    printed.lines().any(|line| {
+        line.starts_with("Warning") || line.contains("Warning: ") || line.contains("use warnings()")
     })
+}
+
+pub(super) fn advice(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
+    package_advice(printed, lock, script_dir)
+        .or_else(|| known_error_advice(printed))
+        .or_else(|| command_advice(printed))
+        .or_else(|| missing_module::local_advice(printed, script_dir))
+        .or_else(|| file_advice(unopened_file(printed)?, script_dir))
+}
+
+fn known_error_advice(printed: &str) -> Option<String> {
+    KNOWN_ERRORS
+        .into_iter()
+        .find(|(errors, _)| errors.iter().any(|error| printed.contains(error)))
+        .map(|(_, advice)| advice.into())
+}
+
+fn command_advice(printed: &str) -> Option<String> {
+    let command = text::escape(between(printed, (": ", ": command not found"))?);
+    Some(format!(
+        "The environment lacks the command {command}. Add its package, {ADD_PACKAGE} PACKAGE"
+    ))
+}
+
+/// Programs report a failed read and a failed write in the same words.
+fn file_advice(path: &str, script_dir: &Path) -> Option<String> {
+    let is_in_subdirectory = !path.starts_with('/') && path.trim_start_matches("./").contains('/');
+    match missing_input::advice_for(path, script_dir) {
+        Some(advice) if is_in_subdirectory => {
+            Some(format!("{advice}\nIf the script writes that file, let it create the directory."))
+        }
+        Some(advice) => Some(advice),
+        None if OUTSIDE_PREFIXES.iter().any(|prefix| path.starts_with(prefix)) => Some(format!(
+            "{} is outside the task's working directory. Make the script's paths relative to your \
+             project's directory, run it from there, and name the data with: --input PATH",
+            text::escape(path)
+        )),
+        None => is_in_subdirectory.then(|| CREATE_DIRECTORY.into()),
+    }
+}
+
+fn unopened_file(printed: &str) -> Option<&str> {
+    BEFORE_FILE
+        .into_iter()
+        .find_map(|before| Some(printed.rsplit_once(before)?.1.split_once('\'')?.0))
+        .or_else(|| AROUND_FILE.into_iter().find_map(|around| between(printed, around)))
 }
 
 fn between<'a>(printed: &'a str, (before, after): (&str, &str)) -> Option<&'a str> {

@@ -12,7 +12,7 @@ use std::{
 /// Code in other languages, and what documents name in their headers. Data needs `--input`.
 const OTHER_ENDINGS: [&str; 9] = ["awk", "bib", "cpp", "csl", "css", "jl", "m", "pl", "stan"];
 
-/// The script, the code that it names, and the code that this names, by their paths in the task.
+/// The script and all code that it names directly or indirectly, by their paths in the task.
 pub(super) fn of(script: &Path, name: &str) -> Result<Modules, Failure> {
     let mut found = Modules::default();
     let mut next = vec![(name.to_string(), script.to_path_buf())];

@@ -160,7 +160,10 @@ impl Script {
 
     /// A note for each file that is withheld and not among the inputs.
     pub fn withheld_notes(&self, inputs: &Inputs) -> Vec<String> {
-        let is_given = |name: &str| inputs.common.iter().any(|(given, _)| given == name);
+        let is_given = |name: &str| {
+            let of_tasks = inputs.tasks.iter().flat_map(|task| &task.inputs);
+            of_tasks.chain(&inputs.common).any(|(given, _)| given == name)
+        };
         let note = |(name, file): (&String, &PathBuf)| {
             let package = file.ancestors().nth(name.matches('/').count()).unwrap_or(file);
             format!(

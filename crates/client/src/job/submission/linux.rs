@@ -60,7 +60,7 @@ pub async fn check_versions(node: &impl NodeApi) -> Result<(), Failure> {
         return Ok(());
     }
     // Only the refusal of an order names the outdated nodes. This one cannot start a job, because
-    // no file has that CID: no bytes of DAG-CBOR are empty.
+    // no file has that CID: DAG-CBOR is never empty.
     let order = json!({ "kind": Kind::Linux, "program": Cid::of(Codec::DagCbor, b"") });
     let order = serde_json::from_str(&order.to_string()).map_err(Failure::internal)?;
     match call(node, OrderJob { order }).await {

@@ -19,7 +19,7 @@ impl JobFacts<'_> {
             NoResult::HostOutOfMemory if memory_bytes != Limits::UNLIMITED.memory_bytes => {
                 let limit = text::size_arg(memory_bytes);
                 Explanation::new(format!(
-                    "it needed more than --memory {limit}, or than the machine has"
+                    "it needed more than --memory {limit}, or more than the machine has"
                 ))
                 .next("repeat your 'polity run' command with a higher --memory, or without it")
             }
@@ -39,7 +39,7 @@ impl JobFacts<'_> {
             .next("see the cause in that node's log, and check its machine with: polity doctor"),
             NoResult::Refused | NoResult::OtherEngine => {
                 Explanation::new("the node cannot run Linux tasks")
-                    .next("see the cure on that machine with: polity doctor")
+                    .next("to see how to fix that, run on its machine: polity doctor")
             }
             _ => return None,
         })
