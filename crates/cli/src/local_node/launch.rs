@@ -15,7 +15,11 @@ use client::{
 use futures::future::LocalBoxFuture;
 use identity::Digest;
 use objects::Cid;
-use protocol::{Outcome, linux::Lock, port::Runtime};
+use protocol::{
+    Outcome,
+    linux::{Lock, Trial, TrialRequest},
+    port::Runtime,
+};
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 /// The file in the data directory with the error that ended the node, until its next start.
@@ -135,6 +139,14 @@ pub trait Launch: Sync {
         _on_progress: &dyn Fn(u16),
     ) -> anyhow::Result<Vec<String>> {
         anyhow::bail!("this program builds no environments")
+    }
+
+    /// Runs a command on a project without a node, and finds the files that it uses.
+    ///
+    /// # Errors
+    /// Why the command has no outcome, or its trace is incomplete.
+    fn trial(&self, _request: TrialRequest) -> anyhow::Result<Trial> {
+        anyhow::bail!("this program runs no Linux tasks")
     }
 
     /// Removes the environments that nothing has used for some time, but no archives. Returns their

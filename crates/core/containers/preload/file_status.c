@@ -21,6 +21,7 @@ static void fix(int dir, const char *path, struct stat *status) {
 }
 
 EXPORT int fstatat(int dir, const char *path, struct stat *status, int flags) {
+    path = UNIX_PATH(path);
     if (KERNEL(SYS_newfstatat, dir, (long)path, (long)status, flags) < 0)
         return -1;
     fix(dir, path, status);
@@ -68,6 +69,7 @@ EXPORT int __lxstat(int, const char *path, struct stat *status) {
 ALIAS(__lxstat64, __lxstat);
 
 EXPORT int statx(int dir, const char *path, int flags, unsigned mask, struct statx *status) {
+    path = UNIX_PATH(path);
     if (KERNEL(SYS_statx, dir, (long)path, flags, mask | STATX_BASIC_STATS, (long)status) < 0)
         return -1;
     struct stat plain = {.st_mode = status->stx_mode,

@@ -222,5 +222,5 @@ int set_times(int dir, const char *path, const struct timespec times[2], int fla
     } else if (time.tv_nsec >= 0 && time.tv_nsec < SECOND_NS) {
         stored[1] = encode(ordered_if_now(time));
     }
-    return KERNEL(SYS_utimensat, dir, (long)path, (long)stored, flags);
+    return KERNEL(SYS_utimensat, dir, (long)UNIX_PATH(path), (long)stored, flags);
 }

@@ -112,6 +112,15 @@ int set_times(int dir, const char *path, const struct timespec times[2], int fla
 int64_t file_lead_seconds(void);
 void skip_file_second(void);
 
+// drives.c. The result lasts until the calling function returns.
+const char *find_drive(const char *path);
+const char *from_root(const char *drive, char *buffer);
+#define UNIX_PATH(path)                                                                            \
+    ({                                                                                             \
+        const char *drive = find_drive(path);                                                      \
+        drive ? from_root(drive, __builtin_alloca(__builtin_strlen(drive) + 2)) : path;            \
+    })
+
 // tools.c
 extern bool is_make;
 extern bool is_build_tool;

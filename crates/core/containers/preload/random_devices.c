@@ -62,7 +62,7 @@ static FILE *wrap(FILE *device) {
 }
 
 EXPORT FILE *fopen(const char *path, const char *mode) {
-    FILE *stream = ORIGINAL(fopen)(path, mode);
+    FILE *stream = ORIGINAL(fopen)(UNIX_PATH(path), mode);
     bool only_reads = mode[0] == 'r' && !strchr(mode, '+');
     return stream && only_reads && is_random_device(fileno(stream)) ? wrap(stream) : stream;
 }

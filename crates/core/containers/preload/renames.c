@@ -111,6 +111,8 @@ static bool move_renewed(int from_dir, const char *from, int to_dir, const char 
 
 EXPORT int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsigned flags) {
     int earlier_error = errno;
+    from = UNIX_PATH(from);
+    to = UNIX_PATH(to);
     if (!keep_times(from_dir, from, 0) || (flags & RENAME_EXCHANGE && !keep_times(to_dir, to, 0)))
         return -1;
     if (!move(from_dir, from, to_dir, to, flags) &&

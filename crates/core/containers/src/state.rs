@@ -1,6 +1,7 @@
 //! Walks state directories. A box has made their content, so no link in them is followed.
 
 use crate::IoContext;
+use rustix::fs::{AtFlags, CWD, SeekFrom, Timespec, Timestamps};
 use std::{
     fs::{self, File, Metadata, Permissions},
     io,
@@ -31,7 +32,7 @@ pub(crate) fn walk(
     Ok(())
 }
 
-/// Copies the regular files and the directories below `source`, with their times.
+/// Copies the regular files, links and directories below `source`, with their times.
 pub(crate) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
     let mut times = Vec::new();
     walk(source, |path, metadata| {
@@ -39,14 +40,30 @@ pub(crate) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
         if metadata.is_dir() {
             fs::create_dir_all(&copy)?;
         } else if metadata.is_file() {
-            fs::copy(path, &copy)?;
+            copy_file(path, metadata, &copy)?;
+        } else if metadata.is_symlink() {
+            std::os::unix::fs::symlink(fs::read_link(path)?, &copy)?;
         } else {
             return Ok(());
         }
-        times.push((copy, metadata.modified()?));
+        times.push((copy, Timespec { tv_sec: metadata.mtime(), tv_nsec: metadata.mtime_nsec() }));
         Ok(())
     })?;
-    times.into_iter().try_for_each(|(copy, time)| File::open(copy)?.set_modified(time))
+    times.into_iter().try_for_each(|(copy, time)| set_time(&copy, time))
+}
+
+/// A file that is one hole stays one.
+fn copy_file(path: &Path, metadata: &Metadata, copy: &Path) -> io::Result<()> {
+    if rustix::fs::seek(File::open(path)?, SeekFrom::Data(0)) != Err(rustix::io::Errno::NXIO) {
+        return fs::copy(path, copy).map(drop);
+    }
+    File::create(copy)?.set_len(metadata.len())?;
+    fs::set_permissions(copy, metadata.permissions())
+}
+
+pub(crate) fn set_time(path: &Path, time: Timespec) -> io::Result<()> {
+    let times = Timestamps { last_access: time, last_modification: time };
+    Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
 /// The space that a directory takes on its disk.

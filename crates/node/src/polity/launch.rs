@@ -15,7 +15,11 @@ use futures::future::LocalBoxFuture;
 use identity::Digest;
 use node::{Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, compile_ahead};
 use objects::Cid;
-use protocol::{Outcome, linux::Lock, port::Runtime};
+use protocol::{
+    Outcome,
+    linux::{Lock, Trial, TrialRequest},
+    port::Runtime,
+};
 use std::{
     io::IsTerminal,
     net::SocketAddr,
@@ -124,6 +128,10 @@ impl Launch for NodeLauncher {
         on_progress: &dyn Fn(u16),
     ) -> anyhow::Result<Vec<String>> {
         Ok(offline_runtime()?.block_on(self.engines.linux().build(lock, on_progress))?)
+    }
+
+    fn trial(&self, request: TrialRequest) -> anyhow::Result<Trial> {
+        Ok(offline_runtime()?.block_on(self.engines.linux().trial(request))?)
     }
 
     fn remove_unused_environments(&self, unused_for: Duration) -> anyhow::Result<(usize, u64)> {

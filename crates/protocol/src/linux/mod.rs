@@ -5,10 +5,14 @@
 mod day;
 mod lock;
 mod package;
+mod recording;
+mod trial;
 
 pub use day::Day;
 pub use lock::{Lock, Requirement};
 pub use package::{Package, PackageFormat};
+pub use recording::Recording;
+pub use trial::{IsHidden, ReadFile, Trace, Trial, TrialRequest};
 
 use crate::{Job, Kind, Outcome, TaskSpec, TaskTable};
 use identity::{Digest, canonical};
@@ -38,11 +42,19 @@ pub fn is_log(table: &TaskTable, path: &str) -> bool {
         .any(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Whether two runs of a Linux task have the same end, stdout and files. Logs and stderr may differ.
+/// Whether two runs of a Linux task have the same end, stdout and files. Logs and stderr may differ,
+/// and so may the stdout of a recorded task.
 pub fn repeats(table: &TaskTable, first: &Outcome, second: &Outcome) -> bool {
     let [one, other] = [first, second]
         .map(|outcome| outcome.outputs.iter().filter(|output| !is_log(table, &output.path)));
-    first.end == second.end && first.stdout == second.stdout && one.eq(other)
+    let stdout_repeats = first.stdout == second.stdout || Recording::is_recorded(table);
+    first.end == second.end && stdout_repeats && one.eq(other)
+}
+
+/// The seed of the random numbers of a Linux task.
+pub fn task_seed(job_seed: &Digest, command: &[String], params: &[(String, String)]) -> Digest {
+    let given = canonical::encode(&(command, params));
+    Digest::of("polity linux task seed", &[job_seed.as_bytes(), &given])
 }
 
 impl Job {
@@ -57,7 +69,6 @@ impl Job {
         if self.kind != Kind::Linux {
             return table.seed_of_row(&self.seed_for(table), row);
         }
-        let given = canonical::encode(&(table.args_of(row), &row.params));
-        Digest::of("polity linux task seed", &[self.seed.as_bytes(), &given])
+        task_seed(&self.seed, &table.args_of(row), &row.params)
     }
 }

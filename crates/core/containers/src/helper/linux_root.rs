@@ -3,8 +3,11 @@
 //! The root is a read-only file system in memory. The node chooses all its paths, so no link of a
 //! package or a task is followed here.
 
-use super::root::{self, PLAIN, ROOT, Root, STAGE, STDIN, path_of};
-use crate::{IoContext, Isolation, state};
+use super::{
+    root::{self, PLAIN, ROOT, Root, STAGE, STDIN, path_of},
+    seccomp,
+};
+use crate::{IoContext, Isolation, linux::traced_calls, state};
 use nix::{
     mount::{MsFlags, mount},
     sys::personality::{self, Persona},
@@ -20,6 +23,7 @@ use std::{
     io, mem,
     os::fd::OwnedFd,
     path::{Path, PathBuf},
+    process::Command,
 };
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -46,6 +50,9 @@ pub(crate) struct LinuxRoot {
     /// Whether the task works on copies of its inputs even where an overlay is possible.
     pub(crate) copies_inputs: bool,
     pub(crate) stdin: Option<PathBuf>,
+    /// The file in the box that receives the command's stdout.
+    pub(crate) stdout: Option<PathBuf>,
+    pub(crate) is_traced: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -147,6 +154,18 @@ impl LinuxRoot {
         setrlimit(Resource::Stack, stack).context("'ulimit -Hs' is below 8192")?;
         let files = getrlimit(Resource::Nofile).maximum.map(|most| most.min(OPEN_FILES));
         Ok(setrlimit(Resource::Nofile, Rlimit { current: files, maximum: files })?)
+    }
+
+    /// The init calls this last.
+    pub(super) fn prepare_command(&self, command: &mut Command) -> io::Result<()> {
+        if self.is_traced {
+            seccomp::trace(traced_calls()).map_err(io::Error::other)?;
+        }
+        if let Some(path) = &self.stdout {
+            let dirs = path.parent().map_or(Ok(()), fs::create_dir_all);
+            command.stdout(dirs.and_then(|()| File::create(path)).context("the file of --stdout")?);
+        }
+        Ok(())
     }
 }
 

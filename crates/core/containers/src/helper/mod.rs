@@ -17,7 +17,7 @@ mod supervisor;
 
 pub(crate) use linux_root::{LOWER, LinuxRoot, Mount, SHARED_MEMORY, UPPER, WORKING_DIR};
 pub(crate) use loopback::{CALLER_V4, CALLER_V6};
-pub(crate) use root::{OUTPUTS, open_within};
+pub(crate) use root::{OUTPUTS, open_within, path_of};
 
 use crate::{GpuLease, Isolation, cdi::GpuFiles};
 use protocol::service::Resources;

@@ -239,7 +239,7 @@ fn open_dir(path: &Path) -> io::Result<OwnedFd> {
         .context(path.display())
 }
 
-pub(super) fn path_of(dir: &OwnedFd) -> String {
+pub(crate) fn path_of(dir: &impl AsRawFd) -> String {
     format!("/proc/self/fd/{}", dir.as_raw_fd())
 }
 

@@ -166,6 +166,12 @@ pub(super) fn install() -> Result<(), seccompiler::Error> {
     add_filter(&[audit_socket()], SeccompAction::Errno(NO_AUDITING), SeccompAction::Allow)
 }
 
+/// Stops this thread and all that it starts at these calls. Without a tracer, they fail.
+pub(super) fn trace(calls: impl Iterator<Item = i64>) -> Result<(), seccompiler::Error> {
+    let by_number = calls.map(|number| (number, Vec::new())).collect();
+    apply(by_number, SeccompAction::Trace(0), SeccompAction::Allow)
+}
+
 fn add_filter(
     rules: &[Rule],
     matched: SeccompAction,
@@ -179,6 +185,14 @@ fn add_filter(
             by_number.entry(*number).or_default().extend(rule.clone());
         }
     }
+    apply(by_number, matched, otherwise)
+}
+
+fn apply(
+    by_number: BTreeMap<i64, Vec<SeccompRule>>,
+    matched: SeccompAction,
+    otherwise: SeccompAction,
+) -> Result<(), seccompiler::Error> {
     let filter =
         SeccompFilter::new(by_number, otherwise, matched, std::env::consts::ARCH.try_into()?)?;
     seccompiler::apply_filter(&BpfProgram::try_from(filter)?)

@@ -100,6 +100,10 @@ fn build(plan: &mut BoxPlan) -> io::Result<()> {
     enter_namespaces(plan)?;
     linux.build(&sources, plan.scratch_bytes)?;
     linux_root::stop_ignoring_signals()?;
+    if linux.is_traced {
+        // After a change of user, root in a container could not attach otherwise.
+        nix::sys::prctl::set_dumpable(true)?;
+    }
     plan.linux = Some(linux);
     fs::write(root::PLAN, serde_json::to_vec(plan)?)
 }

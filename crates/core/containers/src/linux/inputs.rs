@@ -174,7 +174,7 @@ pub(super) fn write_tree<T>(
 }
 
 /// The directories above a path from the top, and then the path.
-fn prefixes(path: &str) -> impl Iterator<Item = &str> {
+pub(super) fn prefixes(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('/').map(|(at, _)| &path[..at]).chain([path])
 }
 

@@ -208,7 +208,7 @@ impl Installation<'_> {
             step.mount(path, Mount::Writable(dir));
         }
         step.mount("/archives", Mount::ReadOnly(self.scratch.join("archives")));
-        step.directory = "/tmp";
+        step.directory = "/tmp".into();
         let code = Handle::current().block_on(async {
             let mut running = std::pin::pin!(step.run(self.scratch, self.bounds, None));
             loop {

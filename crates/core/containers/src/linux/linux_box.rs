@@ -8,19 +8,21 @@ use super::{
 use crate::{
     RunningBox,
     helper::{BoxPlan, HOSTNAME, LinuxRoot, Mount},
-    ids::Ids,
+    ids::{FIRST_ID, Ids},
+    state,
 };
 use concurrency::blocking;
 use futures::future;
 use protocol::{NoResult, port::RunWatcher};
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use rustix::fs::Timespec;
 use std::{
     collections::BTreeMap,
-    fs::{self, Permissions},
+    fs::{self, File, Permissions},
     io,
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{PermissionsExt, fchown},
     path::Path,
     sync::atomic::{AtomicU64, Ordering},
+    time::{Duration, UNIX_EPOCH},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -37,7 +39,7 @@ const PIPE_BYTES: usize = 64 << 10;
 pub(super) struct LinuxBox {
     command: Vec<String>,
     pub(super) variables: BTreeMap<String, String>,
-    pub(super) directory: &'static str,
+    pub(super) directory: String,
     pub(super) root: LinuxRoot,
 }
 
@@ -47,7 +49,12 @@ pub(super) struct BoxUser(Ids);
 
 impl LinuxBox {
     pub(super) fn empty(command: Vec<String>) -> Self {
-        Self { command, variables: BTreeMap::new(), directory: "/", root: LinuxRoot::default() }
+        Self {
+            command,
+            variables: BTreeMap::new(),
+            directory: "/".into(),
+            root: LinuxRoot::default(),
+        }
     }
 
     pub(super) fn new(command: Vec<String>, environment: Mount, conditions: &Conditions) -> Self {
@@ -98,7 +105,7 @@ impl LinuxBox {
         let plan = BoxPlan {
             command: self.command,
             env: self.variables,
-            directory: self.directory.into(),
+            directory: self.directory,
             user: (USER_ID, USER_ID),
             scratch_bytes: shared_memory_bytes,
             linux: Some(self.root),
@@ -115,8 +122,21 @@ impl LinuxBox {
         bounds: Bounds,
         watcher: Option<&dyn RunWatcher>,
     ) -> Result<Option<u8>, LinuxError> {
+        Self::follow(self.create_within(bounds).await?, dir, bounds, watcher).await
+    }
+
+    pub(super) async fn create_within(self, bounds: Bounds) -> io::Result<RunningBox> {
         // With more room than the limit, the node sees that it was passed.
-        let mut running = self.create(2 * bounds.memory_bytes).await?;
+        self.create(2 * bounds.memory_bytes).await
+    }
+
+    /// As [`Self::run`], for a box that is created already.
+    pub(super) async fn follow(
+        mut running: RunningBox,
+        dir: &Path,
+        bounds: Bounds,
+        watcher: Option<&dyn RunWatcher>,
+    ) -> Result<Option<u8>, LinuxError> {
         let usage = Usage::begin(running.supervisor_id(), dir, bounds)?;
         let (stdout, stderr) = running.start()?;
         if let Some(watcher) = watcher {
@@ -175,6 +195,20 @@ impl BoxUser {
         set_fixed_time(path)
     }
 
+    /// Makes an open file or directory look like an input.
+    pub(super) fn give_file(self, file: &File) -> io::Result<()> {
+        if self.0 == Ids::Range {
+            fchown(file, Some(FIRST_ID), Some(FIRST_ID))?;
+        }
+        file.set_permissions(Permissions::from_mode(0o755))?;
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(FILE_SECONDS.into()))
+    }
+
+    pub(super) fn give_link(self, path: &Path) -> io::Result<()> {
+        self.0.chown(path, (0, 0))?;
+        set_fixed_time(path)
+    }
+
     pub(super) fn create_dir(self, path: &Path) -> io::Result<()> {
         fs::create_dir(path)?;
         self.give(path, 0o755)
@@ -182,7 +216,5 @@ impl BoxUser {
 }
 
 pub(super) fn set_fixed_time(path: &Path) -> io::Result<()> {
-    let time = Timespec { tv_sec: FILE_SECONDS.into(), tv_nsec: 0 };
-    let times = Timestamps { last_access: time, last_modification: time };
-    Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+    state::set_time(path, Timespec { tv_sec: FILE_SECONDS.into(), tv_nsec: 0 })
 }

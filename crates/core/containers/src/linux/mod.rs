@@ -10,11 +10,15 @@ mod inputs;
 mod installation;
 mod linux_box;
 mod outputs;
+mod recorded;
 mod repeat;
 mod scratch_dir;
 mod support;
 mod task;
+mod trial;
 mod usage;
+
+pub(crate) use trial::traced_calls;
 
 use crate::Fetch;
 use bytes::Bytes;
@@ -168,6 +172,13 @@ impl LinuxTasks {
             on_thread(move || Environments::first_writable(&dirs))
         };
         self.0.environments.get_or_try_init(choose).await.cloned()
+    }
+
+    async fn scratch_parent(&self) -> Result<PathBuf, LinuxError> {
+        match &self.0.machine.tasks_dir {
+            Some(dir) => Ok(dir.clone()),
+            None => Ok(self.environments().await?.scratch_parent()),
+        }
     }
 
     /// A build goes on if the future is dropped. It sends each thousandth at most once.

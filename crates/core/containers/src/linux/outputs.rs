@@ -19,7 +19,7 @@ use protocol::{
 };
 use std::{
     collections::BTreeMap,
-    fs::{self, File, Metadata},
+    fs::{self, File},
     io::{self, Write},
     ops::Range,
     os::unix::fs::{FileExt, MetadataExt},
@@ -39,9 +39,13 @@ pub(super) fn collect(
 ) -> io::Result<RunOutput> {
     let [stdout, stderr, upper] = [STDOUT, STDERR, UPPER].map(|name| dir.path.join(name));
     let printed_bytes = fs::metadata(&stdout)?.len() + fs::metadata(&stderr)?.len();
-    let mut files = written_files(&upper, &dir.path.join(LOWER))?;
+    let mut files = written_files(&upper, |name| {
+        let input = dir.path.join(LOWER).join(name);
+        Ok(input.symlink_metadata().is_ok_and(|input| input.is_file())
+            && have_equal_bytes(&File::open(upper.join(name))?, &File::open(input)?)?)
+    })?;
     let total_bytes = files.values().copied().fold(printed_bytes, u64::saturating_add);
-    let problem = problem_of(&files);
+    let problem = problem_of(&files).map(|problem| format!("polity: {problem}\n"));
     if let Some(problem) = &problem
         && printed_bytes + problem.len() as u64 <= limit_bytes
     {
@@ -84,14 +88,18 @@ pub(super) fn collect(
 }
 
 /// Their sizes by their relative paths; at most one more than an outcome can have.
-fn written_files(upper: &Path, lower: &Path) -> io::Result<BTreeMap<PathBuf, u64>> {
+/// `equals_input` is needed because the time alone would miss an input that was moved over another.
+pub(super) fn written_files(
+    upper: &Path,
+    equals_input: impl Fn(&Path) -> io::Result<bool>,
+) -> io::Result<BTreeMap<PathBuf, u64>> {
     state::make_tree_readable(upper)?;
     let mut files = BTreeMap::new();
     state::walk(upper, |path, metadata| {
         let name = path.strip_prefix(upper).map_err(io::Error::other)?;
         if metadata.is_file()
             && files.len() <= limits::OUTPUTS
-            && !is_unwritten(path, metadata, &lower.join(name))?
+            && !(metadata.mtime() == i64::from(FILE_SECONDS) && equals_input(name)?)
         {
             files.insert(name.to_path_buf(), metadata.len());
         }
@@ -100,19 +108,12 @@ fn written_files(upper: &Path, lower: &Path) -> io::Result<BTreeMap<PathBuf, u64
     Ok(files)
 }
 
-/// The time alone would miss an input that was moved over another one.
-fn is_unwritten(path: &Path, metadata: &Metadata, input: &Path) -> io::Result<bool> {
-    Ok(metadata.mtime() == i64::from(FILE_SECONDS)
-        && input.is_file()
-        && have_equal_bytes(&File::open(path)?, &File::open(input)?)?)
-}
-
-/// A line for stderr, if no outcome can list these files.
-fn problem_of(files: &BTreeMap<PathBuf, u64>) -> Option<String> {
+/// The reason, if no outcome can list these files.
+pub(super) fn problem_of(files: &BTreeMap<PathBuf, u64>) -> Option<String> {
     if files.len() > limits::OUTPUTS {
         return Some(format!(
-            "polity: the task left more than {} files; pack them into an archive, and write \
-             temporary ones to /tmp\n",
+            "the task left more than {} files; pack them into an archive, and write \
+             temporary ones to /tmp",
             limits::OUTPUTS
         ));
     }
@@ -120,7 +121,7 @@ fn problem_of(files: &BTreeMap<PathBuf, u64>) -> Option<String> {
     let is_valid =
         |path: &str| Output::check_all(&[Output { path: path.into(), cid, size_bytes: 0 }]).is_ok();
     let name = files.keys().find(|name| !name.to_str().is_some_and(is_valid))?;
-    Some(format!("polity: a result cannot have the name {name:?}; give the file a plain name\n"))
+    Some(format!("a result cannot have the name {name:?}; give the file a plain name"))
 }
 
 /// The file is opened for each read, because a task may leave more files than a node can keep open.

@@ -163,7 +163,7 @@ mod tests {
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
         assert_eq!(
             Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "2u7ntmzausfuuldrf6ih6fhho4dkqq6is72qxcoyszj2unphqwxa",
+            "iszodbjem5rrdqqkekzp63qq76acp7vevwqezk77r6qcanlsb6ua",
             "signed results depend on these bytes: after a release, keep them and add a version"
         );
     }

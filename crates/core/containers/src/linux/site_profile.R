@@ -8,6 +8,7 @@ local({
     change <- function(...) {
       namespace <- asNamespace(package)
       original <- namespace[[name]]
+      if (is.null(original)) return()
       unlockBinding(name, namespace)
       assign(name, wrap(original), namespace)
       lockBinding(name, namespace)
@@ -41,6 +42,31 @@ local({
   skip <- function(original) function(...) invisible()
   replace("utils", "update.packages", skip)
   for (name in c("activate", "load", "restore")) replace("renv", name, skip)
+
+  # Scripts ask RStudio for their own path. The answer is the innermost file that is running.
+  start <- getwd()
+  running_file <- function(...) {
+    script <- sub("^--file=", "", grep("^--file=", commandArgs(), value = TRUE))
+    script <- c(script, commandArgs()[which(commandArgs() == "-f") + 1])[1]
+    path <- gsub("~+~", " ", script, fixed = TRUE)
+    bases <- start
+    for (at in seq_len(sys.nframe())) {
+      if (identical(sys.function(at), source) && is.character(sys.frame(at)$ofile)) {
+        path <- sys.frame(at)$ofile
+        bases <- c(sys.frame(at)$owd, getwd(), start)
+      } else if (isNamespaceLoaded("knitr") && identical(sys.function(at), knitr::knit)) {
+        path <- c(knitr::current_input(dir = TRUE), path)[1]
+      }
+    }
+    if (is.na(path)) stop("RStudio is not running, and no script is; use: Rscript FILE", call. = FALSE)
+    places <- if (grepl("^([/~]|.:)", path)) path else file.path(bases, path)
+    normalizePath(c(Find(file.exists, places), path)[1], mustWork = TRUE)
+  }
+  context <- function(...) list(id = "polity", path = running_file())
+  replace("rstudioapi", "getActiveDocumentContext", function(original) context)
+  replace("rstudioapi", "getSourceEditorContext", function(original) context)
+  replace("rstudioapi", "documentPath", function(original) running_file)
+  replace("rstudioapi", "getActiveProject", function(original) function() "/out")
 
   # R's own seed contains the process id, which varies when several programs start at once.
   unused_seed <- NULL

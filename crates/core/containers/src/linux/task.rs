@@ -6,7 +6,7 @@ use super::{
     environments::Environment,
     inputs::{CachedInput, InputLayout, InputSource, write_tree},
     linux_box::{BoxUser, HOME, LinuxBox},
-    on_thread, outputs,
+    on_thread, outputs, recorded,
     repeat::Conditions,
     scratch_dir::ScratchDir,
     usage::Bounds,
@@ -16,9 +16,10 @@ use crate::{
     state,
 };
 use futures::channel::mpsc;
+use identity::Digest;
 use protocol::{
     Input, InputPlace, NoResult,
-    linux::{CPUS_VARIABLE, Lock},
+    linux::{CPUS_VARIABLE, Lock, Recording},
     port::{RunOutput, RunRequest},
 };
 use std::{collections::BTreeMap, fs, io, path::Path, str::FromStr, sync::Arc};
@@ -36,6 +37,7 @@ struct TaskInputs {
     files: BTreeMap<String, InputSource>,
     places: Vec<InputPlace>,
     stdin: InputSource,
+    recording: Option<Recording>,
 }
 
 impl LinuxTasks {
@@ -47,19 +49,11 @@ impl LinuxTasks {
         if request.args.is_empty() || request.host.is_some() {
             return Err(LinuxError::Stopped(NoResult::BadProgram));
         }
-        let conditions = Conditions {
-            seed: request.seed,
-            start_seconds: variable(&request, "SOURCE_DATE_EPOCH")
-                .unwrap_or_else(|| Conditions::start_seconds_on(locked.day, &request.seed)),
-            cpus: variable::<u32>(&request, CPUS_VARIABLE).unwrap_or(1).clamp(1, MAX_CPUS),
-        };
+        let conditions = conditions_of(&locked, request.seed, &request.env);
         let cores = conditions.cpus.min(self.0.machine.cores as u32);
         let _cores = self.0.free_cores.acquire_many(cores).await;
         let environment = self.open(locked, mpsc::unbounded().0).await?;
-        let parent = match &self.0.machine.tasks_dir {
-            Some(dir) => dir.clone(),
-            None => self.environments().await?.scratch_parent(),
-        };
+        let parent = self.scratch_parent().await?;
         let create = || {
             let parent = parent.clone();
             on_thread(move || Ok(Arc::new(ScratchDir::new(&parent)?)))
@@ -90,7 +84,10 @@ impl LinuxTasks {
                 .collect(),
             places: InputPlace::take_from(&mut env),
             stdin: InputSource::Memory(stdin.unwrap_or_default()),
+            recording: Recording::from_variables(&env)?,
         };
+        // The trial ran without them, and the size of the variables moves addresses.
+        env.retain(|(name, _)| !Recording::is_variable(name));
         let stored_stdin = stored.as_ref().and_then(|stored| stored.stdin);
         let stored_stdin = stored_stdin.map(|(cid, size_bytes)| {
             CachedInput::new(Input { name: String::new(), cid, size_bytes })
@@ -104,8 +101,7 @@ impl LinuxTasks {
                 inputs.stdin = stdin.source(stored, &scratch).await?.1;
             }
         }
-        let mut task = LinuxBox::new(args, Mount::ReadOnly(environment.prefix()), conditions);
-        task.variables.extend(environment.manifest.variables.clone());
+        let mut task = task_box(args, environment, conditions);
         task.variables.extend(env);
         let home = environment.home();
         let stage = move || {
@@ -113,6 +109,9 @@ impl LinuxTasks {
             let user = BoxUser::find()?;
             inputs.write(&dir.path, user, &mut task)?;
             add_private_dirs(&dir.path, &home, user, &mut task)?;
+            if let Some(recording) = &inputs.recording {
+                task.enter_project(recording, user)?;
+            }
             Ok((dir, task))
         };
         let (dir, task) = on_thread(stage).await?;
@@ -144,22 +143,54 @@ impl TaskInputs {
             names.len() <= COPIED_FILES && sizes.sum::<io::Result<u64>>()? <= COPIED_BYTES;
         task.root.layers = Some(dir.into());
         task.root.stdin = Some(dir.join("stdin"));
-        task.directory = WORKING_DIR;
-        task.mount("/in", Mount::ReadOnly(named));
-        Ok(())
+        task.directory = WORKING_DIR.into();
+        let Some(recording) = &self.recording else {
+            task.mount("/in", Mount::ReadOnly(named));
+            return Ok(());
+        };
+        // Comparing the copy of a large placeholder would take long.
+        task.root.copies_inputs &=
+            recording.placeholders.values().all(|size| *size <= COPIED_BYTES);
+        Ok(recorded::complete_tree(&dir.join(LOWER), recording, user)?)
     }
 }
 
-/// Adds an empty `/tmp`, and a copy of the environment's home.
-fn add_private_dirs(dir: &Path, home: &Path, user: BoxUser, task: &mut LinuxBox) -> io::Result<()> {
+pub(super) fn conditions_of(locked: &Lock, seed: Digest, env: &[(String, String)]) -> Conditions {
+    Conditions {
+        seed,
+        start_seconds: variable(env, "SOURCE_DATE_EPOCH")
+            .unwrap_or_else(|| Conditions::start_seconds_on(locked.day, &seed)),
+        cpus: variable::<u32>(env, CPUS_VARIABLE).unwrap_or(1).clamp(1, MAX_CPUS),
+    }
+}
+
+pub(super) fn task_box(
+    command: Vec<String>,
+    environment: &Environment,
+    conditions: &Conditions,
+) -> LinuxBox {
+    let mut task = LinuxBox::new(command, Mount::ReadOnly(environment.prefix()), conditions);
+    task.variables.extend(environment.manifest.variables.clone());
+    task
+}
+
+/// Adds an empty `/tmp`, and a copy of the environment's home without its links.
+pub(super) fn add_private_dirs(
+    dir: &Path,
+    home: &Path,
+    user: BoxUser,
+    task: &mut LinuxBox,
+) -> io::Result<()> {
     for (path, name) in [("/tmp", "tmp"), (HOME, "home")] {
         user.create_dir(&dir.join(name))?;
         task.mount(path, Mount::Writable(dir.join(name)));
     }
     state::copy_tree(home, &dir.join("home"))?;
-    state::walk(&dir.join("home"), |path, _| user.give(path, 0o755))
+    state::walk(&dir.join("home"), |path, metadata| {
+        if metadata.is_symlink() { fs::remove_file(path) } else { user.give(path, 0o755) }
+    })
 }
 
-fn variable<T: FromStr>(request: &RunRequest, wanted: &str) -> Option<T> {
-    request.env.iter().rfind(|(name, _)| name == wanted)?.1.parse().ok()
+fn variable<T: FromStr>(env: &[(String, String)], wanted: &str) -> Option<T> {
+    env.iter().rfind(|(name, _)| name == wanted)?.1.parse().ok()
 }

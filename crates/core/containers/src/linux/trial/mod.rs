@@ -1,0 +1,126 @@
+//! Runs a command on a project, and finds the files that it uses.
+//!
+//! The project is not mounted. `/out` starts empty, and a tracer brings in each file just before the
+//! command needs it. So no content reaches the command without the trace, and files look like inputs
+//! whatever their owners, modes and disks are.
+
+mod calls;
+mod lookup;
+mod mirror;
+mod tracer;
+
+pub(crate) use calls::traced_calls;
+
+use super::{
+    LinuxError, LinuxTasks,
+    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT},
+    on_thread, outputs,
+    scratch_dir::ScratchDir,
+    task::{add_private_dirs, conditions_of, task_box},
+    usage::Bounds,
+};
+use crate::{
+    IoContext,
+    helper::{Mount, UPPER, WORKING_DIR},
+};
+use futures::channel::mpsc;
+use lookup::Lookup;
+use mirror::Mirror;
+use protocol::{
+    NoResult,
+    linux::{Trial, TrialRequest},
+};
+use std::{
+    fs::{self, File},
+    io,
+    path::Path,
+    sync::Arc,
+};
+use tracer::Tracer;
+
+impl LinuxTasks {
+    /// Runs a command as a recorded task would, but with all of its project. The project stays as it
+    /// is.
+    ///
+    /// # Errors
+    /// Why the command has no outcome, or its trace is incomplete.
+    pub async fn trial(&self, request: TrialRequest) -> Result<Trial, LinuxError> {
+        if request.command.is_empty() {
+            return Err(LinuxError::Stopped(NoResult::BadProgram));
+        }
+        request.recording.check()?;
+        let parent = self.scratch_parent().await?;
+        self.trial_in(&parent, request).await.map_err(|error| error.in_dir(&parent))
+    }
+
+    async fn trial_in(&self, parent: &Path, request: TrialRequest) -> Result<Trial, LinuxError> {
+        let environment = self.open(Arc::new(request.lock.clone()), mpsc::unbounded().0).await?;
+        let conditions = conditions_of(&request.lock, request.seed, &request.variables);
+        let mut task = task_box(request.command.clone(), &environment, &conditions);
+        task.variables.extend(request.variables.clone());
+        let bounds = Bounds::new(request.limits, &self.0.machine, 0);
+        let watcher = request.watcher.clone();
+        let parent = parent.to_owned();
+        let home = environment.home();
+        let (dir, lookup, task) = on_thread(move || {
+            let dir = Arc::new(ScratchDir::new(&parent)?).child()?;
+            let lookup = stage(&dir.path, &home, request, &mut task)?;
+            Ok((dir, lookup, task))
+        })
+        .await?;
+        let running = task.create_within(bounds).await?;
+        let tracer = Tracer::attach(running.supervisor_id(), lookup).await?;
+        let ended = LinuxBox::follow(running, &dir.path, bounds, watcher.as_deref()).await;
+        on_thread(move || {
+            // A tracer that fails ends the box, so its error is the cause.
+            let lookup = tracer.join()?;
+            let exit_code = ended?.ok_or_else(|| {
+                io::Error::other("the command printed more than a task may; print less")
+            })?;
+            Ok(conclude(dir, exit_code, lookup)?)
+        })
+        .await
+    }
+}
+
+fn stage(
+    dir: &Path,
+    home: &Path,
+    request: TrialRequest,
+    task: &mut LinuxBox,
+) -> io::Result<Lookup> {
+    let user = BoxUser::find()?;
+    user.create_dir(&dir.join(UPPER))?;
+    task.mount(WORKING_DIR, Mount::Writable(dir.join(UPPER)));
+    add_private_dirs(dir, home, user, task)?;
+    task.enter_project(&request.recording, user)?;
+    let mut stdin = File::create_new(dir.join("stdin"))?;
+    if let Some(path) = &request.stdin {
+        io::copy(&mut File::open(path).context(path.display())?, &mut stdin)?;
+    }
+    user.give_file(&stdin)?;
+    task.root.stdin = Some(dir.join("stdin"));
+    task.root.is_traced = true;
+    let lookup = Lookup::new(Mirror::new(dir, &request, user)?, request.recording.clone())?;
+    let working_dir = &request.recording.working_dir;
+    fs::metadata(dir.join(UPPER).join(working_dir))
+        .context(format_args!("the working directory {working_dir} is hidden or missing"))?;
+    Ok(lookup)
+}
+
+fn conclude(dir: ScratchDir, exit_code: u8, lookup: Lookup) -> io::Result<Trial> {
+    let upper = dir.path.join(UPPER);
+    let files = outputs::written_files(&upper, |name| lookup.mirror.has_own_bytes(name))?;
+    if let Some(problem) = outputs::problem_of(&files) {
+        return Err(io::Error::other(problem));
+    }
+    let written = files.keys().map(|name| (name.to_string_lossy().into_owned(), upper.join(name)));
+    Ok(Trial {
+        exit_code,
+        stdout: dir.path.join(STDOUT),
+        stderr: dir.path.join(STDERR),
+        written: written.collect(),
+        trace: lookup.into_trace()?,
+        files: Box::new(dir),
+    })
+}
