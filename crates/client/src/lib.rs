@@ -44,6 +44,7 @@ pub mod page;
 pub mod period;
 pub mod pins;
 pub mod publish;
+pub mod record;
 pub mod request_body;
 pub mod run;
 pub mod service;

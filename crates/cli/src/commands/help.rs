@@ -5,7 +5,7 @@ use clap::Subcommand;
 
 /// Each heading with its commands.
 const GROUPS: [(&str, &str); 9] = [
-    ("Jobs", "run, rerun, job, verify, witness, publish, model"),
+    ("Jobs", "run, record, rerun, job, verify, witness, publish, model"),
     ("Streams and services", "stream, service, secret, edge"),
     ("Files", "put, get, ls, stat, name, pin, unpin, export, import"),
     ("Storage", "storage, snapshot, s3, kv, proof"),

@@ -33,6 +33,7 @@ mod prepare_linux;
 mod proof;
 mod publish;
 mod put;
+mod record;
 mod rerun;
 mod run;
 mod s3;
@@ -119,6 +120,8 @@ enum Command {
     Account(account::Command),
     /// Run a program once, for each file or parameter, or on each device
     Run(Box<run::Args>),
+    /// Record a command in your project, so that others can repeat it
+    Record(Box<record::Args>),
     /// Install a runtime, or the packages of a project
     Install(install::Args),
     /// Print the script that runs a Jupyter notebook
@@ -502,6 +505,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Edge(command) => block_on(edge::run(command, context)),
         Command::Vouch(args) => block_on(vouch::run(args, context)),
         Command::Run(args) | Command::Job(JobCommand::Run(args)) => run::run(*args, context),
+        Command::Record(args) => record::run(&args, context),
         Command::Notebook(args) => notebook::run(&args, context),
         Command::Samples(args) => samples::run(&args, context),
         Command::Rerun(args) | Command::Job(JobCommand::Rerun(args)) => {

@@ -39,7 +39,7 @@ pub(crate) fn prepare(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Fa
 
 /// Only locks and downloads.
 pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failure> {
-    let project = project()?;
+    let project = wanted.project.clone().map_or_else(project, Ok)?;
     let today = Day::of(machine::now());
     let mut wanted = wanted.clone();
     if let Some(day) = wanted.as_of.filter(|day| day.start().0 > today.start().0 + DAY_MS) {
@@ -48,7 +48,7 @@ pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failu
     }
     if wanted.as_of.is_none() && !wanted.update && !wanted.dry_run && !project.lock_path().exists()
     {
-        wanted.as_of = offer_date(&project, today, context)?;
+        wanted.as_of = offer_date(&project, today, wanted.asks_nothing, context)?;
     }
     in_session(context, |session| session.lock(&project, &wanted, today))
 }
@@ -56,12 +56,13 @@ pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failu
 fn offer_date(
     project: &Project,
     today: Day,
+    asks_nothing: bool,
     context: &Context<'_>,
 ) -> Result<Option<Day>, Failure> {
     let is_old = |day: &Day| today.start().0.saturating_sub(day.start().0) > OLD_PROJECT_MS;
     let Some(day) = project.last_commit().filter(is_old) else { return Ok(None) };
     let fact = format!("The last commit of this project is from {day}.");
-    if context.out.json || !context.out.terminal || !io::stdin().is_terminal() {
+    if asks_nothing || context.out.json || !context.out.terminal || !io::stdin().is_terminal() {
         context.out.print_message(format!(
             "{fact} For the versions of that day, run: polity install environment --as-of {day}"
         ));

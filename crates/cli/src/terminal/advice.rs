@@ -32,6 +32,7 @@ const ABOUT_NODE: &[&str] = &[
     "proof",
     "publish",
     "put",
+    "record",
     "rerun",
     "run",
     "s3",

@@ -84,7 +84,7 @@ fn reported(listing: Listing) -> PackageListing {
 
 /// A program that escapes its box could sign with these keys. Offline, nothing says whether a node
 /// has become a validator, so the key of every node in a network counts.
-fn refuse_beside_keys(context: &Context<'_>) -> Result<(), Failure> {
+pub(crate) fn refuse_beside_keys(context: &Context<'_>) -> Result<(), Failure> {
     // Naming another directory does not take the keys out of the usual one.
     let usual = machine::xdg_dir("XDG_DATA_HOME", ".local/share").map(|home| home.join("polity"));
     let mut dirs = DataDir::networks()?;

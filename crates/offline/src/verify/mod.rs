@@ -35,7 +35,7 @@ pub use description::Description;
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
 pub use joined_tables::JoinedTable;
-pub use linux::{Environment, PackageListing};
+pub use linux::{Environment, PackageListing, explain_difference};
 pub use pins::NetworkPins;
 pub use proof::{Expectation, ProofCheck};
 pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
@@ -50,6 +50,7 @@ use crate::{
     failure::Failure,
     layout::{self, RECEIPT, ResultFile},
     lazy_json::LazyJson,
+    recorded::{self, RecordedStep},
     segments, text,
     thread_pool::ThreadPool,
 };
@@ -133,6 +134,8 @@ pub struct ValidReceipt {
     /// Whether another step of its study goes on from its checkpoints.
     is_resumed: bool,
     environment: Option<Environment>,
+    /// If it lies among the recorded steps of a project.
+    recording: Option<RecordedStep>,
 }
 
 /// The result of checking a file or directory.
@@ -170,6 +173,12 @@ fn check_place(
     pins: &NetworkPins,
     verify: Verify,
 ) -> Result<Checked, Failure> {
+    let dir = place.parent().filter(|_| place.ends_with(RECEIPT)).unwrap_or(place);
+    if recorded::root_of(dir).is_some() {
+        let path = dir.join(RECEIPT);
+        let check = check_results(verify(&read(&path)?, pins), &path, outputs)?;
+        return Ok(Checked::Receipt(Box::new(check)));
+    }
     if let Some((dir, manifest)) = receipt_set::manifest_of(place, outputs)? {
         return Ok(Checked::ReceiptSet(Box::new(receipt_set::check(
             dir, &manifest, pins, verify,
@@ -280,6 +289,11 @@ impl Checked {
         }
     }
 
+    fn recording(&self) -> Option<&RecordedStep> {
+        let Self::Receipt(check) = self else { return None };
+        check.result.as_ref().ok()?.recording.as_ref()
+    }
+
     fn valid_receipts_mut(&mut self) -> Vec<&mut ValidReceipt> {
         match self {
             Self::Command(_) | Self::Evidence(_) => Vec::new(),
@@ -384,9 +398,15 @@ fn check_results(
 ) -> Result<ReceiptCheck, Failure> {
     let result = match verified {
         Ok((receipt, report, pinned_by)) => {
-            let of_segments = segments::files_in(&receipt.body, &report, true);
-            let files = Files::check_with(&receipt.body, of_segments, path, outputs)?;
             let dir = outputs.or(path.parent()).unwrap_or(Path::new(""));
+            let recording = recorded::root_of(dir).map(|_| RecordedStep::of(&receipt.body, dir));
+            let recording =
+                recording.transpose().map_err(|why| Failure::new(Exit::Unverified, why))?;
+            let of_segments = segments::files_in(&receipt.body, &report, true);
+            let files = match &recording {
+                Some(step) => Some(Files::of_recording(step)),
+                None => Files::check_with(&receipt.body, of_segments, path, outputs)?,
+            };
             let environment = Environment::of(&receipt.body, dir);
             Ok(ValidReceipt {
                 receipt,
@@ -396,6 +416,7 @@ fn check_results(
                 rerun: None,
                 is_resumed: false,
                 environment,
+                recording,
             })
         }
         Err(error) => Err(error),

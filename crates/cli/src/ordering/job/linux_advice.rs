@@ -41,6 +41,9 @@ const KNOWN_ERRORS: [(&[&str], &str); 6] = [
 ];
 const CREATE_DIRECTORY: &str = "A task has only the directories of its inputs. To write to another, \
                                 the script must create it, as with dir.create() or mkdir.";
+const LAYOUT_ERRORS: [&str; 2] = ["cannot change working directory", "Cannot find directory '"];
+const RECORD: &str = "Or leave the project as it is, and record the command that you type by hand:\n  \
+                      polity record -- COMMAND";
 const ADD_PACKAGE: &str =
     "and repeat your 'polity run' command:\n  polity install environment --add";
 /// The text before the quoted name of a file that R, its `readRDS` or Python could not open.
@@ -71,6 +74,30 @@ pub(crate) fn has_warning(printed: &str) -> bool {
 }
 
 pub(super) fn advice(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
+    let is_layout = unopened_file(printed).is_some() && !needs_network(printed)
+        || LAYOUT_ERRORS.iter().any(|error| printed.contains(error));
+    let advice = cause(printed, lock, script_dir)?;
+    Some(if is_layout { format!("{advice}\n{RECORD}") } else { advice })
+}
+
+/// The causes that the trace of `polity record` does not show.
+pub(crate) fn for_recording(printed: &str) -> Option<String> {
+    if needs_network(printed) {
+        return Some(
+            "The command needs the network, but has none here. Download its files into the \
+            project, and let it read those."
+                .into(),
+        );
+    }
+    let known = known_error_advice(printed).filter(|advice| !advice.contains("its inputs"));
+    known.or_else(|| Some(command_advice(printed)?.replace("'polity run' ", "")))
+}
+
+fn needs_network(printed: &str) -> bool {
+    KNOWN_ERRORS[0].0.iter().any(|error| printed.contains(error))
+}
+
+fn cause(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
     package_advice(printed, lock, script_dir)
         .or_else(|| known_error_advice(printed))
         .or_else(|| command_advice(printed))

@@ -1,5 +1,6 @@
 //! A directory with scripts, and the packages that it needs.
 
+mod command_line;
 mod declared;
 mod python;
 mod r;
@@ -36,6 +37,11 @@ pub struct Wanted {
     pub scripts: Vec<PathBuf>,
     /// The first word of a command that is not a script.
     pub command: Option<String>,
+    /// A whole command line, with the directory in which it runs.
+    pub line: Option<(PathBuf, Vec<String>)>,
+    /// Default: the one around the working directory.
+    pub project: Option<Project>,
+    pub asks_nothing: bool,
     /// Takes the place of the project's own lists.
     pub requirements: Option<PathBuf>,
     /// Such as `r-svglite`, `numpy=1.26`, `pypi:pyabf` or `cran:faux`.
@@ -63,12 +69,27 @@ impl Project {
     /// The nearest directory of the same repository with a lock or a list of packages, or else this
     /// one. The path must be absolute.
     pub fn around(directory: &Path) -> Self {
-        let height = directory.ancestors().position(|path| path.join(".git").exists());
+        let above = |mark| directory.ancestors().find(|path| path.join(mark).exists());
+        let repository = above(".git");
+        match above(".polity/steps")
+            .filter(|top| repository.is_none_or(|other| top.starts_with(other)))
+        {
+            Some(top) => Self::within(top, directory),
+            None => Self::nearest(repository.unwrap_or(directory), directory, directory),
+        }
+    }
+
+    /// The nearest such directory up to `top`, or else `top`.
+    pub fn within(top: &Path, directory: &Path) -> Self {
+        Self::nearest(top, directory, top)
+    }
+
+    fn nearest(top: &Path, directory: &Path, default: &Path) -> Self {
         let is_root = |path: &&Path| {
             declared::FILES.iter().chain(&[Lock::FILE_NAME]).any(|name| path.join(name).is_file())
         };
-        let root = directory.ancestors().take(height.unwrap_or(0) + 1).find(is_root);
-        Self { root: root.unwrap_or(directory).into() }
+        let root = directory.ancestors().take_while(|path| path.starts_with(top)).find(is_root);
+        Self { root: root.unwrap_or(default).into() }
     }
 
     pub fn root(&self) -> &Path {

@@ -15,11 +15,11 @@ use std::{
 };
 
 /// Commands with their packages. Other words are never taken for names of packages.
-const COMMANDS: &str = "R=r-base Rscript=r-base python python3=python jupyter=nbconvert octave \
+pub(super) const COMMANDS: &str = "R=r-base Rscript=r-base python python3=python jupyter=nbconvert octave \
     octave-cli=octave julia gcc cc=gcc g++=gxx c++=gxx gfortran clang rustc=rust cargo=rust go make cmake \
     perl ruby lua node=nodejs java=openjdk javac=openjdk pandoc quarto tectonic gnuplot dot=graphviz \
     jq bc sqlite3=sqlite diff=diffutils cmp=diffutils xz bzip2 zstd zip unzip ffmpeg \
-    magick=imagemagick gs=ghostscript ogr2ogr=gdal gdalwarp=gdal cdo jags";
+    magick=imagemagick gs=ghostscript ogr2ogr=gdal gdalwarp=gdal cdo jags papermill ipython jupyter-nbconvert=nbconvert git rsync";
 
 #[derive(Default)]
 pub(super) struct Scan {
@@ -27,8 +27,8 @@ pub(super) struct Scan {
     pub(super) needs: Vec<Need>,
     pub(super) imports: Vec<Need>,
     /// Where local files may be, besides the directory of the file that names them.
-    directories: BTreeSet<PathBuf>,
-    pending: Vec<PathBuf>,
+    pub(super) directories: BTreeSet<PathBuf>,
+    pub(super) pending: Vec<PathBuf>,
 }
 
 fn extension(path: &Path) -> String {
@@ -52,16 +52,28 @@ pub(super) fn scan(root: &Path, wanted: &Wanted) -> Result<Scan, Error> {
     if let Some(name) = wanted.command.as_ref().and_then(|command| translate(COMMANDS, command)) {
         scan.needs.push(Need::conda(name, "your command"));
     }
-    let mut seen = BTreeSet::new();
-    while let Some(path) = scan.pending.pop() {
-        if seen.insert(path.canonicalize().map_err(at(&path))?) {
-            scan.read(&path)?;
-        }
+    let build_files = match &wanted.line {
+        Some((directory, words)) => scan.read_line(directory, words),
+        None => Vec::new(),
+    };
+    scan.read_pending()?;
+    for path in build_files {
+        scan.read_build_file(&path)?;
     }
     Ok(scan)
 }
 
 impl Scan {
+    pub(super) fn read_pending(&mut self) -> Result<(), Error> {
+        let mut seen = BTreeSet::new();
+        while let Some(path) = self.pending.pop() {
+            if seen.insert(path.canonicalize().map_err(at(&path))?) {
+                self.read(&path)?;
+            }
+        }
+        Ok(())
+    }
+
     fn read(&mut self, path: &Path) -> Result<(), Error> {
         let text = read_text(path)?;
         match &*extension(path) {
@@ -79,12 +91,12 @@ impl Scan {
         Ok(())
     }
 
-    fn add(&mut self, names: &[&str], path: &Path) {
+    pub(super) fn add(&mut self, names: &[&str], path: &Path) {
         self.needs.extend(names.iter().map(|name| Need::conda(name, &file_name(path))));
     }
 
     /// Queues the local scripts of that name, and returns whether there is one.
-    fn follow(&mut self, name: &str, from: &Path) -> bool {
+    pub(super) fn follow(&mut self, name: &str, from: &Path) -> bool {
         let before = self.pending.len();
         if has_script_name(name.as_ref()) {
             let directories = self.directories.iter().map(PathBuf::as_path).chain(from.parent());
@@ -151,7 +163,7 @@ impl Scan {
         Ok(())
     }
 
-    fn read_code(&mut self, language: &str, code: &str, path: &Path) {
+    pub(super) fn read_code(&mut self, language: &str, code: &str, path: &Path) {
         match language {
             "r" => self.read_r(code, path),
             "py" | "python" => self.read_python(code, path),
@@ -206,6 +218,7 @@ impl Scan {
     }
 
     fn read_shell(&mut self, code: &str, path: &Path) {
+        self.read_inline_code(code, path);
         let code = pattern!(r"(?m)(^|[ \t])#.*|\\\n").replace_all(code, " ");
         for command in code.split(['\n', ';', '|', '&', '(', ')', '`']) {
             let is_prefix = |word: &&str| {

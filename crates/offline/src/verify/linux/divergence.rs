@@ -8,7 +8,10 @@ use crate::{
     verify::{ValidReceipt, file_index::FileIndex, files, summary::quoted},
 };
 use objects::{Cid, Codec};
-use protocol::{Outcome, linux::is_log};
+use protocol::{
+    Outcome,
+    linux::{Recording, is_log},
+};
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
@@ -66,6 +69,9 @@ impl Divergence {
             .filter(|(_, [signed, here])| signed != here)
             .map(|(path, [signed, here])| DifferingFile { path, signed, here, difference: None })
             .collect();
+        if Recording::is_recorded(&valid.receipt.body.table) {
+            files.retain(|file| file.path.is_some());
+        }
         if let Some(dir) = outputs_dir.filter(|dir| dir.is_dir()) {
             let written = FileIndex::default().with_dir(dir)?;
             for file in files.iter_mut().take(MAX_EXPLAINED_FILES) {
@@ -153,6 +159,23 @@ impl DifferingFile {
         }
         clause
     }
+}
+
+/// How two runs on this machine differ in a file, as the rest of a sentence after its name.
+pub fn explain_difference(paths: [&Path; 2]) -> Result<String, Failure> {
+    let [first, second] = paths.map(|path| {
+        File::open(path).map(BufReader::new).map_err(|error| Failure::file(path, &error))
+    });
+    let difference = FileDifference::between([first?, second?]);
+    let difference = difference.map_err(|error| Failure::file(paths[0], &error))?;
+    let place = match &difference {
+        Some(FileDifference { line, excerpts: Some([first, second]), .. }) => {
+            format!(" in line {line}: first {}, then {}", quoted(first), quoted(second))
+        }
+        Some(FileDifference { byte, .. }) => format!(" from byte {}", format_number(*byte)),
+        None => String::new(),
+    };
+    Ok(format!("differs{place}. Likely cause: {}.", likely_cause(difference.as_ref())))
 }
 
 /// Empty stdout has no file.

@@ -1,0 +1,178 @@
+//! Shows the output of a trial, orders the signed task, and stops both at Ctrl-C.
+
+use super::study::Study;
+use crate::{
+    context::block_on_several,
+    local_node::connect,
+    ordering::job::{
+        live_output::{LiveTask, Target},
+        packages,
+    },
+    terminal::{interruption::Interruption, out::Out},
+};
+use api::NodeApi;
+use client::{
+    DataDir, Exit, Failure, Session,
+    job::{
+        follow::Observer,
+        order::{JobOptions, Plan},
+    },
+    record::{
+        StepSpec,
+        task::{self, FinishedRun},
+    },
+    text,
+};
+use indicatif::ProgressBar;
+use protocol::{JobId, Scheduling, Verification, port::RunWatcher};
+use std::{
+    fs::File,
+    io::{self, IsTerminal, Write},
+    process, thread,
+    time::Duration,
+};
+use tokio::sync::watch;
+
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Passes on what the command prints.
+#[derive(Debug)]
+pub(super) struct Echo {
+    pub(super) is_stdout_reserved: bool,
+}
+
+impl RunWatcher for Echo {
+    fn started(&self) {}
+
+    fn used_fuel(&self, _: u64) {}
+
+    fn printed(&self, is_stderr: bool, bytes: &[u8]) {
+        // A closed stream must not end the recording, which keeps this text in its logs.
+        let _ = if is_stderr || self.is_stdout_reserved {
+            echo(io::stderr(), bytes)
+        } else {
+            echo(io::stdout(), bytes)
+        };
+    }
+
+    fn buffered(&self, _: Vec<u8>) {}
+}
+
+/// A terminal gets no control characters, except the carriage returns of progress bars.
+fn echo(mut stream: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
+    if stream.is_terminal() {
+        let text = String::from_utf8_lossy(bytes);
+        let parts: Vec<_> = text.split('\r').map(text::escape_controls).collect();
+        stream.write_all(parts.join("\r").as_bytes())?;
+    } else {
+        stream.write_all(bytes)?;
+    }
+    stream.flush()
+}
+
+/// The job that Ctrl-C cancels before it ends the process. A draft survives that at any moment, and
+/// a trial ends with the process.
+pub(super) struct RunningJob(watch::Sender<Option<(DataDir, JobId)>>);
+
+impl RunningJob {
+    pub(super) fn watch(out: Out) -> Result<Self, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(Failure::internal)?;
+        let mut interruption = runtime.block_on(async { Interruption::listen() })?;
+        let (sender, running) = watch::channel(None);
+        thread::spawn(move || {
+            runtime.block_on(interruption.wait());
+            // The lock keeps the other thread from reporting the cancelled job as an error.
+            let _stderr = io::stderr().lock();
+            out.interject("Interrupted. No file is lost; run the command again to record it.");
+            let running = running.borrow().clone();
+            if let Some((data, job)) = running
+                && let Err(failure) = runtime.block_on(cancel(&data, job))
+            {
+                let job = text::short_id(job);
+                out.print_advice(format!(
+                    "It may still run ({failure}). Stop it with: polity job cancel {job}"
+                ));
+            }
+            process::exit(Exit::Interrupted.code().into());
+        });
+        Ok(Self(sender))
+    }
+}
+
+async fn cancel(data: &DataDir, job: JobId) -> Result<(), Failure> {
+    let node = client::connect::running(data)?;
+    Ok(tokio::time::timeout(CANCEL_TIMEOUT, node.cancel(job))
+        .await
+        .map_err(Failure::internal)??)
+}
+
+struct JobObserver<'a> {
+    study: &'a Study<'a>,
+    data: &'a DataDir,
+}
+
+impl Observer for JobObserver<'_> {
+    fn submitted(&mut self, job: JobId) {
+        self.study.running.0.send_replace(Some((self.data.clone(), job)));
+    }
+
+    fn message(&mut self, text: &str) {
+        self.study.context.out.print_advice(text);
+    }
+
+    fn watches_ledger(&self) -> bool {
+        true
+    }
+}
+
+/// Runs the task through the user's node. Its output is shown if no trial has shown it.
+pub(super) fn signed(
+    plan: &Plan,
+    spec: &StepSpec,
+    study: &Study<'_>,
+) -> Result<FinishedRun, Failure> {
+    let out = study.context.out;
+    let data = &study.context.data()?;
+    let is_shown = !spec.options.inputs.is_empty();
+    let mut live =
+        LiveTask::new(if out.json { Target::Stderr } else { Target::Stdout }, Target::Stderr, None);
+    let mut scheduling = Scheduling::default();
+    scheduling.needs.cpus = spec.options.cpus.unwrap_or(scheduling.needs.cpus);
+    let options = JobOptions {
+        verification: Verification::SINGLE,
+        placement: api::defaults::PLACEMENT,
+        timeout: None,
+        deadline: None,
+        scheduling,
+    };
+    let dir = task::job_dir(&study.draft)?;
+    let job = block_on_several(async {
+        let session = Session::open(connect::node(data)?, data).await?;
+        packages::send(plan.lock.as_ref().expect("a step has a lock"), data, out).await?;
+        let mut running = study.running.0.subscribe();
+        let show = async {
+            running.changed().await.map_err(Failure::internal)?;
+            let job = running.borrow().as_ref().map(|(_, job)| *job);
+            live.follow(&session.node, job, ProgressBar::hidden(), out).await
+        };
+        let mut observer = JobObserver { study, data };
+        tokio::select! {
+            job = session.run(plan.clone(), &options, &dir, &mut observer) => job,
+            shown = show, if is_shown => match shown? {},
+        }
+    });
+    study.running.0.send_replace(None);
+    let run = FinishedRun::of_job(job?, spec, &study.draft)?;
+    let [stdout, stderr] = &run.streams;
+    for (stream, path) in [(&live.stdout, stdout), (&live.stderr, stderr)] {
+        if is_shown && path.exists() {
+            let file = File::open(path).map_err(|error| Failure::file(path, &error))?;
+            stream.print_rest(file, out, |bytes, _| {
+                Echo { is_stdout_reserved: out.json }.printed(path == stderr, bytes);
+                Ok(())
+            })?;
+        }
+    }
+    Ok(run)
+}

@@ -1,0 +1,319 @@
+//! Decides which steps of a project run, and lists, forgets and restores them.
+
+use super::{Args, recorder::Recorder, report, runs::RunningJob};
+use crate::{
+    context::{Context, block_on_several},
+    installing::environment::Wanted,
+    local_node::connect,
+    ordering::{job::limit_options, linux_job},
+    terminal::out::{self, Tone},
+    verifying::linux_reruns::refuse_beside_keys,
+};
+use api::NodeApi;
+use client::{
+    Exit, Failure,
+    record::{Draft, Project, Step, StepOptions, StepSpec, Steps, named},
+    text,
+};
+use identity::{NetworkId, PublicKey};
+use protocol::Kind;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A step runs again if a later one adds a file that it looks for. Steps in a cycle never settle.
+const MAX_RUNS_OF_STEP: usize = 3;
+const OTHER_NETWORK: &str =
+    "it was recorded elsewhere, and cannot be verified together with steps from here";
+
+/// A project that this command may change.
+pub(super) struct Study<'a> {
+    pub(super) project: Project,
+    pub(super) draft: Draft,
+    pub(super) args: &'a Args,
+    pub(super) context: &'a Context<'a>,
+    pub(super) running: RunningJob,
+}
+
+impl<'a> Study<'a> {
+    pub(super) fn open(
+        project: Project,
+        args: &'a Args,
+        context: &'a Context<'a>,
+    ) -> Result<Self, Failure> {
+        let draft = Draft::lock(&project)?;
+        let out = context.out;
+        if let Some(dir) = draft.abandon()? {
+            let dir = project.typed(&dir);
+            out.print_message(format!("The files of an interrupted recording are in {dir}."));
+        }
+        if let Some(applied) = draft.resume()? {
+            out.print_message("Finished writing the results of an interrupted recording.");
+            report::applied(&applied, &project, out)?;
+        }
+        Ok(Self { project, draft, args, context, running: RunningJob::watch(out)? })
+    }
+
+    pub(super) fn record(&self, mut spec: StepSpec) -> Result<Exit, Failure> {
+        let out = self.context.out;
+        limit_options::warn_of_tiny_memory(self.args.memory, out);
+        limit_options::check_for(Kind::Linux, &spec.limits())?;
+        let steps = read_steps(&self.project, self.context)?;
+        if let Some(earlier) = steps.find(&spec) {
+            spec.options.inherit(earlier.spec.options.clone());
+            if self.args.as_of.is_some() {
+                linux_job::prepare(&self.wanted(&spec), false, self.context)?;
+            }
+            let reason = staleness(&steps, earlier, &spec, &self.project)?;
+            if let Some(reason) = reason {
+                out.print_message(format!("Recording again, because {reason}."));
+            } else if !self.args.force {
+                steps.save_hashes()?;
+                out.print_message(format!(
+                    "{} nothing has changed since this command made {}.",
+                    out.paint(Tone::Good, "Up to date:"),
+                    named(earlier.results.keys())
+                ));
+                return self.finish(&[]);
+            }
+        }
+        let recorded = self.run(&steps, spec.clone())?;
+        let steps = read_steps(&self.project, self.context)?;
+        let mut later =
+            steps.find(&spec).map(|step| steps.after(step)).unwrap_or_default().into_iter();
+        let stale =
+            later.find_map(|step| staleness(&steps, step, &step.spec, &self.project).transpose());
+        out.print_advice(match stale.transpose()? {
+            _ if has_several_networks(&steps) => "Other steps were recorded elsewhere. To verify them together with this one, repeat \
+                 them here:\n  polity record".into(),
+            Some(_) => "Later steps are stale now. Repeat them with:\n  polity record".into(),
+            None => format!("See where each file came from with:\n  polity verify {}", self.project.typed("")),
+        });
+        self.finish(&[recorded])
+    }
+
+    /// Repeats the stale steps, which also get the given options.
+    pub(super) fn update(&self, given: &StepOptions) -> Result<Exit, Failure> {
+        let out = self.context.out;
+        let mut recorded = Vec::new();
+        let mut runs = BTreeMap::new();
+        let steps = loop {
+            let steps = read_steps(&self.project, self.context)?;
+            let next = self.first_stale(&steps, &runs)?;
+            steps.save_hashes()?;
+            let Some((step, reason)) = next else { break steps };
+            let title = step.spec.title();
+            let count = runs.entry(step.spec.name()).or_insert(0);
+            *count += 1;
+            if *count > MAX_RUNS_OF_STEP {
+                return Err(Failure::usage(format!("{title} is stale again, because {reason}"))
+                    .next("the steps may change each other's inputs; see: polity record --list"));
+            }
+            self.check_consent(step, &reason)?;
+            out.print_message(format!("Repeating {title}, because {reason}."));
+            let mut spec = step.spec.clone();
+            let StepOptions { inputs, stdin_file, .. } = spec.options;
+            spec.options = StepOptions { inputs, stdin_file, ..given.clone() };
+            spec.options.inherit(step.spec.options.clone());
+            recorded.push(self.run(&steps, spec)?);
+            out.print_message("");
+        };
+        if steps.all.is_empty() {
+            return Err(no_steps(&self.project));
+        }
+        let all = text::plural(steps.all.len(), "step");
+        let work = match runs.len() {
+            0 => format!("nothing has changed for {all}"),
+            count => format!("repeated {count} of {all}"),
+        };
+        out.print_message(format!("{} {work}.", out.paint(Tone::Good, "Up to date:")));
+        self.finish(&recorded)
+    }
+
+    fn first_stale<'s>(
+        &self,
+        steps: &'s Steps,
+        runs: &BTreeMap<String, usize>,
+    ) -> Result<Option<(&'s Step, String)>, Failure> {
+        let network = self.network()?;
+        let elsewhere = |among: &'s [Step]| {
+            let step = among.iter().find(|step| Some(step.signed.network) != network)?;
+            Some((step, OTHER_NETWORK.to_owned()))
+        };
+        for (position, step) in steps.all.iter().enumerate() {
+            let is_forced = self.args.force && !runs.contains_key(&step.spec.name());
+            let reason = staleness(steps, step, &step.spec, &self.project)?;
+            if let Some(reason) = reason.or(is_forced.then(|| "you gave --force".into())) {
+                return Ok(elsewhere(&steps.all[..position]).or(Some((step, reason))));
+            }
+        }
+        Ok(elsewhere(&steps.all).filter(|_| has_several_networks(steps)))
+    }
+
+    /// `None` before the first start of the user's node.
+    pub(super) fn network(&self) -> Result<Option<NetworkId>, Failure> {
+        Ok(self.context.data()?.genesis()?.map(|genesis| genesis.network()))
+    }
+
+    fn check_consent(&self, step: &Step, reason: &str) -> Result<(), Failure> {
+        if own_keys(self.context)?.contains(&step.signed.submitter) {
+            return Ok(());
+        }
+        // After a change of keys, only the node knows under which key its owner began.
+        let data = self.context.data()?;
+        if self.network()? == Some(step.signed.network) {
+            let status = block_on_several(async { Ok(connect::node(&data)?.status().await?) })?;
+            if status.owner == step.signed.submitter {
+                return Ok(());
+            }
+        }
+        if self.args.allow_linux {
+            return refuse_beside_keys(self.context);
+        }
+        Err(Failure::usage(format!(
+            "this step is stale, because {reason}:\n  {}\nIt did not run, because somebody else \
+             recorded it, or you did on another machine. It would see only this project and have \
+             no network, but only this machine's kernel confines it",
+            step.spec.title()
+        ))
+        .next(format!("if you accept that: {}", report::with_options("--allow-linux"))))
+    }
+
+    fn run(&self, steps: &Steps, spec: StepSpec) -> Result<Value, Failure> {
+        self.draft.begin()?;
+        let result = Recorder::new(self, steps, spec).and_then(Recorder::record);
+        result.map_err(|mut failure| {
+            let note = match self.draft.abandon() {
+                Ok(None) => return failure,
+                Ok(Some(dir)) => {
+                    format!("The files that the command wrote are in {}.", self.project.typed(&dir))
+                }
+                Err(other) => format!("Cleaning up failed too: {other}"),
+            };
+            let next = failure.next.take().map(|next| next + "\n").unwrap_or_default();
+            failure.next(format!("{next}Your own files are unchanged. {note}"))
+        })
+    }
+
+    pub(super) fn wanted(&self, spec: &StepSpec) -> Wanted {
+        Wanted {
+            project: Some(environment_of(&self.project, spec)),
+            line: Some((self.project.root.join(&spec.working_dir), spec.command.clone())),
+            as_of: self.args.as_of,
+            asks_nothing: self.args.yes,
+            ..Wanted::default()
+        }
+    }
+
+    fn finish(&self, recorded: &[Value]) -> Result<Exit, Failure> {
+        self.context.out.data(&json!({ "recorded": recorded }), String::new)?;
+        Ok(Exit::Success)
+    }
+
+    pub(super) fn forget(&self, typed: &str) -> Result<Exit, Failure> {
+        // A damaged step can be forgotten by its name.
+        let name = if self.draft.has_step(typed) {
+            typed.to_owned()
+        } else {
+            let path = self.project.path_of(typed)?;
+            let steps = Steps::read(&self.project)?;
+            let maker = steps.all.into_iter().rfind(|step| step.results.contains_key(&path));
+            maker.map(|step| step.name).ok_or_else(|| {
+                Failure::usage(format!("{} is neither a step nor a result", text::escape(typed)))
+                    .next("see them with: polity record --list")
+            })?
+        };
+        self.draft.begin()?;
+        let number = self.draft.commit(vec![name.clone()])?.number.unwrap_or_default();
+        self.context.out.data(&json!({ "forgotten": name, "number": number }), || {
+            format!(
+                "Forgot {}. Its files stay, and now count as raw data. Undo this with:\n  {}",
+                text::escape(&name),
+                report::restore_command(number, &self.project)
+            )
+        })?;
+        Ok(Exit::Success)
+    }
+
+    pub(super) fn restore(&self, number: u64) -> Result<Exit, Failure> {
+        let applied = self.draft.restore(number)?;
+        self.context
+            .out
+            .data(&applied, || format!("Restored the files and steps of number {number}."))?;
+        report::applied(&applied, &self.project, self.context.out).map(|()| Exit::Success)
+    }
+}
+
+pub(super) fn list(project: &Project, context: &Context<'_>) -> Result<Exit, Failure> {
+    let steps = read_steps(project, context)?;
+    let mut after_stale = BTreeSet::new();
+    let mut rows = Vec::new();
+    let mut paragraphs = Vec::new();
+    for step in &steps.all {
+        let stale = staleness(&steps, step, &step.spec, project)?;
+        let state = match &stale {
+            Some(reason) => {
+                after_stale.extend(steps.after(step).into_iter().map(|later| &later.name));
+                format!("stale, because {reason}")
+            }
+            None if after_stale.contains(&step.name) => "depends on a stale step".into(),
+            None => "up to date".into(),
+        };
+        let read: Vec<_> = step.signed.inputs.iter().map(|input| &input.name).collect();
+        let wrote: Vec<_> = step.results.keys().collect();
+        let fields = out::fields(&[
+            ("  step", step.name.clone()),
+            ("  read", report::files(&read)),
+            ("  wrote", report::files(&wrote)),
+            ("  state", state),
+        ]);
+        paragraphs.push(format!("{}\n{fields}", step.spec.title()));
+        rows.push(json!({
+            "step": step.name, "directory": step.spec.working_dir, "command": step.spec.command,
+            "read": read, "wrote": wrote, "stale": stale,
+        }));
+    }
+    if rows.is_empty() {
+        paragraphs.push(format!("{}.", no_steps(project)));
+    }
+    context.out.data(&rows, || paragraphs.join("\n"))?;
+    Ok(Exit::Success)
+}
+
+pub(super) fn no_steps(project: &Project) -> Failure {
+    Failure::usage(format!("{} has no recorded steps", text::path(&project.root)))
+        .next("record your first command, such as: polity record -- Rscript analysis.R")
+}
+
+fn has_several_networks(steps: &Steps) -> bool {
+    steps.all.windows(2).any(|pair| pair[0].signed.network != pair[1].signed.network)
+}
+
+fn read_steps(project: &Project, context: &Context<'_>) -> Result<Steps, Failure> {
+    let mut steps = Steps::read(project)?;
+    let own = own_keys(context)?;
+    let foreign = steps.all.iter_mut().filter(|step| !own.contains(&step.signed.submitter));
+    foreign.for_each(Step::withdraw_consents);
+    Ok(steps)
+}
+
+/// A user may have recorded with the background node before joining a network.
+pub(super) fn own_keys(context: &Context<'_>) -> Result<Vec<PublicKey>, Failure> {
+    let mut keys = Vec::new();
+    for data in [context.data()?].into_iter().chain(client::DataDir::embedded()) {
+        keys.extend(data.owner_key()?.map(|key| key.public()));
+    }
+    Ok(keys)
+}
+
+pub(super) fn environment_of(project: &Project, spec: &StepSpec) -> environments::Project {
+    environments::Project::within(&project.root, &project.root.join(&spec.working_dir))
+}
+
+fn staleness(
+    steps: &Steps,
+    step: &Step,
+    spec: &StepSpec,
+    project: &Project,
+) -> Result<Option<String>, Failure> {
+    steps.staleness(step, spec, &environment_of(project, spec).lock_path())
+}

@@ -1,0 +1,260 @@
+//! Explains from its trace why a command failed in the box, or may have skipped its analysis.
+
+use super::{
+    Project, ProjectView, StepSpec, Steps, join, named, names_in, project, spec::on_this_machine,
+    task::FinishedRun,
+};
+use crate::{spelling, text, whole_file};
+use protocol::linux::{Recording, Trace};
+use std::path::Path;
+
+/// Larger files are not searched for a line of code.
+const MAX_SCRIPT_BYTES: u64 = 4 << 20;
+const CODE_EXTENSIONS: &str = "r rmd qmd rnw py ipynb sh jl m mk yml yaml toml";
+const OBJECT_EXTENSIONS: &str = "rds rda rdata qs pkl pickle joblib";
+
+pub struct Advice {
+    pub text: String,
+    /// The options of `polity record` that follow it.
+    pub options: Option<String>,
+}
+
+pub struct Advisor<'a> {
+    pub project: &'a Project,
+    pub steps: &'a Steps,
+    pub spec: &'a StepSpec,
+    pub trace: &'a Trace,
+    pub run: &'a FinishedRun,
+}
+
+impl Advice {
+    pub fn plain(text: impl Into<String>) -> Self {
+        Self { text: text.into(), options: None }
+    }
+
+    fn with(text: String, options: String) -> Self {
+        Self { text, options: Some(options) }
+    }
+}
+
+impl Advisor<'_> {
+    /// The likely causes of a failure that lie in the project's layout.
+    pub fn on_failure(&self, printed: &str) -> Vec<Advice> {
+        let mut all = Vec::from_iter(self.rstudio(printed).or_else(|| self.outside_path(printed)));
+        all.extend(self.unseen_files());
+        // A hidden result is no cause if the command wrote it, or never came to mention it.
+        let mut hidden = Vec::from_iter(&self.trace.hidden);
+        hidden.retain(|path| {
+            !ProjectView::is_credential(path)
+                && !self.run.files.contains_key(*path)
+                && printed.contains(super::split(path).1)
+        });
+        if !hidden.is_empty() {
+            let text = format!(
+                "Polity hid {}, as it hides all caches and earlier results. To supply such a file \
+                 as data:",
+                named(&hidden)
+            );
+            all.push(Advice::with(text, self.options("--keep", &hidden)));
+        }
+        all
+    }
+
+    /// For a command that succeeded without a result.
+    pub fn on_no_results(&self) -> Advice {
+        let mut examined = Vec::from_iter(self.trace.recording.placeholders.keys());
+        examined.retain(|path| !has_extension(path, CODE_EXTENSIONS));
+        if let Some(other) =
+            examined.iter().find_map(|path| self.steps.other_maker(self.spec, path))
+        {
+            return Advice::plain(format!(
+                "It found the results of another step: {}\nTo let it make them instead, first run: \
+                 polity record --forget {}",
+                other.spec.title(),
+                text::shell_quote(&other.name)
+            ));
+        }
+        if examined.is_empty() {
+            return Advice::with(
+                "If its result is the text that it prints:".into(),
+                "--stdout output.txt".into(),
+            );
+        }
+        let text = format!(
+            "It looked for {}, and may have skipped work that a run by hand has done. Name the \
+             files that it should make again, as in:",
+            named(&examined)
+        );
+        Advice::with(text, self.options("--hide", &examined[..1]))
+    }
+
+    /// What the author of a recorded step should know.
+    pub fn on_success(&self, printed: &str) -> Vec<Advice> {
+        let mut all = self.unseen_files();
+        all.extend(self.outside_path(printed));
+        let supplied = self.trace.read.keys().filter(|path| {
+            has_extension(path, OBJECT_EXTENSIONS)
+                && !self.spec.options.keep.contains(*path)
+                && self.steps.other_maker(self.spec, path).is_none()
+        });
+        let supplied: Vec<_> = supplied.collect();
+        if !supplied.is_empty() {
+            let text = format!(
+                "No recorded command made {}. Readers will be told that you supplied such saved \
+                 objects. If this command can compute them:",
+                named(&supplied)
+            );
+            all.push(Advice::with(text, self.options("--hide", &supplied)));
+        }
+        let overwritten: Vec<_> =
+            self.trace.read.keys().filter(|path| self.run.files.contains_key(*path)).collect();
+        if !overwritten.is_empty() {
+            all.push(Advice::plain(format!(
+                "The command changed {} in place. The step keeps the original, and reruns start \
+                 from that. If it was only the result of a run by hand, add --hide with its name.",
+                named(overwritten)
+            )));
+        }
+        let removed: Vec<_> =
+            self.trace.removed.iter().filter(|path| !self.run.files.contains_key(*path)).collect();
+        if !removed.is_empty() {
+            let removed = named(removed);
+            all.push(Advice::plain(format!(
+                "The command removed {removed}, but Polity deletes none of your files."
+            )));
+        }
+        all
+    }
+
+    pub fn options(&self, option: &str, paths: &[&String]) -> String {
+        Vec::from_iter(paths.iter().map(|path| format!("{option} {}", self.project.typed(path))))
+            .join(" ")
+    }
+
+    fn unseen_files(&self) -> Vec<Advice> {
+        let mut all =
+            Vec::from_iter(self.trace.missing.iter().find_map(|path| self.near_match(path)));
+        if let Some((link, target)) = self.trace.leaving_links.first_key_value() {
+            let text = format!(
+                "{} is a link to {}, which the command cannot see. To copy the files that it reads \
+                 there into the step, and so into its publications:",
+                text::escape(link),
+                text::path(target)
+            );
+            all.push(Advice::with(text, self.options("--outside", &[link])));
+        }
+        let credentials: Vec<_> =
+            self.trace.hidden.iter().filter(|path| ProjectView::is_credential(path)).collect();
+        if !credentials.is_empty() {
+            all.push(Advice::plain(format!(
+                "Withheld {}, since such files often hold passwords. Settings that anybody may \
+                 read can go into: --env NAME=VALUE",
+                named(credentials)
+            )));
+        }
+        all
+    }
+
+    /// macOS and Windows ignore the case of names, and macOS also the encoding of accents.
+    fn near_match(&self, missing: &str) -> Option<Advice> {
+        let folded = |name: &str| spelling::composed(name).to_lowercase();
+        let absent = Path::new(missing)
+            .ancestors()
+            .take_while(|path| !self.project.root.join(path).exists());
+        let (dir, name) = super::split(absent.last()?.to_str()?);
+        let mut similar = names_in(&self.project.root.join(dir)).ok()?;
+        similar.retain(|other| folded(other) == folded(name));
+        let mut similar: Vec<_> = similar.iter().map(|other| join(dir, other)).collect();
+        similar.sort();
+        // Tools try several spellings, as make does for its Makefile.
+        let is_found = similar.iter().any(|path| self.trace.read.contains_key(path));
+        if similar.is_empty() || is_found || self.run.succeeded() {
+            return None;
+        }
+        Some(Advice::plain(format!(
+            "{} asks for {}, but the project has {}. On Linux the spelling must be exact, so \
+             correct the script or rename the file.",
+            self.line_with(name).unwrap_or("The command".into()),
+            text::escape(&join(dir, name)),
+            named(similar)
+        )))
+    }
+
+    fn rstudio(&self, printed: &str) -> Option<Advice> {
+        if !printed.contains("RStudio not running") {
+            return None;
+        }
+        let calls = ["DocumentContext", "EditorContext", "getActiveProject", "rstudioapi"];
+        Some(Advice::plain(format!(
+            "{} asks RStudio for a directory, which fails outside RStudio. Put \
+             'if (interactive())' before that setwd(), and record from the directory that it chose.",
+            calls.iter().find_map(|call| self.line_with(call)).unwrap_or("The script".into())
+        )))
+    }
+
+    /// Programs probe many paths. This takes the last one that the user wrote or an error names.
+    fn outside_path(&self, printed: &str) -> Option<Advice> {
+        let sought = self.trace.missing_outside.iter().rev();
+        let mut sought = sought
+            .filter(|path| path.starts_with("../") || Recording::place_of_alias(path).is_ok());
+        let (path, place) = sought.find_map(|path| {
+            let is_named = printed.contains(path.trim_start_matches('~'))
+                || self.spec.command.iter().any(|word| word.contains(path));
+            // A command that succeeded has only missed what this machine has.
+            if self.run.succeeded() && !self.project.root.join(on_this_machine(path)).exists() {
+                return None;
+            }
+            Some((path, self.line_with(path).or(is_named.then(|| "The command".into()))?))
+        })?;
+        let fact = format!("{place} uses {}, which is outside the project.", text::escape(path));
+        let quoted = |path: &str| text::shell_quote(&text::escape(path));
+        if path.starts_with("../") {
+            let height = path.split('/').take_while(|part| *part == "..").count();
+            let root = self
+                .project
+                .root
+                .ancestors()
+                .nth(height)
+                .filter(|root| !project::is_too_wide(root));
+            return Some(match root {
+                Some(root) => Advice::with(
+                    format!("{fact} If the project begins further up:"),
+                    format!("--root {}", quoted(&text::path(root))),
+                ),
+                None => Advice::plain(format!("{fact} Move it into the project.")),
+            });
+        }
+        let local = on_this_machine(path);
+        let in_project =
+            path.match_indices('/').map(|(end, _)| path.split_at(end)).find(|(old, rest)| {
+                Recording::place_of_alias(old).is_ok()
+                    && self.project.root.join(&rest[1..]).exists()
+            });
+        if local.is_absolute() && local.exists() {
+            let text = format!(
+                "{fact} To copy the files that it reads there into the step, and so into its publications:"
+            );
+            return Some(Advice::with(text, format!("--outside {}", quoted(path))));
+        }
+        let old = in_project.map_or(path.as_str(), |(old, _)| old);
+        let text = format!("{fact} If {} is where the project used to be:", text::escape(old));
+        Some(Advice::with(text, format!("--map {}", quoted(old))))
+    }
+
+    /// The first line of code with a text, as `FILE:LINE`. Backslashes count as slashes.
+    fn line_with(&self, wanted: &str) -> Option<String> {
+        let mut scripts =
+            self.trace.read.iter().filter(|(path, _)| has_extension(path, CODE_EXTENSIONS));
+        scripts.find_map(|(path, file)| {
+            let bytes = whole_file::read_bounded(&file.source, MAX_SCRIPT_BYTES).ok()?;
+            let code = String::from_utf8_lossy(&bytes).replace("\\\\", "/").replace('\\', "/");
+            let has_it = |line: &str| line.contains(wanted) && !line.trim_start().starts_with('#');
+            Some(format!("{}:{}", text::escape(path), code.lines().position(has_it)? + 1))
+        })
+    }
+}
+
+fn has_extension(path: &str, extensions: &str) -> bool {
+    let own = Path::new(path).extension().unwrap_or_default();
+    extensions.split(' ').any(|extension| own.eq_ignore_ascii_case(extension))
+}

@@ -1,0 +1,77 @@
+//! Records a command in a project as it is, as one step of a study (decision 111).
+//!
+//! A [`StepSpec`] says what to run, and a [`ProjectView`] what the command can see. Its trial and
+//! its signed task leave their files in a [`Draft`], which moves them into the [`Project`].
+//! [`Steps`] knows how the recorded steps depend on each other, and which are stale.
+//!
+//! Paths in strings lead from the project's root, and the empty path is the root itself.
+
+pub mod advice;
+pub mod build_tools;
+mod draft;
+mod hashes;
+mod project;
+mod spec;
+mod steps;
+pub mod task;
+mod view;
+
+pub use draft::{Applied, Draft, FIRST_RUN, SECOND_RUN};
+pub use project::Project;
+pub use spec::{StepOptions, StepSpec};
+pub use steps::{Step, StepNotes, Steps};
+pub use view::ProjectView;
+
+use crate::{Failure, text};
+use std::{fs, io, path::Path};
+
+/// The number of files that a sentence names.
+const MAX_NAMED: usize = 6;
+
+/// Names some paths in a sentence.
+pub fn named<S: AsRef<str>>(paths: impl IntoIterator<Item = S>) -> String {
+    let escaped = paths.into_iter().map(|path| text::escape(path.as_ref()).into_owned());
+    text::short_list(escaped, MAX_NAMED)
+}
+
+fn at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
+    move |error| Failure::file(path, &error)
+}
+
+fn is_within(path: &str, dir: &str) -> bool {
+    dir.is_empty()
+        || path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// The directory and the name.
+fn split(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').unwrap_or(("", path))
+}
+
+fn join(dir: &str, name: &str) -> String {
+    format!("{dir}/{name}").trim_matches('/').into()
+}
+
+/// Follows a relative path with `.` and `..` from a directory. `None` if it leaves the project.
+fn resolve(dir: &str, relative: &str) -> Option<String> {
+    let mut parts = Vec::new();
+    for part in dir.split('/').chain(relative.split('/')) {
+        match part {
+            "" | "." => {}
+            ".." => _ = parts.pop()?,
+            name => parts.push(name),
+        }
+    }
+    (!relative.starts_with('/')).then(|| parts.join("/"))
+}
+
+/// The names in a directory that an order could have. An absent directory has none.
+fn names_in(dir: &Path) -> Result<Vec<String>, Failure> {
+    let mut names = Vec::new();
+    if dir.is_dir() {
+        for entry in fs::read_dir(dir).map_err(at(dir))? {
+            names.extend(entry.map_err(at(dir))?.file_name().into_string());
+        }
+    }
+    Ok(names)
+}

@@ -1,0 +1,190 @@
+//! What the user asks of a step: its command and its options.
+
+use super::{Project, at, is_within, project};
+use crate::{Failure, text};
+use bytes::Bytes;
+use identity::Digest;
+use offline::recorded;
+use protocol::{
+    Limits,
+    linux::{CPUS_VARIABLE, LOGS_VARIABLE, Recording},
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+/// The directory in which a step sees the files that it names by a path outside the project.
+const OUTSIDE_DIR: &str = "outside";
+
+/// The first four fields identify a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StepSpec {
+    pub working_dir: String,
+    pub command: Vec<String>,
+    pub variables: BTreeMap<String, String>,
+    pub stdout: Option<String>,
+    pub stdin: Bytes,
+    pub seed: Digest,
+    pub options: StepOptions,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepOptions {
+    /// With any of these, the step has no trial.
+    pub inputs: BTreeSet<String>,
+    /// The file of the project that stdin came from.
+    pub stdin_file: Option<String>,
+    pub hide: BTreeSet<String>,
+    pub keep: BTreeSet<String>,
+    pub logs: BTreeSet<String>,
+    pub aliases: BTreeMap<String, String>,
+    /// Where the step sees outside files, and where they are. `None` if only its copies may serve.
+    pub outside: BTreeMap<String, Option<PathBuf>>,
+    pub cpus: Option<u16>,
+    pub memory_bytes: Option<u64>,
+}
+
+impl StepSpec {
+    pub const MAX_STDIN_BYTES: u64 = 64 << 20;
+
+    /// The name of the step's directory.
+    pub fn name(&self) -> String {
+        let given = self.variables.iter().map(|(name, value)| format!("\n{name}={value}"));
+        let given: String =
+            given.chain(self.stdout.iter().map(|file| format!("\n>{file}"))).collect();
+        recorded::step_name(&format!("{}{given}", self.working_dir), &self.command)
+    }
+
+    /// The step as a line for a shell in the project's root.
+    pub fn title(&self) -> String {
+        let quoted = |word: &str| text::shell_quote(&text::escape(word));
+        let mut words = Vec::new();
+        if !self.working_dir.is_empty() {
+            words.push(format!("cd {} &&", quoted(&self.working_dir)));
+        }
+        words
+            .extend(self.variables.iter().map(|(name, value)| format!("{name}={}", quoted(value))));
+        words.push(recorded::command_line(&self.command));
+        words.join(" ")
+    }
+
+    pub fn limits(&self) -> Limits {
+        let none = Limits::UNLIMITED;
+        Limits { memory_bytes: self.options.memory_bytes.unwrap_or(none.memory_bytes), ..none }
+    }
+
+    pub fn is_log(&self, path: &str) -> bool {
+        self.options.logs.iter().any(|log| is_within(path, log))
+    }
+
+    /// The signed variables, without those of the [`Recording`].
+    pub(super) fn task_variables(&self) -> Vec<(String, String)> {
+        let mut variables = self.variables.clone();
+        if let Some(cpus @ 2..) = self.options.cpus {
+            variables.insert(CPUS_VARIABLE.into(), cpus.to_string());
+        }
+        if !self.options.logs.is_empty() {
+            let logs = Vec::from_iter(self.options.logs.iter().map(String::as_str));
+            variables.insert(LOGS_VARIABLE.into(), logs.join(":"));
+        }
+        variables.into_iter().collect()
+    }
+
+    /// Whether Polity sets a variable, so that the user cannot.
+    pub fn is_reserved(variable: &str) -> bool {
+        Recording::is_variable(variable) || [CPUS_VARIABLE, LOGS_VARIABLE].contains(&variable)
+    }
+
+    /// What the box has before the command touches anything.
+    pub(super) fn recording(&self) -> Recording {
+        Recording {
+            working_dir: self.working_dir.clone(),
+            aliases: self.options.aliases.clone(),
+            stdout: self.stdout.clone(),
+            ..Recording::default()
+        }
+    }
+}
+
+impl StepOptions {
+    /// Takes over what an earlier recording was told about the project and the machine.
+    pub fn inherit(&mut self, mut earlier: Self) {
+        earlier.hide.retain(|path| !self.keep.contains(path));
+        earlier.keep.retain(|path| !self.hide.contains(path));
+        self.hide.extend(earlier.hide);
+        self.keep.extend(earlier.keep);
+        self.logs.extend(earlier.logs);
+        for (alias, path) in earlier.aliases {
+            offer_alias(&mut self.aliases, alias, path);
+        }
+        for (place, source) in earlier.outside {
+            self.outside.entry(place).or_insert(source);
+        }
+        self.cpus = self.cpus.or(earlier.cpus);
+        self.memory_bytes = self.memory_bytes.or(earlier.memory_bytes);
+    }
+
+    /// Reads `OLD` or `OLD=DIR`.
+    pub fn map(&mut self, typed: &str, project: &Project) -> Result<(), Failure> {
+        match typed.rsplit_once('=') {
+            Some((old, dir)) => self.add_alias(old, project.path_of(dir)?),
+            None => self.add_alias(typed, String::new()),
+        }
+    }
+
+    /// Lets the step read through a link that leaves the project, or at an absolute path.
+    pub fn allow_outside(&mut self, typed: &str, project: &Project) -> Result<(), Failure> {
+        let path = on_this_machine(typed);
+        let source = path.canonicalize().map_err(at(&path))?;
+        if project::is_too_wide(&source) || source.starts_with(&project.root) {
+            return Err(Failure::usage(format!("--outside cannot take {}", text::path(&source)))
+                .next("name just the data that the command reads outside the project"));
+        }
+        let place = if path.is_absolute() && !path.starts_with(&project.root) {
+            let name = source.file_name().unwrap_or_default().to_string_lossy();
+            let id = text::short_id(Digest::of("polity outside path", &[typed.as_bytes()]));
+            let place = format!("{OUTSIDE_DIR}/{id}/{name}");
+            self.add_alias(typed, place.clone())?;
+            place
+        } else {
+            project.path_of(typed)?
+        };
+        self.outside.insert(place, Some(source));
+        Ok(())
+    }
+
+    fn add_alias(&mut self, alias: &str, path: String) -> Result<(), Failure> {
+        let alias = alias.trim_end_matches(['/', '\\']);
+        self.aliases.insert(alias.into(), path.clone());
+        let recording = Recording { aliases: self.aliases.clone(), ..Recording::default() };
+        recording.check().map_err(|error| Failure::usage(error.to_string()))?;
+        // The shell may have expanded the `~` that the script has.
+        if let Some(short) = with_tilde(alias.as_ref()) {
+            offer_alias(&mut self.aliases, short, path);
+        }
+        Ok(())
+    }
+}
+
+/// Adds an alias, unless the box cannot have it beside the others.
+pub(super) fn offer_alias(aliases: &mut BTreeMap<String, String>, alias: String, path: String) {
+    let mut extended = Recording { aliases: aliases.clone(), ..Recording::default() };
+    extended.aliases.entry(alias).or_insert(path);
+    if extended.check().is_ok() {
+        *aliases = extended.aliases;
+    }
+}
+
+pub(super) fn with_tilde(path: &Path) -> Option<String> {
+    Some(format!("~/{}", path.strip_prefix(project::home()?).ok()?.to_str()?))
+}
+
+pub(super) fn on_this_machine(path: &str) -> PathBuf {
+    match path.strip_prefix("~/").zip(project::home()) {
+        Some((below, home)) => home.join(below),
+        None => path.into(),
+    }
+}

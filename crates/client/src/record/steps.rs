@@ -1,0 +1,385 @@
+//! The recorded steps of a project: their order, whose results are whose, and which are stale.
+
+use super::{
+    Project, ProjectView, StepOptions, StepSpec, at, hashes::Hashes, is_within, join, named,
+    names_in,
+};
+use crate::{Failure, job::content::Content, text, whole_file};
+use objects::Cid;
+use offline::{
+    layout::ENVIRONMENT_LOCK,
+    recorded::{self, KEPT_INPUTS, RecordedStep, STDIN},
+};
+use protocol::linux::{CPUS_VARIABLE, LOGS_VARIABLE, Lock, Trace};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+pub(super) const NOTES: &str = "notes.json";
+const MAX_NOTES_BYTES: u64 = 256 << 20;
+
+/// What a step remembers besides its receipt. Nothing here is signed or published.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepNotes {
+    options: StepOptions,
+    /// Files that the command once made, and no longer writes.
+    former_results: BTreeSet<String>,
+    missing: BTreeSet<String>,
+    /// The examined files without content. Those that it only listed are signed as empty too.
+    empty: BTreeSet<String>,
+    /// Hashes take the place of names, because Git tracks this file and may ignore those.
+    listed: BTreeMap<String, BTreeSet<u64>>,
+}
+
+pub struct Step {
+    pub name: String,
+    pub signed: RecordedStep,
+    /// What repeats it.
+    pub spec: StepSpec,
+    notes: StepNotes,
+    inputs: BTreeMap<String, Cid>,
+    pub results: BTreeMap<String, Cid>,
+}
+
+pub struct Steps {
+    project: Project,
+    /// Each step follows those whose results it uses.
+    pub all: Vec<Step>,
+    hashes: Hashes,
+}
+
+impl StepNotes {
+    pub fn new(options: StepOptions, former_results: BTreeSet<String>, trace: &Trace) -> Self {
+        let hashed = |names: &BTreeSet<String>| names.iter().map(|name| hash(name)).collect();
+        let listed = trace.listed.iter().map(|(dir, names)| (dir.clone(), hashed(names))).collect();
+        let empty = trace.recording.placeholders.iter().filter(|(_, size)| **size == 0);
+        let empty = empty.map(|(path, _)| path.clone()).collect();
+        Self { options, former_results, missing: trace.missing.clone(), empty, listed }
+    }
+}
+
+fn hash(name: &str) -> u64 {
+    u64::from_le_bytes(*Sha256::digest(name).first_chunk().expect("a digest has 32 bytes"))
+}
+
+impl Step {
+    fn read(dir: &Path, project: &Project) -> Result<Self, Failure> {
+        let signed = RecordedStep::read(dir)?;
+        let read = |path: &Path, max_bytes| match project.is_direct(path) {
+            true => disk::if_present(whole_file::read_bounded(path, max_bytes)).map_err(at(path)),
+            false => Ok(None),
+        };
+        let path = dir.join(NOTES);
+        let notes: StepNotes = match read(&path, MAX_NOTES_BYTES)? {
+            Some(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| at(&path)(error.into()))?
+            }
+            None => StepNotes::default(),
+        };
+        let mut variables = BTreeMap::from_iter(signed.variables.clone());
+        let mut options = notes.options.clone();
+        options.cpus =
+            variables.get(CPUS_VARIABLE).and_then(|cpus| cpus.parse().ok()).or(options.cpus);
+        let logs = variables.get(LOGS_VARIABLE).into_iter().flat_map(|logs| logs.split(':'));
+        options.logs = logs.map(String::from).collect();
+        options.aliases.extend(signed.recording.aliases.clone());
+        variables.retain(|name, _| !StepSpec::is_reserved(name));
+        let stdin_file =
+            options.stdin_file.as_ref().filter(|file| !ProjectView::is_credential(file));
+        let stdin = stdin_file.map(|file| project.root.join(file)).filter(|file| file.is_file());
+        let stdin = read(&stdin.unwrap_or(dir.join(STDIN)), StepSpec::MAX_STDIN_BYTES)?;
+        Ok(Self {
+            name: dir.file_name().unwrap_or_default().to_string_lossy().into(),
+            spec: StepSpec {
+                working_dir: signed.recording.working_dir.clone(),
+                command: signed.command.clone(),
+                variables,
+                stdout: signed.recording.stdout.clone(),
+                stdin: stdin.unwrap_or_default().into(),
+                seed: signed.order.seed,
+                options,
+            },
+            notes,
+            inputs: signed.inputs.iter().map(|file| (file.name.clone(), file.cid)).collect(),
+            results: signed.results.iter().map(|file| (file.path.clone(), file.cid)).collect(),
+            signed,
+        })
+    }
+
+    pub fn lock(&self) -> Result<Lock, Failure> {
+        read_lock(&self.signed.dir.join(ENVIRONMENT_LOCK))
+    }
+
+    /// For a step of somebody else, who cannot consent to reading this user's files.
+    pub fn withdraw_consents(&mut self) {
+        let options = &mut self.spec.options;
+        options.outside.values_mut().for_each(|source| *source = None);
+        options.keep.retain(|path| !ProjectView::is_credential(path));
+    }
+
+    fn overwrites(&self, path: &str) -> bool {
+        self.inputs.contains_key(path) && self.results.contains_key(path)
+    }
+
+    fn uses(&self, path: &str) -> bool {
+        self.inputs.contains_key(path)
+            || self.signed.recording.placeholders.contains_key(path)
+            || self.spec.options.stdin_file.as_deref() == Some(path)
+    }
+
+    fn depends_on(&self, other: &Self) -> bool {
+        // Of two steps that change one file in place, the one that read the other's version is later.
+        let is_earlier = |path: &String| {
+            other.overwrites(path) && other.inputs.get(path) == self.results.get(path)
+        };
+        self.name != other.name
+            && other.results.keys().any(|path| self.uses(path) && !is_earlier(path))
+    }
+}
+
+impl Steps {
+    pub fn read(project: &Project) -> Result<Self, Failure> {
+        let mut waiting = Vec::new();
+        for dir in recorded::step_dirs(&project.root).map_err(at(&project.root))? {
+            waiting.push(Step::read(&dir, project).map_err(|failure| {
+                let name =
+                    text::shell_quote(&dir.file_name().unwrap_or_default().to_string_lossy());
+                failure.next(format!("restore this step, or run: polity record --forget {name}"))
+            })?);
+        }
+        waiting.sort_by_key(|step| step.signed.order.issued);
+        let mut all = Vec::new();
+        while !waiting.is_empty() {
+            let is_ready = |step: &Step| !waiting.iter().any(|other| step.depends_on(other));
+            // In a cycle, the oldest step comes first.
+            let next = waiting.iter().position(is_ready).unwrap_or(0);
+            all.push(waiting.remove(next));
+        }
+        Ok(Self { project: project.clone(), all, hashes: Hashes::load(project) })
+    }
+
+    /// The earlier recording of a step.
+    pub fn find(&self, spec: &StepSpec) -> Option<&Step> {
+        let name = spec.name();
+        self.all.iter().find(|step| step.spec.name() == name)
+    }
+
+    /// The last step other than this one that has a path as its result.
+    pub fn other_maker(&self, spec: &StepSpec, path: &str) -> Option<&Step> {
+        self.all
+            .iter()
+            .rfind(|step| step.results.contains_key(path) && step.spec.name() != spec.name())
+    }
+
+    /// The steps that use the results of this one, directly or not.
+    pub fn after<'a>(&'a self, first: &'a Step) -> Vec<&'a Step> {
+        let mut found = vec![first];
+        for step in self.all.iter().skip_while(|step| step.name != first.name).skip(1) {
+            if found.iter().any(|earlier| step.depends_on(earlier)) {
+                found.push(step);
+            }
+        }
+        found.split_off(1)
+    }
+
+    pub fn view(&self, spec: &StepSpec) -> Result<ProjectView, Failure> {
+        let options = &spec.options;
+        let mut view = ProjectView {
+            root: self.project.root.clone(),
+            hide: options.hide.clone(),
+            keep: options.keep.clone(),
+            earlier_results: BTreeSet::from_iter(spec.stdout.clone()),
+            later_results: BTreeSet::new(),
+            substitutes: BTreeMap::new(),
+        };
+        for (place, source) in &options.outside {
+            if let Some(source) = source.as_ref().filter(|source| source.exists()) {
+                view.substitutes.insert(place.clone(), source.clone());
+            }
+        }
+        let Some(step) = self.find(spec) else { return Ok(view) };
+        let logs = step.signed.logs.iter().map(|log| &log.path);
+        let former = step.notes.former_results.iter().chain(logs);
+        view.earlier_results
+            .extend(former.filter(|path| self.other_maker(spec, path).is_none()).cloned());
+        view.earlier_results
+            .extend(step.results.keys().filter(|path| !step.overwrites(path)).cloned());
+        for later in self.after(step) {
+            let written = later.results.keys().chain(later.signed.logs.iter().map(|log| &log.path));
+            view.later_results.extend(written.filter(|path| !step.uses(path)).cloned());
+        }
+
+        let mut from_copies = Vec::from_iter(options.outside.keys());
+        from_copies.retain(|place| !view.substitutes.contains_key(*place));
+        for path in step.inputs.keys() {
+            let is_log = step.signed.logs.iter().any(|log| log.path == *path);
+            let is_gone = || !view.source(path).exists();
+            let is_as_left =
+                is_log || step.overwrites(path) && (is_gone() || self.has_result(step, path)?);
+            // A publication has the copies of outside files, but no notes.
+            if is_as_left || is_gone() && step.notes.options.outside.is_empty() {
+                from_copies.push(path);
+            }
+        }
+        for path in from_copies {
+            let copy = step.signed.dir.join(KEPT_INPUTS).join(path);
+            if self.project.is_direct(&copy) && copy.exists() {
+                view.substitutes.insert(path.clone(), copy);
+            }
+        }
+        Ok(view)
+    }
+
+    /// Whether the project has a result, or what later steps made of it in place.
+    fn has_result(&self, step: &Step, path: &str) -> Result<bool, Failure> {
+        let mut versions = vec![step.results[path]];
+        for later in self.all.iter().filter(|later| later.overwrites(path)) {
+            if versions.contains(&later.inputs[path]) {
+                versions.push(later.results[path]);
+            }
+        }
+        Ok(self
+            .hashes
+            .of(&self.project.root.join(path))?
+            .is_some_and(|cid| versions.contains(&cid)))
+    }
+
+    /// Why a step has to run again to fulfil `spec`. It looks only at the paths that the command used.
+    pub fn staleness(
+        &self,
+        step: &Step,
+        spec: &StepSpec,
+        lock: &Path,
+    ) -> Result<Option<String>, Failure> {
+        let stdin = Content::Bytes(spec.stdin.clone()).compute_cids().map_err(Failure::internal)?;
+        if step.signed.stdin != (!spec.stdin.is_empty()).then_some(stdin.root.cid) {
+            return Ok(Some("its stdin changed".into()));
+        }
+        if *spec != step.spec {
+            return Ok(Some("its options changed".into()));
+        }
+        let view = self.view(spec)?;
+        let because = |path: &str, what| Ok(Some(format!("{} {what}", text::escape(path))));
+        for (path, signed) in &step.inputs {
+            match self.hashes.of(&view.source(path))? {
+                Some(cid) if cid == *signed => {}
+                Some(_) => return because(path, "changed"),
+                None => return because(path, "is missing"),
+            }
+        }
+        for path in step.results.keys() {
+            if !self.has_result(step, path)? {
+                let exists = self.project.root.join(path).exists();
+                return because(path, if exists { "is not as recorded" } else { "is missing" });
+            }
+        }
+        // The copies of outside files include only those that the command read.
+        let is_at_hand = |path: &str| !view.source(path).starts_with(&step.signed.dir);
+        let recording = &step.signed.recording;
+        for (path, size_bytes) in &recording.placeholders {
+            match view.source(path).metadata() {
+                _ if view.is_hidden(path) || !is_at_hand(path) => {}
+                Ok(found) if found.len() == *size_bytes => {}
+                Ok(_) if *size_bytes == 0 && !step.notes.empty.contains(path) => {}
+                Ok(_) => return because(path, "changed"),
+                Err(_) => return because(path, "is missing"),
+            }
+        }
+        for (link, target) in recording.links.iter().filter(|(link, _)| is_at_hand(link)) {
+            if view.source(link).canonicalize().ok() != view.source(target).canonicalize().ok() {
+                return because(link, "points to another file");
+            }
+        }
+        if let Some(path) = new_file(step, &view)? {
+            return because(&path, "is new");
+        }
+        changed_package(step, lock)
+    }
+
+    /// The steps that a new one replaces, because it writes all of their results.
+    ///
+    /// # Errors
+    /// If it writes only some results of a step.
+    pub fn superseded(
+        &self,
+        spec: &StepSpec,
+        results: &BTreeSet<&String>,
+        trace: &Trace,
+    ) -> Result<Vec<&Step>, Failure> {
+        let earlier = self.find(spec);
+        let mut superseded = Vec::new();
+        for other in self.all.iter().filter(|other| other.spec.name() != spec.name()) {
+            let is_handed_on = |path: &String| {
+                trace.read.contains_key(path)
+                    || other.overwrites(path)
+                        && earlier.is_some_and(|step| step.results.contains_key(path))
+            };
+            let shared =
+                other.results.keys().filter(|path| results.contains(path) && !is_handed_on(path));
+            let shared: Vec<_> = shared.collect();
+            let Some(first) = shared.first() else { continue };
+            if shared.len() < other.results.len() {
+                return Err(Failure::usage(format!(
+                    "the command writes {}, but so does another step: {}",
+                    named(&shared),
+                    other.spec.title()
+                ))
+                .next(format!(
+                    "a result belongs to one step. Give the file another name, or add --log {} if \
+                     it does not matter, or run: polity record --forget {}",
+                    self.project.typed(first),
+                    text::shell_quote(&other.name)
+                )));
+            }
+            superseded.push(other);
+        }
+        Ok(superseded)
+    }
+
+    /// Speeds up the next check. The caller has the project's [`super::Draft`].
+    pub fn save_hashes(&self) -> Result<(), Failure> {
+        self.hashes.save()
+    }
+}
+
+/// A file that the command would find today, by its name or in a listing.
+fn new_file(step: &Step, view: &ProjectView) -> Result<Option<String>, Failure> {
+    let is_new = |path: &String| {
+        view.source(path).exists()
+            && !view.is_hidden(path)
+            && !view.has_results_in(path)
+            && !step.inputs.keys().any(|input| is_within(input, path))
+            // Making the project a repository changes no analysis.
+            && !path.starts_with(".git")
+    };
+    for (dir, seen) in &step.notes.listed {
+        let unseen =
+            names_in(&view.source(dir))?.into_iter().filter(|name| !seen.contains(&hash(name)));
+        if let Some(path) = unseen.map(|name| join(dir, &name)).find(is_new) {
+            return Ok(Some(path));
+        }
+    }
+    Ok(step.notes.missing.iter().find(|path| is_new(path)).cloned())
+}
+
+/// A package that was added for another step makes no step stale.
+fn changed_package(step: &Step, lock: &Path) -> Result<Option<String>, Failure> {
+    if !lock.exists() {
+        return Ok(None);
+    }
+    let present = read_lock(lock)?.packages;
+    let signed = step.lock()?.packages;
+    let changed = signed.iter().find(|package| !present.contains(package));
+    Ok(changed
+        .map(|package| format!("{} changed in {}", package.name_and_version().0, Lock::FILE_NAME)))
+}
+
+fn read_lock(path: &Path) -> Result<Lock, Failure> {
+    let bytes = whole_file::read_bounded(path, Lock::MAX_BYTES as u64).map_err(at(path))?;
+    let lock = String::from_utf8_lossy(&bytes).parse::<Lock>();
+    lock.map_err(|error| Failure::usage(format!("{}: {error}", text::path(path))))
+}

@@ -1,0 +1,335 @@
+//! The two runs of a step: the request for its trial, the plan of its signed task, and their files.
+
+use super::{
+    Draft, FIRST_RUN, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec, at,
+    draft::{copy, link_or_copy, remove, rename},
+    hashes::cid_of,
+    join, named, names_in, resolve,
+    spec::{offer_alias, with_tilde},
+    split,
+    steps::NOTES,
+};
+use crate::{
+    Failure,
+    job::{
+        argument::Argument,
+        content::Content,
+        inputs::{Inputs, TaskDraft},
+        order::Plan,
+    },
+    session::FinishedJob,
+    text, whole_file,
+};
+use bytes::Bytes;
+use objects::Cid;
+use offline::{
+    layout::{self, ENVIRONMENT_LOCK, RECEIPT},
+    recorded::{KEPT_INPUTS, LOGS, STDIN},
+};
+use protocol::{
+    End, limits,
+    linux::{self, Lock, ReadFile, Recording, Trace, Trial, TrialRequest},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+const STREAMS: [&str; 2] = ["stdout", "stderr"];
+/// The end of a stream that is searched for the cause of a failure.
+const PRINTED_BYTES: u64 = 64 << 10;
+
+/// A run that has ended, with its files in the draft.
+#[derive(Clone, Debug)]
+pub struct FinishedRun {
+    pub end: End,
+    pub dir: PathBuf,
+    pub files: BTreeMap<String, Cid>,
+    /// Stdout and stderr. An empty stream may have no file.
+    pub streams: [PathBuf; 2],
+    pub receipt: Option<PathBuf>,
+}
+
+pub fn trial_request(
+    spec: &StepSpec,
+    view: &ProjectView,
+    lock: &Lock,
+    draft: &Draft,
+) -> Result<TrialRequest, Failure> {
+    let mut recording = spec.recording();
+    // The shell's `$PWD` may lead to the project through a link.
+    let typed = std::env::var_os("PWD").map(PathBuf::from).unwrap_or_default();
+    let typed = typed.ancestors().find(|dir| dir.canonicalize().is_ok_and(|dir| dir == view.root));
+    for root in [view.root.as_path()].into_iter().chain(typed) {
+        for alias in root.to_str().map(String::from).into_iter().chain(with_tilde(root)) {
+            offer_alias(&mut recording.aliases, alias, String::new());
+        }
+    }
+    let stdin = draft.scratch(STDIN);
+    fs::write(&stdin, &spec.stdin).map_err(at(&stdin))?;
+    let own_view = view.clone();
+    Ok(TrialRequest {
+        lock: lock.clone(),
+        command: spec.command.clone(),
+        variables: spec.task_variables(),
+        recording,
+        seed: linux::task_seed(&spec.seed, &spec.command, &[]),
+        limits: spec.limits(),
+        root: view.root.clone(),
+        outside: view.substitutes.clone(),
+        is_hidden: Arc::new(move |path, _| own_view.is_hidden(path)),
+        stdin: Some(stdin),
+        watcher: None,
+    })
+}
+
+/// What a trial would find if the command read its declared inputs and the scripts that it names.
+pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Failure> {
+    let mut trace = Trace { recording: spec.recording(), ..Trace::default() };
+    let words = spec.command.iter().filter_map(|word| resolve(&spec.working_dir, word));
+    let is_script = |path: &String| crate::job::script::ScriptKind::of(path.as_ref()).is_some();
+    let mut waiting: Vec<_> =
+        words.filter(|path| is_script(path) && view.source(path).is_file()).collect();
+    waiting.extend(spec.options.inputs.clone());
+    // The command may write into the directories around it.
+    for dir in ["", &spec.working_dir] {
+        let paths = names_in(&view.source(dir))?.into_iter().map(|name| join(dir, &name));
+        trace
+            .recording
+            .dirs
+            .extend(paths.filter(|path| view.source(path).is_dir() && !view.is_hidden(path)));
+    }
+    while let Some(path) = waiting.pop() {
+        if view.is_hidden(&path) {
+            trace.hidden.insert(path);
+            continue;
+        }
+        let source = view.source(&path);
+        let real = source.canonicalize().map_err(at(&source))?;
+        let is_allowed = view.substitutes.values().any(|outside| real.starts_with(outside))
+            || real
+                .strip_prefix(&view.root)
+                .is_ok_and(|target| !view.is_hidden(&target.to_string_lossy()));
+        if !is_allowed {
+            trace.leaving_links.insert(path, real);
+        } else if real.is_dir() {
+            let names = names_in(&real)?;
+            waiting.extend(names.iter().map(|name| join(&path, name)));
+            trace.recording.dirs.insert(path.clone());
+            trace.listed.insert(path, names.into_iter().collect());
+        } else if real.is_file() {
+            trace.read.insert(path, stamp(&source).map_err(at(&source))?);
+        }
+        if trace.read.len().max(trace.listed.len()) > limits::INPUTS {
+            return Err(Failure::usage(format!("--input names over {} files", limits::INPUTS))
+                .next("leave it out, and Polity finds the files that the command reads"));
+        }
+    }
+    trace.recording.dirs.remove("");
+    Ok(trace)
+}
+
+fn stamp(source: &Path) -> io::Result<ReadFile> {
+    let found = source.metadata()?;
+    Ok(ReadFile {
+        source: source.into(),
+        size_bytes: found.len(),
+        modified: (found.mtime(), found.mtime_nsec()),
+        changed: (found.ctime(), found.ctime_nsec()),
+    })
+}
+
+/// The inputs that are no longer as the command found them.
+pub fn changed_inputs(trace: &Trace) -> Vec<&String> {
+    let is_same = |file: &ReadFile| stamp(&file.source).is_ok_and(|now| now == *file);
+    trace.read.iter().filter(|(_, file)| !is_same(file)).map(|(path, _)| path).collect()
+}
+
+fn edited_meanwhile(paths: &[&String]) -> Failure {
+    Failure::usage(format!("{} changed while the command ran", named(paths)))
+        .next("record the step again when nothing else writes to its inputs")
+}
+
+/// The boxes in which the signed task may repeat the trial. The first one names the fewest files: it
+/// has neither those of mere listings, nor results of a run by hand.
+pub fn recordings(trace: &Trace, first: &FinishedRun) -> Vec<Recording> {
+    let mut least = trace.recording.clone();
+    for path in first.files.keys() {
+        if least.placeholders.remove(path).is_some() && path.contains('/') {
+            least.dirs.insert(split(path).0.into());
+        }
+    }
+    let fullest =
+        [&trace.with_listings, &trace.recording].into_iter().find(|one| one.check().is_ok());
+    let mut all: Vec<_> = [least].into_iter().chain(fullest.cloned()).collect();
+    all.dedup();
+    all
+}
+
+/// # Errors
+/// If an input has changed since the trace, or an order cannot hold the step.
+pub fn plan(
+    spec: &StepSpec,
+    trace: &Trace,
+    recording: &Recording,
+    lock: &Lock,
+) -> Result<Plan, Failure> {
+    recording.check().map_err(|error| Failure::usage(error.to_string()))?;
+    let mut contents: Vec<_> =
+        trace.read.values().map(|file| Content::File(file.source.clone())).collect();
+    let inputs = trace.read.keys().cloned().zip(0..).collect();
+    let mut task = TaskDraft { name: spec.name(), inputs, stdin: None, params: Vec::new() };
+    if !spec.stdin.is_empty() {
+        task.stdin = Some(contents.len());
+        contents.push(Content::Bytes(spec.stdin.clone()));
+    }
+    let env = [spec.task_variables(), recording.to_variables()].concat();
+    let inputs = Inputs { contents, tasks: vec![task], env, ..Inputs::default() };
+    let args = spec.command.iter().cloned().map(Argument::Literal).collect();
+    let plan = Plan::of(Bytes::new(), args, inputs, spec.limits(), spec.seed);
+    match &changed_inputs(trace)[..] {
+        [] => plan?.in_environment(lock.clone()),
+        changed => Err(edited_meanwhile(changed)),
+    }
+}
+
+/// An empty place for the results of a job.
+pub fn job_dir(draft: &Draft) -> Result<PathBuf, Failure> {
+    let dir = draft.scratch("job");
+    remove(&dir).map(|()| dir)
+}
+
+impl FinishedRun {
+    pub fn of_trial(trial: &Trial, draft: &Draft) -> Result<Self, Failure> {
+        let dir = draft.path(FIRST_RUN);
+        remove(&dir)?;
+        // Only whole copies get the name under which they are kept.
+        let copies = draft.scratch(FIRST_RUN);
+        let mut files = BTreeMap::new();
+        for (path, source) in &trial.written {
+            copy(source, &copies.join(path))?;
+            files.insert(path.clone(), cid_of(source)?);
+        }
+        if !files.is_empty() {
+            rename(&copies, &dir)?;
+        }
+        let streams = STREAMS.map(|name| draft.scratch(name));
+        copy(&trial.stdout, &streams[0])?;
+        copy(&trial.stderr, &streams[1])?;
+        Ok(Self { end: End::Exit(trial.exit_code.into()), dir, files, streams, receipt: None })
+    }
+
+    pub fn of_job(job: FinishedJob, spec: &StepSpec, draft: &Draft) -> Result<Self, Failure> {
+        let [(name, outcome)] = &job.tasks[..] else {
+            return Err(Failure::internal("the job of a step must have one outcome"));
+        };
+        let dir = draft.path(if spec.options.inputs.is_empty() { SECOND_RUN } else { FIRST_RUN });
+        remove(&dir)?;
+        let results = disk::parent_dir(&job.receipt);
+        let mut files = BTreeMap::new();
+        for (output, file) in outcome.outputs.iter().zip(layout::files_of(name, true, outcome)) {
+            rename(&results.join(file.path), &dir.join(&output.path))?;
+            files.insert(output.path.clone(), output.cid);
+        }
+        let streams = STREAMS.map(|stream| results.join(layout::printed_path(stream, name)));
+        Ok(Self { end: outcome.end, dir, files, streams, receipt: Some(job.receipt) })
+    }
+
+    /// This trial with the receipt of an earlier recording, if that has the same task and results.
+    pub fn signed_as(&self, earlier: &Step, plan: &Plan) -> Option<Self> {
+        let signed = &earlier.signed;
+        let order = &signed.order;
+        let is_same =
+            crate::job::order::run_of(&order.program, &order.table, &order.seed) == plan.run();
+        (is_same && self.files == earlier.results).then(|| Self {
+            streams: STREAMS.map(|stream| signed.dir.join(LOGS).join(stream)),
+            receipt: Some(signed.dir.join(RECEIPT)),
+            ..self.clone()
+        })
+    }
+
+    pub fn succeeded(&self) -> bool {
+        self.end == End::Exit(0)
+    }
+
+    /// The ends of stdout and stderr.
+    pub fn printed(&self) -> Result<String, Failure> {
+        let mut printed = String::new();
+        for path in self.streams.iter().filter(|path| path.exists()) {
+            printed += &String::from_utf8_lossy(
+                &whole_file::read_end(path, PRINTED_BYTES).map_err(at(path))?,
+            );
+        }
+        Ok(printed)
+    }
+
+    pub fn results(&self, spec: &StepSpec) -> BTreeSet<&String> {
+        self.files.keys().filter(|path| !spec.is_log(path)).collect()
+    }
+
+    /// The results that only one run wrote, or that have other contents.
+    pub fn differing(&self, second: &Self, spec: &StepSpec) -> Vec<String> {
+        let all = &self.results(spec) | &second.results(spec);
+        all.into_iter()
+            .filter(|path| self.files.get(*path) != second.files.get(*path))
+            .cloned()
+            .collect()
+    }
+
+    pub fn explain_difference(&self, second: &Self, path: &str) -> Result<String, Failure> {
+        let how = match [self, second].map(|run| run.files.contains_key(path)) {
+            [true, true] => {
+                offline::verify::explain_difference([&self.dir.join(path), &second.dir.join(path)])?
+            }
+            [true, false] => "was written only by the first run.".into(),
+            [false, _] => "was written only by the second run.".into(),
+        };
+        Ok(format!("{} {how}", text::escape(path)))
+    }
+
+    /// Prepares a file of this run for the project.
+    pub fn stage_file(&self, path: &str, draft: &Draft) -> Result<(), Failure> {
+        link_or_copy(&self.dir.join(path), &draft.new_file(path))
+    }
+
+    /// Prepares the directory of the step that this signed run records.
+    pub fn stage_step(
+        &self,
+        spec: &StepSpec,
+        plan: &Plan,
+        notes: &StepNotes,
+        root: &Path,
+        draft: &Draft,
+    ) -> Result<(), Failure> {
+        let dir = draft.new_step(&spec.name());
+        copy(self.receipt.as_ref().expect("the run is signed"), &dir.join(RECEIPT))?;
+        let write = |name, bytes: &[u8]| fs::write(dir.join(name), bytes).map_err(at(&dir));
+        write(
+            ENVIRONMENT_LOCK,
+            plan.lock.as_ref().expect("a step has a lock").to_string().as_bytes(),
+        )?;
+        write(NOTES, &serde_json::to_vec(notes).map_err(Failure::internal)?)?;
+        if !spec.stdin.is_empty() {
+            write(STDIN, &spec.stdin)?;
+        }
+        for (source, name) in self.streams.iter().zip(STREAMS) {
+            if source.symlink_metadata().is_ok_and(|found| found.is_file()) {
+                copy(source, &dir.join(LOGS).join(name))?;
+            }
+        }
+        let sources = plan.contents.iter().filter_map(|named| named.content.path());
+        for (input, source) in plan.table.rows()[0].inputs.iter().zip(sources) {
+            if self.files.contains_key(&input.name) || source != root.join(&input.name) {
+                let kept = dir.join(KEPT_INPUTS).join(&input.name);
+                copy(source, &kept)?;
+                if cid_of(&kept)? != input.cid {
+                    return Err(edited_meanwhile(&[&input.name]));
+                }
+            }
+        }
+        Ok(())
+    }
+}

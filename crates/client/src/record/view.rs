@@ -1,0 +1,108 @@
+//! What a command sees of its project: no credentials, no caches, and none of its earlier results.
+
+use super::{is_within, join, split};
+use offline::layout::OWN_DIR;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+/// A `*` at the start or the end of a name stands for any text.
+const CREDENTIALS: &str = "*.Renviron .Renviron.* .env .env.* .envrc .netrc .httr-oauth .pgpass \
+    .my.cnf .condarc .mambarc .pypirc pip.conf .npmrc .cdsapirc .git-credentials .secrets .ssh .aws \
+    .gnupg id_rsa id_ecdsa id_ed25519 *.pem credentials.json client_secret* kaggle.json \
+    secrets.toml owner.key node.key";
+const CACHES: &str = "__pycache__ *.pyc .ipynb_checkpoints .jupyter_cache .pytest_cache .cache \
+    .RData .Rhistory .Rproj.user .snakemake _targets .drake .quarto _freeze .venv .DS_Store";
+const LIBRARIES: [&str; 2] = ["renv/library", "packrat/lib"];
+/// knitr keeps the chunks of `report.Rmd` in `report_cache`.
+const DOCUMENT_EXTENSIONS: [&str; 4] = ["Rmd", "rmd", "qmd", "Rnw"];
+
+#[derive(Clone, Debug)]
+pub struct ProjectView {
+    pub(super) root: PathBuf,
+    pub(super) hide: BTreeSet<String>,
+    pub(super) keep: BTreeSet<String>,
+    /// What this command made earlier, in a recording or by hand.
+    pub earlier_results: BTreeSet<String>,
+    /// The files of the steps that depend on this one.
+    pub(super) later_results: BTreeSet<String>,
+    /// Outside files, and the originals of inputs that the step has overwritten.
+    pub(super) substitutes: BTreeMap<String, PathBuf>,
+}
+
+impl ProjectView {
+    pub fn is_hidden(&self, path: &str) -> bool {
+        // `.git` itself stays visible, because `here::here()` looks for it.
+        if is_within(path, OWN_DIR) || split(path).0.split('/').any(|name| name == ".git") {
+            return true;
+        }
+        if has_name(path, CREDENTIALS) && !self.is_kept_by_name(path) {
+            return true;
+        }
+        if self.hide.iter().any(|hidden| is_within(path, hidden)) {
+            return !self.is_kept(path);
+        }
+        let is_result = self.earlier_results.contains(path) || self.later_results.contains(path);
+        (is_result && !self.substitutes.contains_key(path) && !self.is_kept(path))
+            || self.scratch_around(path).is_some()
+    }
+
+    /// The cache or credential that a path is, or lies in. What a command writes there is no result.
+    pub fn scratch_around<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
+        ends.map(|end| &path[..end]).find(|above| {
+            (split(above).1 == ".git" && *above != path)
+                || (has_name(above, CREDENTIALS) && !self.is_kept_by_name(above))
+                || (self.is_cache(above) && !self.is_kept(path))
+        })
+    }
+
+    pub(super) fn is_credential(path: &str) -> bool {
+        path.split('/').any(|name| has_name(name, CREDENTIALS))
+    }
+
+    /// Where the file is that the command finds at a path.
+    pub(super) fn source(&self, path: &str) -> PathBuf {
+        match self.substitutes.iter().rfind(|(place, _)| is_within(path, place)) {
+            Some((place, source)) if place == path => source.clone(),
+            Some((place, source)) => source.join(path[place.len()..].trim_start_matches('/')),
+            None => self.root.join(path),
+        }
+    }
+
+    /// Whether a directory has results of this step or of later ones, which explains why it exists.
+    pub(super) fn has_results_in(&self, dir: &str) -> bool {
+        let start = format!("{dir}/");
+        [&self.earlier_results, &self.later_results].iter().any(|results| {
+            results.range(start.clone()..).next().is_some_and(|path| path.starts_with(&start))
+        })
+    }
+
+    fn is_kept(&self, path: &str) -> bool {
+        self.is_kept_by_name(path) || self.keep.iter().any(|kept| is_within(path, kept))
+    }
+
+    fn is_kept_by_name(&self, path: &str) -> bool {
+        self.keep.iter().any(|kept| is_within(kept, path))
+    }
+
+    fn is_cache(&self, path: &str) -> bool {
+        let exists = |path: String| self.root.join(path).exists();
+        let is_document = |stem| {
+            DOCUMENT_EXTENSIONS.iter().any(|extension| exists(format!("{stem}.{extension}")))
+        };
+        has_name(path, CACHES)
+            || LIBRARIES.iter().any(|library| path.ends_with(library))
+            || path.strip_suffix("_cache").is_some_and(is_document)
+            || (path.ends_with("cache") && exists(join(path, "__packages")))
+    }
+}
+
+fn has_name(path: &str, patterns: &str) -> bool {
+    let name = split(path).1;
+    patterns.split(' ').any(|pattern| match pattern.split_once('*') {
+        Some((start, end)) => name.starts_with(start) && name.ends_with(end),
+        None => name == pattern,
+    })
+}
