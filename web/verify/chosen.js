@@ -10,6 +10,7 @@ const PROOF_MAGIC = "POLITYP";
 const PROBED_FILES = 16;
 const DESKTOP_FILES = /(^|\/)(\.DS_Store|Icon\r|Thumbs\.db|desktop\.ini)$/;
 const STEP_FILES = /^([^./][^/]*\/)+(receipt\.polity|\.polity\/receipts\/.*)$/;
+const RECORDED_STEP = /^([^./][^/]*\/)*\.polity\/steps\/[^./][^/]*\/receipt\.polity$/;
 const COMPANIONS = /(^|\/)(witnesses\.polity|verify\.html)$/;
 
 const isGenesis = (/** @type {string} */ path) => `/${path}`.endsWith("/genesis.polity");
@@ -120,7 +121,7 @@ export function verifiable(chosen) {
 }
 
 /**
- * The folder with all the files, if it is a study: it has no receipt itself, but visible folders in it have.
+ * The folder with all the files, if it is a study: it has recorded steps, or only folders in it have receipts.
  * @param {Chosen} chosen
  */
 export function studyFolder(chosen) {
@@ -137,7 +138,8 @@ export function studyFolder(chosen) {
     !has(RECEIPT) &&
     !has(MANIFEST) &&
     paths.some((path) => STEP_FILES.test(path.slice(prefix.length)));
-  return isPublication || hasSteps ? prefix.slice(0, -1) || "." : undefined;
+  const isRecorded = paths.some((path) => RECORDED_STEP.test(path.slice(prefix.length)));
+  return isPublication || hasSteps || isRecorded ? prefix.slice(0, -1) || "." : undefined;
 }
 
 /**

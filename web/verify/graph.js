@@ -31,7 +31,8 @@ function layOut(study) {
   for (const step of study.order) {
     const arrows = study.steps[step].links.flatMap((link) => {
       const from = boxes.get(link.from);
-      return from ? [{ from, label: `${link.taken} of ${link.of}` }] : [];
+      const label = study.steps[link.from].written ? "" : `${link.taken} of ${link.of}`;
+      return from ? [{ from, label }] : [];
     });
     const nextColumn = () => arrows.reduce((last, { from }) => Math.max(last, from.column + 1), 0);
     const { data } = study.steps[step];
@@ -106,10 +107,12 @@ function boxContent(study, { step, data }) {
         : element("span", "tag doubtful", "the author's word"),
     ];
   }
-  const { title, dir, task_count, overview, is_stale } = study.steps[step];
+  const { title, dir, task_count, overview, is_stale, written } = study.steps[step];
   return [
     element("strong", "", authorName(title)),
-    element("small", "", authorName(`${dir}/`), ` · ${counted(task_count, "task")}`),
+    written
+      ? element("small", "", `wrote ${counted(written, "file")}`)
+      : element("small", "", authorName(`${dir}/`), ` · ${counted(task_count, "task")}`),
     verdictTag(study, overview.verdict, is_stale),
   ];
 }

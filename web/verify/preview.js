@@ -1,13 +1,14 @@
 // Shows a file of a study as a picture, a table or text, if it is the signed one. Nothing in it can run:
-// SVG stays inside an image, and HTML is text.
+// SVG stays inside an image, and documents.js takes care of HTML and PDF.
 
 import { chosenAt } from "./chosen.js";
+import { notebookView, pdfView, reportView } from "./documents.js";
 import { PICTURES, decodeText, parseTable, pictureUrl } from "./formats.js";
 import { element } from "./report.js";
 import { authorName, button, counted, note, visibleText } from "./widgets.js";
 
 /** @typedef {import("./types").StudyFile} StudyFile */
-/** @typedef {import("./chosen.js").Chosen} Chosen */
+/** @typedef {import("./provenance.js").StudyContext} StudyContext */
 
 export const THUMBNAIL = { pictureBytes: 8 << 20, textBytes: 8 << 10, rows: 12, columns: 12 };
 const FULL_VIEW = { pictureBytes: 64 << 20, textBytes: 1 << 20, rows: 500, columns: 60 };
@@ -23,19 +24,21 @@ const isCode = (/** @type {StudyFile} */ { kind }) => ["script", "code", "progra
 /** Printed text has the name of its task, and a script can have any name. */
 const formatOf = (/** @type {StudyFile} */ file) =>
   isCode(file) || file.kind === "printed" ? "" : endingOf(file);
-export const isPicture = (/** @type {StudyFile} */ file) => Object.hasOwn(PICTURES, formatOf(file));
+const isPicture = (/** @type {StudyFile} */ file) => Object.hasOwn(PICTURES, formatOf(file));
+export const isFigure = (/** @type {StudyFile} */ file) =>
+  isPicture(file) || formatOf(file) === "pdf";
 export const isTable = (/** @type {StudyFile} */ file) => ["csv", "tsv"].includes(formatOf(file));
 
 /**
  * A box that fills itself with the file's content.
- * @param {Chosen} chosen
+ * @param {StudyContext} context
  * @param {StudyFile} file
  */
-export function preview(chosen, file, limits = FULL_VIEW) {
+export function preview(context, file, limits = FULL_VIEW) {
   const box = Object.assign(element("div", "preview"), { ariaBusy: "true" });
   if (limits === FULL_VIEW)
     Object.assign(box, { tabIndex: 0, role: "group", ariaLabel: file.name });
-  void contentOf(chosen, file, limits)
+  void contentOf(context, file, limits)
     .catch((error) => [note(`This file cannot be shown. ${error.message}`)])
     .then((content) => {
       box.append(...content);
@@ -44,10 +47,10 @@ export function preview(chosen, file, limits = FULL_VIEW) {
   return box;
 }
 
-/** @type {(chosen: Chosen, file: StudyFile, limits: typeof FULL_VIEW) => Promise<HTMLElement[]>} */
-async function contentOf(chosen, file, limits) {
+/** @type {(context: StudyContext, file: StudyFile, limits: typeof FULL_VIEW) => Promise<HTMLElement[]>} */
+async function contentOf(context, file, limits) {
   if (file.state !== "intact") return [note(NOT_SHOWN[file.state])];
-  const blob = chosenAt(chosen, file.path);
+  const blob = chosenAt(context.chosen, file.path);
   if (!blob) return [note("This is not a file of its own.")];
   if (blob.size === 0) return [note("This file is empty.")];
   if (isPicture(file)) {
@@ -65,6 +68,15 @@ async function contentOf(chosen, file, limits) {
       element("pre", "", visibleText(file.notebook_code)),
     ];
   }
+  const format = formatOf(file);
+  if (format === "pdf" || (file.kind === "result" && ["html", "ipynb"].includes(format))) {
+    if (blob.size > limits.pictureBytes) return [note("This file is too large to show here.")];
+    if (format === "pdf") return pdfView(blob, file.name);
+    if (format === "ipynb") return notebookView(await blob.text());
+    const html = decodeText(new Uint8Array(await blob.arrayBuffer()));
+    if (/<(html|table)\b/i.test(html))
+      return reportView(html, (path) => signedPicture(context, file, path));
+  }
   const text = decodeText(new Uint8Array(await blob.slice(0, limits.textBytes).arrayBuffer()));
   if (text.includes("\0") || text.startsWith("%PDF-"))
     return [note("This page cannot show this format.")];
@@ -73,6 +85,15 @@ async function contentOf(chosen, file, limits) {
     return tableView(parseTable(text, endingOf(file), limits.rows + 1), isCut, limits);
   const cut = isCut ? [note(`The first ${limits.textBytes >> 10} KiB:`)] : [];
   return [...cut, element("pre", "", visibleText(text))];
+}
+
+/** @type {(context: StudyContext, report: StudyFile, path: string) => Promise<string | undefined>} */
+async function signedPicture({ study, chosen }, report, path) {
+  const urlOf = (/** @type {StudyFile} */ { name }) => new URL(`file:///${name}`).href;
+  const wanted = URL.canParse(path, urlOf(report)) && new URL(path, urlOf(report)).href;
+  const file = study.files.find((file) => isPicture(file) && urlOf(file) === wanted);
+  const blob = file?.state === "intact" && chosenAt(chosen, file.path);
+  return blob && blob.size <= THUMBNAIL.pictureBytes ? pictureUrl(blob, endingOf(file)) : undefined;
 }
 
 /** The signed parameters and files of each task. @param {import("./types").Step} step */
@@ -105,10 +126,10 @@ function tableView([headings = [], ...rows], isCut, limits) {
 
 /**
  * Shows a file above the page.
- * @param {Chosen} chosen
+ * @param {StudyContext} context
  * @param {StudyFile} file
  */
-export function openFile(chosen, file) {
+export function openFile(context, file) {
   const dialog = Object.assign(document.createElement("dialog"), { ariaLabel: file.name });
   const close = Object.assign(
     button("button", () => dialog.close(), "Close"),
@@ -116,10 +137,10 @@ export function openFile(chosen, file) {
   );
   dialog.append(
     element("header", "", element("h2", "", authorName(file.name)), close),
-    preview(chosen, file),
+    preview(context, file),
     note(`Signed hash: ${file.cid}`),
   );
-  const blob = file.state === "intact" && chosenAt(chosen, file.path);
+  const blob = file.state === "intact" && chosenAt(context.chosen, file.path);
   if (blob) {
     // With this type, no browser opens the file as a page.
     const href = URL.createObjectURL(new Blob([blob], { type: "application/octet-stream" }));

@@ -20,7 +20,8 @@ const MEANINGS = {
   repeated: "This machine repeated every step to this file.",
 };
 const STALE = "An input of this step, or of one before it, has changed since it ran.";
-const LINUX_FACTS = ["Command", "Variables", "Clock", "Packages"];
+const LINUX_FACTS =
+  "Command Directory Stdin Stdout Maps Unopened Replaces Variables Clock Packages".split(" ");
 const DATA_CAVEAT = "The author supplied these files. No check shows that they are real.";
 
 /**
@@ -29,7 +30,7 @@ const DATA_CAVEAT = "The author supplied these files. No check shows that they a
  * @param {import("./types").Trace} trace
  */
 export function resultPanel(context, file, trace) {
-  const { study, chosen } = context;
+  const { study } = context;
   const lastScripts = file.step === null ? [] : study.steps[file.step].scripts;
   const script = lastScripts.find((script) => trace.scripts.includes(script));
   const copies = study.copies.filter(([, original]) => study.files[original] === file);
@@ -55,7 +56,7 @@ export function resultPanel(context, file, trace) {
       "p",
       "",
       meaning,
-      button("link", () => openFile(chosen, file), "Open the file"),
+      button("link", () => openFile(context, file), "Open the file"),
     ),
     growingList("quiet", copies, ([name]) => [authorName(name), " is an exact copy."]),
     ...fileSection(context, "Raw data", trace.data, DATA_CAVEAT),
@@ -90,11 +91,7 @@ export function stepPanel(context, index) {
     ];
   };
   return [
-    element(
-      "header",
-      "",
-      element("h2", "", authorName(step.title), " → ", authorName(`${step.dir}/`)),
-    ),
+    element("header", "", element("h2", "", ...stepName(step))),
     overviewBanner(step.overview, step.is_stale ? [STALE] : [], hasDoubts),
     ...environmentView(step),
     ...fileSection(context, "Raw data", step.data, DATA_CAVEAT),
@@ -119,14 +116,8 @@ export function stepPanel(context, index) {
 
 /** @type {(context: StudyContext, step: number) => HTMLElement} */
 export function stepLine({ study, selectStep }, step) {
-  const { title, dir, overview, is_stale } = study.steps[step];
-  const link = button(
-    "link",
-    () => selectStep(step),
-    authorName(title),
-    " → ",
-    authorName(`${dir}/`),
-  );
+  const { overview, is_stale } = study.steps[step];
+  const link = button("link", () => selectStep(step), ...stepName(study.steps[step]));
   return element("div", "step-line", link, verdictTag(study, overview.verdict, is_stale));
 }
 
@@ -135,9 +126,14 @@ function linkList({ study }, step) {
   return growingList(
     "quiet",
     study.steps[step].links,
-    ({ from, text }) => ["From ", authorName(`${study.steps[from].dir}/`), `: ${text}`],
+    ({ from, text }) => ["From ", ...stepName(study.steps[from]).slice(-1), `: ${text}`],
     3,
   );
+}
+
+/** The results of a recorded step have no directory of their own. @param {import("./types").Step} step */
+function stepName({ title, dir, written }) {
+  return written ? [authorName(title)] : [authorName(title), " → ", authorName(`${dir}/`)];
 }
 
 /** What a Linux step ran, and with which packages. @param {import("./types").Step} step */
@@ -165,14 +161,15 @@ function signerLine({ signers, overview }) {
 }
 
 /** @type {(context: StudyContext, title: string, files: number[], ...notes: string[]) => HTMLElement[]} */
-export function fileSection({ study, chosen }, title, files, ...notes) {
+export function fileSection(context, title, files, ...notes) {
+  const { study } = context;
   if (files.length === 0) return [];
   const isIntact = (/** @type {import("./types").StudyFile} */ file) => file.state === "intact";
   const sorted = files
     .map((file) => study.files[file])
     .sort((one, other) => Number(isIntact(one)) - Number(isIntact(other)));
   const list = growingList("chips", sorted, (file) => [
-    button("link", () => openFile(chosen, file), authorName(file.name)),
+    button("link", () => openFile(context, file), authorName(file.name)),
     isIntact(file)
       ? ""
       : element("span", `tag ${file.state === "changed" ? "bad" : "warning"}`, file.state),
@@ -181,10 +178,10 @@ export function fileSection({ study, chosen }, title, files, ...notes) {
 }
 
 /** @type {(context: StudyContext, script: number | undefined) => HTMLElement[]} */
-function scriptView({ study, chosen }, script) {
+function scriptView(context, script) {
   if (script === undefined) return [];
-  const file = study.files[script];
+  const file = context.study.files[script];
   return [
-    element("figure", "", element("figcaption", "", authorName(file.name)), preview(chosen, file)),
+    element("figure", "", element("figcaption", "", authorName(file.name)), preview(context, file)),
   ];
 }

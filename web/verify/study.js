@@ -2,7 +2,7 @@
 // Every verdict and link comes from the verifier.
 
 import { stepGraph } from "./graph.js";
-import { THUMBNAIL, isPicture, isTable, preview } from "./preview.js";
+import { THUMBNAIL, isFigure, isTable, preview } from "./preview.js";
 import { fileSection, resultPanel, stepLine, stepPanel } from "./provenance.js";
 import { element } from "./report.js";
 import { authorName, button, counted, folded, growingList, note, verdictTag } from "./widgets.js";
@@ -67,7 +67,7 @@ export function studyView(study, chosen) {
     if (result === selected) link.ariaCurrent = "true";
     return [
       element("header", "", link, verdictTag(study, result.trace.verdict)),
-      preview(chosen, result.file, THUMBNAIL),
+      preview(context, result.file, THUMBNAIL),
     ];
   }
 
@@ -130,7 +130,7 @@ const heading = (title, hint) => element("div", "heading", element("h2", "", tit
  */
 function finalResults(study) {
   const rank = (/** @type {FinalResult} */ { file, trace }) =>
-    [trace.verdict === "failed", isPicture(file), isTable(file), file.kind !== "printed"].reduce(
+    [trace.verdict === "failed", isFigure(file), isTable(file), file.kind !== "printed"].reduce(
       (rank, isSo) => 2 * rank + Number(isSo),
       0,
     );

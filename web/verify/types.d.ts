@@ -68,6 +68,8 @@ export interface Step {
   /** The inputs that no step made. */
   data: number[];
   links: { from: number; taken: number; of: number; text: string }[];
+  /** For a recorded step, whose title is its command: the number of its results. */
+  written?: number;
   /** Only Linux steps have one. Its packages are null if the lock is absent. */
   environment?: { packages: { name: string; version: string; channel: string }[] | null };
 }

@@ -38,6 +38,7 @@ pub fn html() -> String {
         part!("zip.js"),
         part!("formats.js"),
         part!("widgets.js"),
+        part!("documents.js"),
         part!("preview.js"),
         part!("graph.js"),
         part!("provenance.js"),
@@ -49,7 +50,7 @@ pub fn html() -> String {
     // The page may run its own script and the verifier, and reach nothing.
     let policy = format!(
         "default-src 'none'; script-src '{}' 'wasm-unsafe-eval'; style-src '{}'; \
-         worker-src blob:; img-src data:; base-uri 'none'; form-action 'none'",
+         worker-src blob:; frame-src blob:; img-src data:; base-uri 'none'; form-action 'none'",
         source_hash(&script),
         source_hash(style)
     );

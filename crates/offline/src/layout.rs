@@ -68,7 +68,10 @@ pub fn known_receipt(dir: &Path, job: &JobId) -> PathBuf {
 }
 
 pub fn environment_lock(dir: &Path) -> PathBuf {
-    dir.join(OWN_DIR).join(ENVIRONMENT_LOCK)
+    match crate::recorded::root_of(dir) {
+        Some(_) => dir.join(ENVIRONMENT_LOCK),
+        None => dir.join(OWN_DIR).join(ENVIRONMENT_LOCK),
+    }
 }
 
 /// Whether a file is the page, of this version or another.

@@ -23,6 +23,7 @@ pub mod notebook;
 pub mod publication;
 mod quantity;
 pub mod read;
+pub mod recorded;
 pub mod segments;
 pub mod spelling;
 pub mod text;

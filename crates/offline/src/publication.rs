@@ -19,6 +19,8 @@ pub const TRACE: &str = "tro.jsonld";
 /// The files beside [`STUDY_DIR`].
 pub const OWN_FILES: [&str; 6] = [README, PAGE, GENESIS, FILE, RO_CRATE, TRACE];
 pub const FORMAT: u32 = 1;
+/// For studies with recorded steps, whose results version 0.3 would take for raw data.
+pub const RECORDED_FORMAT: u32 = 2;
 
 /// Enough for the withheld files of a million tasks.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -80,7 +82,7 @@ impl Publication {
         };
         let index: Self =
             serde_json::from_slice(&bytes).map_err(|error| invalid(&error.to_string()))?;
-        if index.format != FORMAT {
+        if ![FORMAT, RECORDED_FORMAT].contains(&index.format) {
             return Err(invalid("its format is unknown"));
         }
         let withheld = index.withheld.iter().map(|file| &file.path);
@@ -113,6 +115,6 @@ mod tests {
         assert_eq!(read(1, "raw/a"), Ok(None));
         fs::create_dir(dir.path().join(STUDY_DIR)).unwrap();
         assert_eq!(read(1, "raw/a").unwrap().unwrap().withheld[0].reason, WithheldReason::TooLarge);
-        assert!(read(2, "raw/a").is_err() && read(1, "/a").is_err() && read(1, "a/../..").is_err());
+        assert!(read(3, "raw/a").is_err() && read(1, "/a").is_err() && read(1, "a/../..").is_err());
     }
 }

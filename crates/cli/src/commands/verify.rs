@@ -24,7 +24,7 @@ use client::{
         self, Checked, Environment, Expectation, NetworkPins, OnProgress, Overview, ProofCheck,
         QuestionCheck, RerunInputs, RerunOrder, Review, RunTask, Sample, Summary, Verdict,
         statement::StatementCheck,
-        study::{Step, Study},
+        study::{Step, Study, project_of},
     },
 };
 use identity::{NetworkId, PublicKey};
@@ -65,7 +65,8 @@ A directory with several directories of results is a study. The command links
 its steps by their contents, and gives each final file's scripts, raw data and
 weakest verdict. A changed or missing input fails: the report names the stale
 step. It also names the files that came from no step. A zip file can stand for
-its directory.
+its directory. A project with steps of 'polity record' is a study too; name one
+of its results to see where that came from.
 
 For the answer of 'polity dataset stats' it checks who signed, computes the
 table again, and compares it with result.csv. If the question had --checked, it
@@ -271,7 +272,7 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         args.challenge.is_some() || args.commitment.is_some() || args.released.is_some();
     let may_be_study = !expects_proof && args.outputs.is_none();
     if !args.more.is_empty() || (may_be_study && Study::is_at(&args.file)) {
-        return verify_study(args, pins, context);
+        return verify_study(&args.file, None, args, pins, context);
     }
     if expects_proof || ProofCheck::is_proof(&args.file) {
         args.refuse_review()?;
@@ -284,6 +285,13 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     if let Some(statement) = StatementCheck::find(&args.file) {
         args.refuse_review()?;
         return verify_statement(&statement, args, pins, context.out);
+    }
+    if may_be_study
+        && Study::may_be_recorded_result(&args.file)
+        && let Ok(result) = args.file.canonicalize()
+        && let Some(project) = project_of(&result)
+    {
+        return verify_study(project, Some(&result), args, pins, context);
     }
     let mut checked = verify::check_abridged(&args.file, args.outputs.as_deref(), pins)?;
     if matches!(checked, Checked::Command(_) | Checked::Evidence(_)) {
@@ -366,16 +374,27 @@ fn sources_of(results: &Path, context: &Context<'_>) -> Result<Vec<PathBuf>, Fai
     Ok(files)
 }
 
-fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Result<Exit, Failure> {
+fn verify_study(
+    root: &Path,
+    result: Option<&Path>,
+    args: &Args,
+    pins: &NetworkPins,
+    context: &Context<'_>,
+) -> Result<Exit, Failure> {
     if !args.tasks.is_empty() {
         return Err(Failure::usage("--task is for one directory of results, not for a study")
             .next("name that step's directory and add --inputs, or use --sample N"));
     }
     let out = context.out;
-    let roots = [std::slice::from_ref(&args.file), args.more.as_slice()].concat();
+    let roots = [vec![root.to_path_buf()], args.more.clone()].concat();
     let mut review = args.review()?;
     review.inputs.extend(args.program.clone());
     let mut study = Study::check(&roots, pins, &review, statistics::check_sum)?;
+    if result.is_some_and(|result| !study.focus_on(result)) {
+        let root = text::shell_quote(&text::path(root));
+        return Err(Failure::usage(format!("no step made {}", text::path(&args.file)))
+            .next(format!("check the whole project with: polity verify {root}")));
+    }
     if args.rerun && study.exit != Exit::Unverified {
         let root = study.root.clone();
         let _outputs = args.prepare_linux(study.environments_mut(), &root, context)?;
@@ -397,7 +416,7 @@ fn verify_study(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     report.value["exit"] = json!(exit.code());
     out.lazy_data(report, || study.text(args.details))?;
     if args.with_page {
-        add_page(&args.file, exit, out)?;
+        add_page(root, exit, out)?;
     }
     if let Some(shortfall) = shortfall {
         out.print_message(shortfall);

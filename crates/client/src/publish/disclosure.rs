@@ -174,12 +174,17 @@ fn contents_at(
     option: &str,
     paths: &[PathBuf],
 ) -> Result<BTreeSet<Cid>, Failure> {
-    let mut by_path = BTreeMap::<PathBuf, Cid>::new();
+    let mut by_path = BTreeMap::<PathBuf, Vec<Cid>>::new();
     for (path, file) in plan.files.iter().filter(|_| !paths.is_empty()) {
         let Some(cid) = file.cid else { continue };
         let real = file.source.as_deref().and_then(|source| source.canonicalize().ok());
-        let spellings = [Some(path.into()), file.source.clone(), real];
-        by_path.extend(spellings.into_iter().flatten().map(|path| (path, cid)));
+        // The path of a file also stands for the earlier versions that recorded steps have kept.
+        let former = file.source.as_deref().and_then(offline::recorded::former_path);
+        let published = offline::recorded::former_path(Path::new(path));
+        let spellings = [Some(path.into()), file.source.clone(), real, former, published];
+        for spelling in spellings.into_iter().flatten() {
+            by_path.entry(spelling).or_default().push(cid);
+        }
     }
     let mut contents = BTreeSet::new();
     for given in paths {
@@ -187,7 +192,7 @@ fn contents_at(
             let from_top = by_path.range(top.to_path_buf()..);
             from_top
                 .take_while(|(path, _)| path.starts_with(top))
-                .map(|(_, cid)| *cid)
+                .flat_map(|(_, cids)| cids.iter().copied())
                 .collect::<Vec<_>>()
         };
         let spellings = [Some(given.clone()), resolve(given).ok(), given.canonicalize().ok()];

@@ -16,8 +16,13 @@ use crate::{
     },
 };
 use objects::Cid;
-use offline::{joined::CollectRecord, linux_command::ScriptCommand, publication::WithheldReason};
-use protocol::{Genesis, JobId, TaskIndex, Witnesses, linux::Lock};
+use offline::{
+    joined::CollectRecord, linux_command::ScriptCommand, publication::WithheldReason, recorded,
+};
+use protocol::{
+    Genesis, JobId, TaskIndex, Witnesses,
+    linux::{Lock, Recording},
+};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -103,11 +108,20 @@ impl PublishPlan {
     pub fn new(options: &PublishOptions) -> Result<Self, Failure> {
         let root =
             options.root.canonicalize().map_err(|error| Failure::file(&options.root, &error))?;
+        // The author may stand in any directory of a project with recorded steps.
+        let project = recorded::project_of(&root).filter(|_| options.root == Path::new("."));
+        let root = project.unwrap_or(&root).to_path_buf();
         let (study, named) = find_results(&root, options)?;
         let trace = study.trace(&named);
         let steps = with_sources(&study, &trace);
         let failures = steps.iter().flat_map(|at| &study.steps[*at].failures);
         refuse_failures("these results do not verify", failures).map_err(|failure| {
+            let mut failed = steps.iter().map(|at| &study.steps[*at]);
+            if failed.any(|step| step.recording().is_some() && !step.failures.is_empty())
+                && let Some(advice) = study.recording_advice()
+            {
+                return failure.next(format!("restore these files, or {advice}"));
+            }
             match lacks_inputs(&study, &steps) {
                 true => {
                     failure.next("name missing files with --inputs PATH, or repeat these steps")
@@ -146,6 +160,9 @@ impl PublishPlan {
                     plan.doubts.entry(doubt.into()).or_default().push(copy);
                 }
             }
+        }
+        if steps.iter().any(|at| study.steps[*at].recording().is_some()) {
+            plan.note_strays(&study);
         }
         if options.with_interpreter {
             plan.add_interpreters(steps.iter().filter_map(|at| interpreter_of(&study.steps[*at])))?;
@@ -225,6 +242,17 @@ impl PublishPlan {
             local_inputs,
         });
         Ok(())
+    }
+
+    /// A project's directory of figures may also have old ones, and ones that were made by hand.
+    fn note_strays(&mut self, study: &Study) {
+        let paths = study.unrelated.iter().filter_map(|path| path.strip_prefix(&self.root).ok());
+        let strays = paths.filter(|path| self.results.iter().any(|named| path.starts_with(named)));
+        let names = text::abridge(strays.map(text::path).collect(), MAX_LISTED_FAILURES);
+        if !names.is_empty() {
+            let names = text::join_with_and(names);
+            self.notes.push(format!("No step made {names}; only --attach includes such files."));
+        }
     }
 
     fn add_lock(&mut self, step: &Step) -> Result<(), Failure> {
@@ -410,18 +438,20 @@ fn find_results(root: &Path, options: &PublishOptions) -> Result<(Study, Vec<usi
         let mut named = Vec::new();
         for given in &options.results {
             let path = resolve(given)?;
-            // A step with a damaged receipt has no results to find.
-            let broken = study
-                .steps
-                .iter()
-                .filter(|step| path.starts_with(&step.dir) || step.dir.starts_with(&path));
+            // A step with a damaged receipt has no results to find. A recorded one may have made any.
+            let broken = study.steps.iter().filter(|step| {
+                path.starts_with(&step.dir)
+                    || step.dir.starts_with(&path)
+                    || recorded::root_of(&step.dir).is_some()
+            });
             let broken = broken.filter(|step| step.tasks.is_empty());
             refuse_failures("these results do not verify", broken.flat_map(|step| &step.failures))?;
             let found = study.results_at(&path);
             if found.is_empty() {
                 let [given, root] = [given.as_path(), root].map(text::path);
                 return Err(Failure::usage(format!("no step in {root} made {given}")).next(
-                    "name results of 'polity run', and their study's directory with --from DIR",
+                    "name results of 'polity run' or 'polity record', and their study's directory \
+                     with --from DIR",
                 ));
             }
             named.extend(found);
@@ -459,13 +489,20 @@ fn shows_other_runs(step: &Step) -> bool {
     })
 }
 
-/// Steps are published whole, so their other tasks need their sources too.
+/// Steps are published whole, so their other tasks need their sources too. A recorded step that
+/// changed one of their files in place has the version that they signed.
 fn with_sources(study: &Study, trace: &Trace) -> BTreeSet<usize> {
     let mut steps = BTreeSet::new();
     let mut next = trace.steps.clone();
     while let Some(at) = next.pop() {
         if steps.insert(at) {
             next.extend(study.steps[at].links.iter().map(|link| link.from));
+            let made = study.files.iter().filter(|file| file.step == Some(at));
+            let read = study.steps[at].inputs.iter().map(|input| &study.files[input.file]);
+            for kept in made.chain(read).filter(|file| recorded::former_path(&file.path).is_some())
+            {
+                next.extend(study.steps.iter().rposition(|step| kept.path.starts_with(&step.dir)));
+            }
         }
     }
     steps
@@ -504,6 +541,17 @@ pub(super) fn program_path(cid: Cid) -> String {
 }
 
 pub(super) fn commands_of(step: &Step) -> BTreeSet<String> {
+    if let Some(recorded) = step.recording() {
+        let variables = recorded.variables.iter().filter(|(name, _)| !Recording::is_variable(name));
+        let mut others: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
+        let Recording { aliases, links, placeholders, dirs, .. } = &recorded.recording;
+        let paths = aliases.keys().chain(links.keys()).chain(placeholders.keys()).chain(dirs);
+        others.extend(paths.cloned());
+        return BTreeSet::from([match others.is_empty() {
+            true => recorded.shell_line(),
+            false => format!("{} (also signed: {})", recorded.shell_line(), others.join(", ")),
+        }]);
+    }
     let receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());
     let bodies = receipts.map(|valid| &valid.receipt.body);
     let tables = bodies.flat_map(|body| body.added.iter().chain([&body.table]));

@@ -52,8 +52,7 @@ fn results(description: &Description<'_>) -> String {
     let study = description.study;
     let names = |paths: BTreeSet<&String>| listed(paths.into_iter().map(|path| code(path)));
     let groups = bullets(study.finals.iter().map(|group| {
-        let steps =
-            group.trace.steps.iter().map(|at| code(&description.name(&study.steps[*at].dir)));
+        let steps = group.trace.steps.iter().map(|at| step_name(description, &study.steps[*at]));
         format!(
             "{}: {}\n  - Raw data: {}\n  - Code: {}\n  - Steps, in order: {}",
             names(description.paths(&group.files)),
@@ -83,10 +82,19 @@ fn results(description: &Description<'_>) -> String {
     )
 }
 
+fn step_name(description: &Description<'_>, step: &Step) -> String {
+    code(&step.recording().map_or_else(|| description.name(&step.dir), |_| step.title.clone()))
+}
+
 fn step_line(description: &Description<'_>, step: &Step) -> String {
-    let name = |step: &Step| code(&description.name(&step.dir));
+    let name = |step: &Step| step_name(description, step);
     let computed = owners(step.signers.iter().filter(|signer| signer.has_computed));
-    let mut line = format!("{}: {}, {}.", name(step), prose(&step.title), task_counts(step));
+    let mut line = match step.recording() {
+        Some(_) => {
+            format!("{}, with its receipt in {}.", name(step), code(&description.name(&step.dir)))
+        }
+        None => format!("{}: {}, {}.", name(step), prose(&step.title), task_counts(step)),
+    };
     if step.kind != StepKind::Command {
         line += &format!(" Computed by {computed}.");
     }
@@ -174,7 +182,7 @@ fn rerunning(description: &Description<'_>) -> String {
 
 fn linux_steps(description: &Description<'_>) -> String {
     let steps = description.steps().filter(|(_, step)| step.environment().is_some());
-    let steps = listed(steps.map(|(_, step)| code(&description.name(&step.dir))));
+    let steps = listed(steps.map(|(_, step)| step_name(description, step)));
     let source = match description.plan.has_packages() {
         true => {
             "They are included in `.polity/packages`, and stay unchecked if you have no network"
@@ -184,7 +192,7 @@ fn linux_steps(description: &Description<'_>) -> String {
     format!(
         "`--allow-linux` runs the author's native code for {steps}, and needs Linux on x86-64. Only \
          your kernel confines that code, so use a machine without secrets. Each such step lists \
-         its packages in `.polity/environment.lock`. {source}.\n\n"
+         its packages in its `environment.lock`. {source}.\n\n"
     )
 }
 

@@ -153,8 +153,9 @@ fn index(plan: &PublishPlan, options: &PublishOptions) -> Publication {
             sha256: file.sha256.clone(),
         })
     });
+    let is_recorded = plan.steps.iter().any(|step| offline::recorded::root_of(&step.dir).is_some());
     Publication {
-        format: publication::FORMAT,
+        format: if is_recorded { publication::RECORDED_FORMAT } else { publication::FORMAT },
         title: options.title.clone(),
         results: plan.results.clone(),
         steps: plan.steps.iter().map(|step| step.path.clone()).collect(),

@@ -6,11 +6,13 @@ use crate::{
     failure::Failure,
     joined::CollectRecord,
     layout::{self, EVIDENCE, LOCK, OWN_DIR, PAGE, RECEIPT, RECEIPTS, ResultFile, WRITTEN},
-    manifest, read, spelling, text,
+    manifest, read,
+    recorded::RecordedStep,
+    spelling, text,
     thread_pool::ThreadPool,
 };
 use objects::Cid;
-use protocol::{Body, Kind, Witnesses, port::Parallel};
+use protocol::{Body, Kind, Output, Witnesses, port::Parallel};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -118,6 +120,24 @@ impl Files {
         }
         let unknown = unknown_files(&dir, receipt, &known);
         Ok(Some(Self { unknown, ..compared }))
+    }
+
+    /// The other files of the project are a matter for its study.
+    pub(super) fn of_recording(step: &RecordedStep) -> Self {
+        let file = |Output { path, cid, .. }: &Output| ResultFile {
+            path: path.into(),
+            cid: *cid,
+            former_path: None,
+        };
+        // Caches and R's default plot are logs too, but a file at such a path is rarely this step's.
+        let is_by_product = |name: &str| {
+            name.starts_with('.')
+                || name.ends_with("_cache")
+                || ["__pycache__", "Rplots.pdf"].contains(&name)
+        };
+        let logs = step.logs.iter().filter(|log| !log.path.split('/').any(is_by_product));
+        let logs: Vec<_> = logs.map(file).collect();
+        Self::compare_without(step.root(), step.results.iter().map(file).collect(), &logs)
     }
 
     /// As [`Self::compare`], for all files but the `logs` among them.

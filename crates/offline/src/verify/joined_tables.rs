@@ -42,7 +42,9 @@ pub struct JoinedTable {
 impl Checked {
     /// The tables whose parts are all here and unchanged.
     pub fn joined_tables(&self) -> Result<Vec<JoinedTable>, Failure> {
-        let Some(files) = self.compared_files().pop() else { return Ok(Vec::new()) };
+        let Some(files) = self.compared_files().pop().filter(|_| self.recording().is_none()) else {
+            return Ok(Vec::new());
+        };
         let records = CollectRecord::read_all(&files.dir)?;
         let tasks = if records.is_empty() { Vec::new() } else { self.tasks_of_run() };
         let joined = records.into_iter().map(|record| JoinedTable::of(record, &tasks, &files.dir));

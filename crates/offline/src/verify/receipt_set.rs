@@ -178,6 +178,7 @@ impl ReceiptPart {
             rerun: None,
             is_resumed: false,
             environment,
+            recording: None,
         };
         Ok((Self { check: check(Ok(result)), covered }, paths))
     }

@@ -21,7 +21,7 @@ const TABLE: &str = "k,x\n1,0.5\n2,100\n";
 const LOCK_FILE: &str = "o/.polity/environment.lock";
 const SCRIPT: (&str, &str) = ("fit.R", "Sys.getenv('ROUNDS') # GDAL_DRIVER_PATH\n");
 
-fn lock(more: &[&str]) -> String {
+pub(super) fn lock(more: &[&str]) -> String {
     let files = ["r-base-4.4.1-0.conda", "r-lme4-1.1-0.conda", "numba-0.60-0.conda"];
     let files = files.map(|file| format!("conda conda-forge/linux-64 {file}"));
     let packages = files.iter().map(String::as_str).chain(more.iter().copied());
@@ -112,12 +112,12 @@ impl Project {
         look_up(environment, PackageListing::Listed);
     }
 
-    fn repeated(&self, content: Option<&str>) -> Study {
+    pub(super) fn repeated(&self, content: Option<&str>) -> Study {
         self.rerun_linux(content, None, |environment| self.allow(environment)).unwrap()
     }
 
     #[track_caller]
-    fn expect_no_doubt(&self) {
+    pub(super) fn expect_no_doubt(&self) {
         let overview = self.repeated(None).overview(true);
         assert_eq!((overview.verdict, overview.doubts), (Verdict::Repeated, Vec::new()));
     }

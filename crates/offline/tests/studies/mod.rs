@@ -3,6 +3,7 @@
 mod forms;
 mod linux;
 mod project;
+mod recorded;
 
 use crate::fixture;
 use identity::Digest;

@@ -59,10 +59,11 @@ impl Environment {
             overwriting: BTreeSet::new(),
             rerun_dir: None,
         };
-        if let Err(error) = environment.read_lock(&layout::environment_lock(dir))
+        let path = layout::environment_lock(dir);
+        if let Err(error) = environment.read_lock(&path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            let name = layout::environment_lock(Path::new(""));
+            let name = path.strip_prefix(dir).unwrap_or(&path);
             environment.fault = Some(format!("{}: {}", name.display(), read::plain(&error)));
         }
         Some(environment)

@@ -97,7 +97,9 @@ impl Study {
     /// The directory of the study from which a script's path of some data leads to that file.
     fn base_of(&self, step: &Step, input: &StepInput) -> Option<String> {
         let path = &self.files[input.origin()].path;
-        let is_data = step.kind == StepKind::Job && input.kind == FileKind::Data;
+        let is_data = step.kind == StepKind::Job
+            && step.recording().is_none()
+            && input.kind == FileKind::Data;
         let ending = input.ending_of(path).filter(|_| is_data)?;
         let path = path.to_string_lossy();
         let base = path.get(..path.len() - ending.len())?;

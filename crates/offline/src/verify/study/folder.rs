@@ -4,7 +4,7 @@ use super::ids::{EntryId, FileId};
 use crate::{
     failure::Failure,
     layout::RECEIPT,
-    manifest, notebook, publication, text,
+    manifest, notebook, publication, recorded, text,
     verify::summary::{DESKTOP_FILES, PACKAGE_DIRS},
 };
 use objects::Cid;
@@ -96,9 +96,14 @@ impl Folder {
         if is_inside && is_step(dir) {
             self.step_dirs.insert(dir.into());
         }
+        if is_inside {
+            self.step_dirs.extend(recorded::step_dirs(dir)?);
+        }
         // Nobody installs packages among published results, but a false figure could hide there.
-        let is_among_results =
-            self.is_published && dir.ancestors().any(|above| self.step_dirs.contains(above));
+        let is_among_results = self.is_published
+            && dir.ancestors().any(|above| {
+                self.step_dirs.contains(above) || above.join(recorded::STEPS_DIR).is_dir()
+            });
         for entry in fs::read_dir(readable)?.take(MAX_ENTRIES) {
             let name = entry?.file_name();
             let mut skipped = PACKAGE_DIRS.iter().chain(&DESKTOP_FILES).chain(&["__pycache__"]);

@@ -5,7 +5,7 @@ use super::{
     folder::has_name,
     ids::{FileId, StepId, TaskId},
 };
-use crate::text;
+use crate::{text, verify::summary::listed};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -102,6 +102,9 @@ impl Study {
         let shared = inputs.iter().filter(|input| common.contains(&input.origin())).count();
         if (1..inputs.len()).contains(&shared) {
             words += &format!("; only {} went to every task", text::plural(shared, "file"));
+        }
+        if source.recording().is_some() {
+            words = listed(files.iter().map(|file| self.name(&self.files[*file].path)), false);
         }
         Link { from: from.0, taken, of, failed, taken_files, of_files, renamed, text: words }
     }

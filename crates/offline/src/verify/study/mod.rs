@@ -9,6 +9,7 @@ mod ids;
 mod links;
 mod model;
 mod origins;
+mod recordings;
 mod report;
 mod rerun;
 mod resumed;
@@ -16,6 +17,7 @@ mod sites;
 mod steps;
 mod trace;
 
+pub use crate::recorded::project_of;
 pub(super) use folder::has_name;
 pub use model::{
     FileKind, FileState, FinalFiles, Link, Signer, Step, StepInput, StepKind, StepTask, StudyFile,
@@ -25,14 +27,14 @@ pub use model::{
 use super::{
     CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, files,
     statement::StatementCheck,
-    summary::{listed, quoted},
+    summary::{MAX_CHARS, listed, quoted},
 };
 use crate::{
     exit::Exit,
     failure::Failure,
     layout::{EVIDENCE, PAGE, RECEIPT},
     publication::{self, Publication, WithheldReason},
-    text,
+    recorded, text,
 };
 use folder::{Folder, normalized};
 use identity::NetworkId;
@@ -104,7 +106,7 @@ impl Claims {
 }
 
 impl Study {
-    /// Whether `place` is or has a publication, or has directories of results without being one.
+    /// Whether `place` is or has a publication, or has steps without being one.
     pub fn is_at(place: &Path) -> bool {
         let place = normalized(place);
         let has_steps = || {
@@ -114,6 +116,7 @@ impl Study {
             !folder.step_dirs.is_empty() || !folder.publications().is_empty()
         };
         folder::is_publication(&place)
+            || place.join(recorded::STEPS_DIR).is_dir()
             || (!folder::is_step(&place)
                 && StatementCheck::find(&Path::new(".").join(&place)).is_none()
                 && has_steps())
@@ -143,6 +146,7 @@ impl Study {
                 .next("name the folder that has the study's directories of results"));
         }
         study.add_tables(tables, &mut folder);
+        study.assign_shared_paths(&mut folder);
         study.compare_networks();
         origins::resolve(&mut study, &mut folder);
         study.link_steps();
@@ -150,6 +154,7 @@ impl Study {
         study.accept_resumed_steps();
         for at in study.step_ids() {
             study.check_arrivals(at);
+            study.describe_recording(at);
         }
         study.sort_other_files(&folder);
         study.refuse_withheld_scripts();
@@ -164,6 +169,13 @@ impl Study {
         }
         study.conclude();
         Ok(study)
+    }
+
+    /// Makes the report trace the results at or below a path. Returns whether there are any.
+    pub fn focus_on(&mut self, path: &Path) -> bool {
+        self.claims.results = vec![path.into()];
+        self.conclude();
+        !self.results_at(path).is_empty()
     }
 
     fn new(review: &Review) -> Self {
@@ -451,8 +463,18 @@ impl Study {
         if below.as_os_str().is_empty() { ".".into() } else { below }
     }
 
-    /// A path as reports show it.
+    /// A path as reports show it. A recorded step goes by its command.
     fn name(&self, path: &Path) -> String {
+        if let Some(root) = recorded::root_of(path)
+            && let Some(step) = self.steps.iter().find(|step| step.dir == path)
+            && step.recording().is_some()
+        {
+            let command = quoted(&text::truncate_middle(&step.title, MAX_CHARS));
+            return match root == self.root {
+                true => command,
+                false => format!("{command} in {}", self.name(root)),
+            };
+        }
         quoted(&self.below_root(path).to_string_lossy())
     }
 }

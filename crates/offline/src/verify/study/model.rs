@@ -16,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// One directory of results.
+/// One directory of results, or one recorded command.
 #[derive(Debug, Serialize)]
 pub struct Step {
     #[serde(serialize_with = "lossy")]
@@ -28,7 +28,7 @@ pub struct Step {
     /// Whether an input of this step, or of one before it, has changed since it ran.
     pub is_stale: bool,
     pub is_private: bool,
-    /// The name of the script, or a few words.
+    /// The name of the script, a recorded command, or a few words.
     pub title: String,
     pub program: Option<Cid>,
     pub program_name: Option<&'static str>,

@@ -87,6 +87,12 @@ pub(super) fn resolve(study: &mut Study, folder: &mut Folder) {
 
 impl Candidates {
     fn of(step: &Step, input: &StepInput, folder: &mut Folder) -> Self {
+        if let Some(recorded) = step.recording() {
+            let place = recorded.place_of(input);
+            let is_there = folder.result_at(&place).is_some() || place.is_file();
+            let entry = is_there.then(|| folder.add(place, false));
+            return Self::among(Vec::from_iter(entry), true, input, folder);
+        }
         let own_name = match input.name.split_once('/') {
             Some(("items" | "model", name)) if step.kind == StepKind::Model => name,
             Some(("packages", name)) if name.ends_with(".whl") => name,
@@ -111,6 +117,10 @@ impl Candidates {
                 [input.path.as_str(), own_name].into_iter().map(|name| folder.named(name));
             named = lists.find(|list| !list.is_empty()).unwrap_or_default();
         }
+        Self::among(named, is_placed, input, folder)
+    }
+
+    fn among(named: Vec<EntryId>, is_placed: bool, input: &StepInput, folder: &Folder) -> Self {
         let (equal, differing) =
             named.into_iter().partition(|at| folder.entries[*at].has(&input.cid));
         Self { equal, differing, is_placed, ..Self::default() }
@@ -385,6 +395,7 @@ fn is_made_by_client(step: &Step, input: &StepInput) -> bool {
         || input.name.ends_with("_runner.bin")
         || input.name.ends_with(".whl");
     input.kind != FileKind::Script
+        && step.recording().is_none()
         && (step.kind == StepKind::Model || is_stdin || is_packed || is_bookkeeping(input))
 }
 

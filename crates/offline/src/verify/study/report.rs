@@ -1,6 +1,6 @@
 //! Puts a study into words, for a reviewer who knows nothing of Polity.
 
-use super::{FileKind, FileState, FinalFiles, Signer, Step, StepKind, Study};
+use super::{FileKind, FileState, FinalFiles, Signer, Step, StepInput, StepKind, Study};
 use crate::{
     exit::Exit,
     lazy_json::LazyJson,
@@ -8,7 +8,7 @@ use crate::{
     verify::{
         Overview, Verdict,
         files::LINE_ENDS,
-        summary::{OTHER_PAGE, STORED_OUTPUTS, abridged, listed, quoted},
+        summary::{MAX_CHARS, OTHER_PAGE, STORED_OUTPUTS, abridged, listed, quoted},
     },
 };
 use serde_json::{Value, json};
@@ -51,6 +51,8 @@ impl Study {
             let more = plural(doubts.split_off(MAX_PROBLEMS - 1).len(), "more line");
             doubts.push(format!("The whole report has {more} like these. Read them too."));
         }
+        let advice = self.recording_advice().filter(|_| self.verdict == Verdict::Failed);
+        doubts.extend(advice.map(|advice| format!("To repeat the stale steps, {advice}.")));
         // The lists are short already, so the layout must cut nothing.
         Overview {
             verdict: self.verdict,
@@ -316,7 +318,10 @@ impl StudyWording<'_> {
         {
             facts.push(("", format!("and {}, with no weaker verdict", plural(more, "more file"))));
         }
-        facts.extend(study.ordered_steps().take(shown(MAX_STEPS)).flat_map(|step| self.step(step)));
+        let shared = self.shared_settings();
+        facts.extend(
+            study.ordered_steps().take(shown(MAX_STEPS)).flat_map(|step| self.step(step, &shared)),
+        );
         if let more @ 1.. = study.steps.len().saturating_sub(shown(MAX_STEPS)) {
             facts.push(("", format!("and {}", plural(more, "more step"))));
         }
@@ -334,6 +339,9 @@ impl StudyWording<'_> {
         facts.extend([
             ("Author", self.list(authors)),
             ("Program", programs.into_iter().collect::<Vec<_>>().join("; ")),
+        ]);
+        facts.extend(shared);
+        facts.extend([
             ("Rerun", self.rerun()),
             ("Page", self.page().into()),
             ("Copies", self.list(copies)),
@@ -386,7 +394,13 @@ impl StudyWording<'_> {
             own.retain(|input| unnamed.remove(&input.file));
             let title = (step.kind != StepKind::Job).then(|| step.title.clone());
             let names = self.list(own.iter().map(|input| self.files([&input.file])).chain(title));
-            scripts.extend((!names.is_empty()).then_some(names));
+            // Only the command says which of these files ran.
+            let is_in_title = |input: &&StepInput| step.title.contains(&input.path);
+            match step.recording() {
+                Some(_) if own.iter().all(is_in_title) => scripts.push(study.name(&step.dir)),
+                Some(_) => scripts.push(format!("{} ({names})", study.name(&step.dir))),
+                None => scripts.extend((!names.is_empty()).then_some(names)),
+            }
             if matches!(step.kind, StepKind::Question | StepKind::Command) {
                 data.insert(0, format!("what others reported for {}", study.name(&step.dir)));
             }
@@ -399,14 +413,29 @@ impl StudyWording<'_> {
         ]
     }
 
-    fn step(&self, step: &Step) -> Vec<Fact> {
+    /// The recorded steps of a project usually have one environment, which then appears once.
+    fn shared_settings(&self) -> Vec<Fact> {
+        let steps = &self.study.steps;
+        if steps.iter().any(|step| step.recording().is_none()) {
+            return Vec::new();
+        }
+        let summaries = steps.iter().flat_map(|step| &step.check.summary);
+        let mut all = summaries.map(|summary| summary.settings(self.is_detailed));
+        let mut shared = all.next().unwrap_or_default();
+        shared.retain(|(label, _)| ["Packages", "Clock"].contains(label));
+        all.for_each(|settings| shared.retain(|fact| settings.contains(fact)));
+        shared
+    }
+
+    fn step(&self, step: &Step, shared: &[Fact]) -> Vec<Fact> {
         let study = self.study;
         let is_main = |kind| matches!(kind, FileKind::Script | FileKind::Program);
         let what = match step.inputs.iter().find(|input| is_main(input.kind)) {
+            _ if step.recording().is_some() => String::new(),
             Some(script) => {
-                format!("{} of {}", plural(step.tasks.len(), "task"), self.files([&script.file]))
+                format!("{} of {}, ", plural(step.tasks.len(), "task"), self.files([&script.file]))
             }
-            None => step.title.clone(),
+            None => format!("{}, ", step.title),
         };
         let mut verdict = vouched(step.verdict, &step.signers, self.is_detailed);
         if step.check.summary.is_some() && verdict == self.verdict_with_owners() {
@@ -422,14 +451,24 @@ impl StudyWording<'_> {
             .iter()
             .map(|link| format!("{}: {}", study.name(&study.steps[link.from].dir), link.text));
         let mut facts = vec![
-            ("Step", format!("{}: {what}, {verdict}", study.name(&step.dir))),
+            ("Step", format!("{}: {what}{verdict}", study.name(&step.dir))),
             ("  reads", self.files(raw)),
         ];
         facts.extend(abridged(links, self.is_detailed).into_iter().map(|link| ("  takes", link)));
         let settings =
             step.check.summary.iter().flat_map(|summary| summary.settings(self.is_detailed));
+        let settings = settings.filter(|fact| !shared.contains(fact));
+        let is_in_name = step.recording().is_some() && step.title.chars().count() <= MAX_CHARS;
+        if step.recording().is_some() {
+            facts.push(("  writes", self.files(&Vec::from_iter(step.check.files.clone()))));
+        }
         for (label, fact) in settings.chain(step.own_facts(self.is_detailed)) {
             facts.push(match label {
+                "Command" | "Directory" | "Stdout" if is_in_name => continue,
+                "Stdin" => ("  stdin", fact),
+                "Maps" => ("  maps", fact),
+                "Unopened" => ("  sees", format!("only the names and sizes of {fact}")),
+                "Replaces" => ("  changes", format!("{fact} in place")),
                 "Variables" => ("  with", fact),
                 "Command" => ("  runs", fact),
                 "Clock" => ("  clock", fact),
@@ -464,7 +503,10 @@ impl StudyWording<'_> {
     /// The files from no step that a reader could take for results or data, or the others.
     fn unrelated(&self, like_results: bool) -> Vec<&PathBuf> {
         let dirs = self.step_dirs();
-        let data = self.study.files.iter().filter(|file| file.kind == FileKind::Data);
+        let data = self.study.files.iter().filter(|file| {
+            let is_recorded = |at: usize| self.study.steps[at].recording().is_some();
+            file.kind == FileKind::Data || file.step.is_some_and(is_recorded)
+        });
         let mut families: BTreeSet<_> =
             data.map(|file| (file.path.parent(), file.path.extension())).collect();
         families.retain(|(dir, _)| *dir != Some(&self.study.root));
@@ -480,7 +522,8 @@ impl StudyWording<'_> {
     }
 
     fn step_dirs(&self) -> BTreeSet<&Path> {
-        self.study.steps.iter().map(|step| step.dir.as_path()).collect()
+        let steps = self.study.steps.iter().filter(|step| step.recording().is_none());
+        steps.map(|step| step.dir.as_path()).collect()
     }
 
     fn files<'f>(&self, files: impl IntoIterator<Item = &'f usize>) -> String {

@@ -11,7 +11,7 @@ use crate::{
     failure::Failure,
     joined::CollectRecord,
     layout::{OWN_DIR, RECEIPT, RECEIPTS, ResultFile},
-    segments, text,
+    recorded, segments, text,
     verify::{
         self, CheckSum, Checked, Description, Difference, JoinedTable, NetworkPins, QuestionCheck,
         Summary, Verdict,
@@ -71,7 +71,7 @@ impl Study {
                 "this step has no receipt. It has not finished, or files were removed.",
             ));
         }
-        if QuestionCheck::find(&receipt).is_some() {
+        if recorded::root_of(&dir).is_none() && QuestionCheck::find(&receipt).is_some() {
             return self.read_question(at, pins, check_sum).map(|()| Vec::new());
         }
         let outputs = Some(dir.as_path()).filter(|dir| dir.is_dir());
@@ -94,13 +94,16 @@ impl Study {
     }
 
     fn read_job(&mut self, at: StepId, checked: &mut Checked) {
-        if !self.steps[at].dir.join(OWN_DIR).is_dir() {
+        if !self.steps[at].results_dir().join(OWN_DIR).is_dir() {
             self.fail(at, files::NO_OWN_DIR);
         }
         let first_file = self.files.len();
         let tasks = checked.tasks_of_run();
         self.steps[at].read_tasks(checked, &tasks);
         self.steps[at].read_inputs(&checked.description());
+        if let Some(recorded) = checked.recording() {
+            self.steps[at].title = recorded.shell_line();
+        }
         for (position, task) in tasks.iter().enumerate() {
             self.add_results(at, TaskId(position), task);
         }
@@ -140,7 +143,7 @@ impl Study {
                 None => FileKind::Printed,
             };
             let former = file.former_path.map(|former| step.dir.join(former)).filter(is_intact);
-            let path = former.unwrap_or_else(|| step.dir.join(&file.path));
+            let path = former.unwrap_or_else(|| step.results_dir().join(&file.path));
             let state = self.state_of(&path, &file.cid, is_intact(&path));
             let size_bytes = output.map(|output| output.size_bytes);
             self.files.push(StudyFile {
@@ -329,7 +332,10 @@ impl Step {
             for row in batch.rows() {
                 let mut own = list.add_all(&row.files, self.kind, Some(&row));
                 if let Some(cid) = row.stdin.filter(|cid| *cid != Cid::of(Codec::Raw, b"")) {
-                    own.push(list.add_unnamed("standard input", cid, FileKind::Data));
+                    let name = "standard input";
+                    let script = list.kinds.get(name).filter(|kind| **kind == FileKind::Script);
+                    let kind = script.copied().unwrap_or(FileKind::Data);
+                    own.push(list.add_unnamed(name, cid, kind));
                 }
                 by_task.insert((Some(batch.job), row.index), (self.shared_inputs.len(), own));
             }

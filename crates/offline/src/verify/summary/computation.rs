@@ -13,7 +13,7 @@ use crate::verify::{
 };
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::Checkpoints;
+use protocol::{Checkpoints, linux::Recording};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -56,6 +56,7 @@ pub(super) struct Computation {
     pub(super) known: Option<(Runtime, &'static str)>,
     pub(super) inputs: BTreeSet<SignedInput>,
     pub(super) environment: Option<Environment>,
+    pub(super) recording: Option<Recording>,
     /// Without the script, but the whole command of a Linux task.
     pub(super) arguments: BTreeSet<Vec<Argument>>,
     /// The values of each variable and parameter, the shortest first, which sorts whole numbers.
@@ -88,6 +89,12 @@ impl Computation {
         let mut census = FileCensus::default();
         for batch in &description.batches {
             computation.add_batch(batch, &mut census);
+        }
+        if let [batch] = description.batches.as_slice()
+            && batch.environment.is_some()
+            && let Ok(Some(recording)) = Recording::from_variables(batch.variables)
+        {
+            computation.add_recording(batch, recording);
         }
         // Models and packed functions get their items in numbered groups.
         if !computation.lacks_script && !computation.has(Role::Model) {

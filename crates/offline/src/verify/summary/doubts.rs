@@ -84,7 +84,7 @@ impl Summary {
             Some(_) if computation.lacks_script => found.push("no script shows what ran"),
             Some(_) => {}
         }
-        if !self.sources.disguised.is_empty() {
+        if !self.sources.disguised.is_empty() || !computation.code_links().is_empty() {
             found.push("code may be hidden");
         }
         found.extend(self.roles().into_iter().filter_map(|role| role.doubt()?.1));
@@ -311,7 +311,9 @@ impl Wording<'_> {
                 "The author supplied the model, and could have changed it. Compare its files \
                  with a copy that you made from its source.",
             ),
-            (_, 2..) => Some("The tasks did not all run the same script."),
+            (_, 2..) if computation.recording.is_none() => {
+                Some("The tasks did not all run the same script.")
+            }
             _ => None,
         };
         let mut doubts = Vec::from_iter(program.map(String::from));
@@ -330,6 +332,10 @@ impl Wording<'_> {
         let warnings = self.summary.notes.warnings.iter().map(|note| quoted(note));
         let lists = [
             ("These files may hide code", self.list(disguised)),
+            (
+                "Programs may load other files as code through these links",
+                self.names(computation.code_links()),
+            ),
             (
                 "The script does not import these modules, but a library may import them",
                 self.names(&sources.unimported),

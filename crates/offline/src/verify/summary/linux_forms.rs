@@ -5,13 +5,12 @@ use super::{
     roles::{Role, is_standard, python_module, split_last},
 };
 use crate::{
-    layout::OWN_DIR,
     linux_command::{ScriptCommand, ScriptKind},
     read,
     verify::description::{Argument, Batch},
 };
 use objects::Cid;
-use protocol::linux::{CPUS_VARIABLE, LOGS_VARIABLE};
+use protocol::linux::{CPUS_VARIABLE, LOGS_VARIABLE, Recording};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -31,6 +30,11 @@ const SERIALIZED_ENDINGS: &str = "rds rda rdata rdb rdx qs qs2 jls jld jld2 pt c
 const START_UP_NAMES: &str = ". Rprofile Renviron Makevars _quarto _metadata. _variables. \
     _environment _extensions _freeze _output. _site. _bookdown. jupyter_ ipython_ startup. PKG_ADD \
     pyvenv.cfg entry_points.txt latexmkrc ipykernel_launcher";
+/// Hidden files that hold no code.
+const INERT_NAMES: &str = ".polity .here .gitignore .gitkeep .DS_Store .Rbuildignore";
+/// Settings that load no code as long as their value is one word.
+const PLAIN_SETTINGS: &str = "MPLBACKEND PYTHONHASHSEED PYTHONUNBUFFERED OMP_NUM_THREADS \
+    OPENBLAS_NUM_THREADS MKL_NUM_THREADS";
 /// The beginnings of variables that the loader, shells and interpreters read.
 const SETTING_PREFIXES: &str = "LD_ GLIBC_ GCONV_ MALLOC_ LC_ XDG_ BASH R_ _R_ RENV_ RSTUDIO_ \
     RETICULATE_ KNITR_ QUARTO_ DENO_ LUA_ JUPYTER IPYTHON CONDA_ JULIA_ OCTAVE_ PERL RUBY NODE_ \
@@ -43,7 +47,7 @@ const RENAMED_MODULES: &str = "cv2 Bio skimage skbio skopt sksurv imblearn osgeo
 /// R reads these options even after the name of its script.
 const R_OPTIONS: &str = "-e -g --gui --encoding";
 
-fn has_word(list: &str, word: &str) -> bool {
+pub(super) fn has_word(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
 }
 
@@ -51,8 +55,16 @@ fn has_prefix_of(list: &str, name: &str) -> bool {
     list.split(' ').any(|start| name.starts_with(start))
 }
 
+pub(super) fn is_r_option(arg: &str) -> bool {
+    has_word(R_OPTIONS, arg.split('=').next().unwrap_or_default())
+}
+
 /// The position and the name of the script, if the command of every task is one that Polity builds.
 pub(super) fn script_of<'b>(batch: &'b Batch<'_>) -> Option<(usize, &'b str)> {
+    // A recorded command has its own working directory.
+    if batch.variables.iter().any(|(name, _)| Recording::is_variable(name)) {
+        return None;
+    }
     let words: Vec<_> = batch.arguments.iter().map(|argument| argument.text.clone()).collect();
     let ScriptCommand { kind, args, script } = ScriptCommand::recognize(&words)?;
     // R's launcher and Quarto expand patterns, so that `fit[1].R` can run `fit1.R`.
@@ -61,9 +73,7 @@ pub(super) fn script_of<'b>(batch: &'b Batch<'_>) -> Option<(usize, &'b str)> {
     }
     let at = words.len() - args.len() - 1;
     let is_for_script = |arg: &String| match kind {
-        ScriptKind::R | ScriptKind::RMarkdown => {
-            !has_word(R_OPTIONS, arg.split('=').next().unwrap_or_default())
-        }
+        ScriptKind::R | ScriptKind::RMarkdown => !is_r_option(arg),
         // Other options of Quarto can add filters, or replace the document's code.
         ScriptKind::Quarto => !arg.starts_with('-') || has_word("-P --to", arg),
         ScriptKind::Shell | ScriptKind::Python | ScriptKind::Notebook => true,
@@ -92,7 +102,10 @@ pub(super) fn role_at(path: &str) -> Role {
     let mut endings = name.split('.').skip(1).collect::<Vec<_>>();
     endings.retain(|end| end.parse::<u32>().is_err() && !has_word("gz bz2 xz zst", end));
     let ends_with = |list| endings.last().is_some_and(|end| has_word(list, end));
-    if path.split('/').any(|part| part != OWN_DIR && has_prefix_of(START_UP_NAMES, part)) {
+    if path
+        .split('/')
+        .any(|part| !has_word(INERT_NAMES, part) && has_prefix_of(START_UP_NAMES, part))
+    {
         Role::StartUp
     } else if ends_with(EXECUTABLE_ENDINGS) {
         Role::Executable
@@ -108,6 +121,7 @@ pub(super) fn role_at(path: &str) -> Role {
 /// The report explains these variables itself. A shell runs code that stands in place of a number.
 pub(super) fn is_understood(variable: &str, value: &str) -> bool {
     variable == LOGS_VARIABLE
+        || (has_word(PLAIN_SETTINGS, variable) && value.chars().all(char::is_alphanumeric))
         || ([CPUS_VARIABLE, CLOCK_VARIABLE].contains(&variable) && value.parse::<u64>().is_ok())
 }
 
@@ -118,8 +132,11 @@ pub(super) fn is_setting(variable: &str) -> bool {
 }
 
 /// Whether one of the sources has a whole word outside of its comments.
-pub(super) fn is_named_in(sources: &BTreeMap<Cid, String>, word: &str) -> bool {
-    let lines = sources.values().flat_map(|text| text.lines());
+pub(super) fn is_named_in<'s>(
+    sources: impl IntoIterator<Item = (&'s Cid, &'s String)>,
+    word: &str,
+) -> bool {
+    let lines = sources.into_iter().flat_map(|(_, text)| text.lines());
     let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
     lines.filter_map(|line| line.split('#').next()).any(|code| {
         code.match_indices(word).any(|(at, _)| {
@@ -161,6 +178,12 @@ impl Computation {
             }
             _ => false,
         });
+        if self.recording.is_some() {
+            self.reassign(Role::Executable, |input| {
+                let role = || role_of_content(found.get(&input.cid)?);
+                input.role == Role::Script && role() == Some(Role::Executable)
+            });
+        }
         let data = self.with_role(Role::Data);
         let roles: BTreeMap<_, _> = data
             .filter_map(|input| Some((input.cid, role_of_content(found.get(&input.cid)?)?)))
@@ -185,6 +208,7 @@ impl Computation {
                 && !name.contains(char::is_lowercase)
                 && ![CPUS_VARIABLE, LOGS_VARIABLE, CLOCK_VARIABLE].contains(&name.as_str())
                 && !settings.contains(name)
+                && !has_word(PLAIN_SETTINGS, name)
                 && !is_named_in(sources, name)
                 && !arguments.any(|argument| argument.text.contains(&format!("{{{name}}}")))
         };

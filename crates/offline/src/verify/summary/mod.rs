@@ -8,6 +8,7 @@ mod linux_wording;
 mod local_inputs;
 mod overview;
 mod programs;
+mod recorded_forms;
 mod roles;
 mod signers;
 mod sources;
@@ -21,7 +22,7 @@ pub(super) use local_inputs::PACKAGE_DIRS;
 pub use overview::Overview;
 pub(super) use overview::quoted;
 pub(super) use stderr_notes::StderrNotes;
-pub(super) use wording::{abridged, listed, seed_text};
+pub(super) use wording::{MAX_CHARS, abridged, listed, seed_text};
 
 use super::{
     Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, linux::Divergence,
@@ -215,7 +216,9 @@ impl Summary {
         let parts = parts_of(checked);
         let later_segments =
             parts.iter().map(|part| part.tasks.len() - part.first_segments().count()).sum();
-        let mut inputs = LocalInputs::compare(&computation, dir, &results, &review.paths());
+        // A project may be huge, and its study knows where the inputs of a recorded step lie.
+        let own_dir = dir.filter(|_| checked.recording().is_none());
+        let mut inputs = LocalInputs::compare(&computation, own_dir, &results, &review.paths());
         computation.inspect_linux_inputs(&inputs.found);
         let sources = Sources::read(&mut computation, &inputs.found);
         inputs.has_given_paths = !review.inputs.is_empty();
@@ -223,7 +226,7 @@ impl Summary {
             failures.push(format!("{} {fault}", quoted(&name(path))));
         }
 
-        let places = [receipts_dir].into_iter().chain(dir);
+        let places = [receipts_dir].into_iter().chain(own_dir);
         let witnesses = places
             .map(|dir| dir.join(Witnesses::FILE_NAME))
             .find(|path| path.is_file() && !results.contains(path));

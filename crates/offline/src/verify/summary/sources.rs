@@ -56,6 +56,9 @@ impl Sources {
                 Err(error) => sources.disguised.insert(path.clone(), read::plain(&error)),
             };
         }
+        if computation.recording.is_some() {
+            texts.extend([computation.command_source()]);
+        }
         let inputs = computation.inputs.clone();
         let imports: BTreeMap<_, _> = inputs
             .iter()
@@ -63,7 +66,10 @@ impl Sources {
             .collect();
         let searched: BTreeSet<_> =
             imports.values().flat_map(|file| &file.searched).copied().collect();
-        sources.unimported = unimported(computation, &imports, &searched);
+        sources.unimported = match computation.recording {
+            Some(_) => computation.unnamed_modules(&texts),
+            None => unimported(computation, &imports, &searched),
+        };
         if is_linux {
             // A Linux task can also run a file of Python as a program.
             sources.unimported.retain(|module| !is_named_in(&texts, split_last(module).1));

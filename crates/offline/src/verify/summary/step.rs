@@ -36,6 +36,8 @@ impl Step {
         for input in computation.inputs {
             kinds.entry(input.name).or_insert(match input.role {
                 Role::Script => FileKind::Script,
+                // Projects in R keep their tables and fits in such files. The doubt remains.
+                Role::Pickle if computation.recording.is_some() => FileKind::Data,
                 Role::Module
                 | Role::Settings
                 | Role::Pickle

@@ -6,13 +6,13 @@ use super::{
 };
 use crate::text::{self, plural};
 use identity::{Digest, PublicKey};
-use protocol::Time;
+use protocol::{Time, linux::Recording};
 use serde_json::Value;
 use std::{collections::BTreeSet, path::PathBuf};
 
 /// The limits of a short report. A detailed one has none, so nothing can hide behind them.
 const MAX_ITEMS: usize = 5;
-const MAX_CHARS: usize = 60;
+pub(in crate::verify) const MAX_CHARS: usize = 60;
 /// Orders have only the hash of a seed. The report recognises the numbers up to this one.
 const MAX_GUESSED_SEED: u32 = 9_999;
 /// Every model job has these options, but the ONNX program does not read them.
@@ -48,6 +48,7 @@ impl Summary {
             settings.push((wording.arguments_label(), wording.arguments()));
         }
         settings.push(("Variables", wording.variables()));
+        settings.extend(wording.recording());
         settings.extend([
             ("Packages", wording.packages()),
             ("Clock", wording.clock()),
@@ -125,6 +126,9 @@ impl Wording<'_> {
             ("Data", self.inputs(Role::Data)),
             ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
             (self.arguments_label(), self.arguments()),
+        ];
+        facts.extend(self.recording());
+        facts.extend([
             ("Variables", self.variables()),
             ("Tasks", self.rows().join("; ")),
             ("Notes", self.notes()),
@@ -134,7 +138,7 @@ impl Wording<'_> {
             ("Logs", self.logs()),
             ("Checks", self.checks()),
             ("Unproven", "Polity never checks for fake data, wrong code or omitted runs.".into()),
-        ];
+        ]);
         if self.summary.has_other_page {
             facts.push(("Page", OTHER_PAGE.into()));
         }
@@ -173,8 +177,13 @@ impl Wording<'_> {
     fn arguments(&self) -> String {
         let computation = &self.summary.computation;
         let arguments = computation.arguments.iter().filter(|args| !args.is_empty());
+        // A recorded command can hold the code itself.
+        let quote = |word: &str| match computation.recording {
+            Some(_) => quoted(word),
+            None => self.quote(word),
+        };
         let arguments = arguments
-            .map(|args| args.iter().map(|arg| self.quote(&arg.text)).collect::<Vec<_>>().join(" "));
+            .map(|args| args.iter().map(|arg| quote(&arg.text)).collect::<Vec<_>>().join(" "));
         let arguments = self.list(arguments);
         let Some(names) = computation.variables.get("{}") else { return arguments };
         let names = self.names(names.iter().map(|(_, name)| name));
@@ -184,6 +193,22 @@ impl Wording<'_> {
             arguments + ", where {} is "
         };
         format!("{lead}each task's name: {names}")
+    }
+
+    /// What a recorded command found besides its inputs. The description also has its directories.
+    fn recording(&self) -> Vec<(&'static str, String)> {
+        let Some(recording) = &self.summary.computation.recording else { return Vec::new() };
+        let Recording { working_dir, placeholders, links, aliases, stdout, dirs: _ } = recording;
+        let maps = aliases.iter().chain(links).map(|(path, target)| match target.as_str() {
+            "" => format!("{} to the project", self.quote(path)),
+            target => format!("{} to {}", self.quote(path), self.quote(target)),
+        });
+        vec![
+            ("Directory", self.names(Some(working_dir).filter(|dir| !dir.is_empty()))),
+            ("Stdout", self.names(stdout)),
+            ("Maps", self.list(maps)),
+            ("Unopened", self.names(placeholders.keys())),
+        ]
     }
 
     fn seeds(&self) -> String {

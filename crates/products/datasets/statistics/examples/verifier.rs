@@ -144,6 +144,9 @@ fn study_view(study: &Study) -> Result<Value, Failure> {
         if let Some(environment) = step.environment() {
             view["environment"] = json!(environment);
         }
+        if let Some(recorded) = step.recording() {
+            view["written"] = json!(recorded.results.len());
+        }
         view
     };
     let file = |file: &StudyFile| {

@@ -1,0 +1,167 @@
+//! What the check of a study adds for recorded steps, whose results share one directory.
+
+use super::{
+    FileState, Step, StepInput, Study,
+    folder::{self, Folder},
+    ids::{FileId, StepId},
+};
+use crate::{
+    layout, read,
+    recorded::{self, RecordedStep},
+    text,
+    verify::{files, summary::quoted},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+/// A report quotes a stdin of up to this size, such as the answers to a script's questions.
+const MAX_QUOTED_STDIN_BYTES: u64 = 200;
+
+impl Step {
+    /// `None` unless `polity record` made this step, and its receipt is valid.
+    pub fn recording(&self) -> Option<&RecordedStep> {
+        self.checked()?.recording()
+    }
+
+    /// The directory from which the signed paths of its results lead.
+    pub(super) fn results_dir(&self) -> &Path {
+        recorded::root_of(&self.dir).unwrap_or(&self.dir)
+    }
+}
+
+impl RecordedStep {
+    pub(super) fn place_of(&self, input: &StepInput) -> PathBuf {
+        match input.size_bytes {
+            Some(_) => self.input_path(&input.path),
+            None => self.dir.join(recorded::STDIN),
+        }
+    }
+}
+
+impl Study {
+    /// Whether a path is neither a signed file of Polity nor a directory with its own receipt.
+    pub fn may_be_recorded_result(place: &Path) -> bool {
+        match place.is_dir() {
+            true => !folder::is_step(place) && layout::job_in(place).is_none(),
+            false => {
+                place.extension().is_none_or(|ending| ending != "polity")
+                    && !read::magic_of(place).is_some_and(|magic| magic.starts_with(b"POLITY"))
+            }
+        }
+    }
+
+    /// Each path belongs to one step. A step that changed another's result has kept that version.
+    pub(super) fn assign_shared_paths(&mut self, folder: &mut Folder) {
+        let mut claims = BTreeMap::<PathBuf, Vec<(StepId, FileId)>>::new();
+        for step in self.steps.iter().filter(|step| step.recording().is_some()) {
+            let own = &self.files[step.check.files.clone()];
+            claims.extend(own.iter().map(|file| (file.path.clone(), Vec::new())));
+        }
+        for (id, file) in self.files_with_ids() {
+            if let (Some(all), Some(maker)) = (claims.get_mut(&file.path), file.maker()) {
+                all.push((maker, id));
+            }
+        }
+        for (path, mut all) in claims.into_iter().filter(|(_, all)| all.len() > 1) {
+            all.sort_by_key(|(maker, _)| self.steps[*maker].recorded);
+            for (reader, _) in all.clone() {
+                let Some((position, kept)) = self.version_kept_by(reader, &all) else { continue };
+                let (maker, file) = all.remove(position);
+                folder.add_result(&kept, file, self.files[file].cid);
+                self.move_result(maker, file, kept);
+            }
+            let (_, last) = all[all.len() - 1];
+            folder.add_result(&path, last, self.files[last].cid);
+            let reason = format!(
+                "another step also wrote {}. Keep one of them; see 'polity record --list'.",
+                self.name(&path)
+            );
+            if all.len() > 1 {
+                all.iter().for_each(|(maker, _)| self.fail(*maker, &reason));
+            }
+        }
+    }
+
+    /// Which of the results at one path a step has overwritten, and its copy. One result must remain.
+    fn version_kept_by(
+        &self,
+        reader: StepId,
+        all: &[(StepId, FileId)],
+    ) -> Option<(usize, PathBuf)> {
+        let recorded = self.steps[reader].recording().filter(|_| all.len() > 1)?;
+        let name = self.files[all[0].1].path.strip_prefix(recorded.root()).ok()?;
+        let input = recorded.inputs.iter().find(|input| Path::new(&input.name) == name)?;
+        let is_read = |(maker, file): &(StepId, FileId)| {
+            *maker != reader && self.files[*file].cid == input.cid
+        };
+        Some((all.iter().position(is_read)?, recorded.input_path(&input.name)))
+    }
+
+    fn move_result(&mut self, maker: StepId, file: FileId, kept: PathBuf) {
+        let cid = self.files[file].cid;
+        let difference = files::compare(&kept, &cid);
+        let state = self.state_of(&kept, &cid, difference.is_none());
+        if let Some(difference) = difference.filter(|_| state != FileState::LeftOut) {
+            self.fail(maker, &format!("{difference}: the result {}", self.name(&kept)));
+        }
+        self.files[file].state = state;
+        let former = std::mem::replace(&mut self.files[file].path, kept);
+        let checked = self.steps[maker].check.checked.iter_mut();
+        let receipts = checked.flat_map(|checked| checked.valid_receipts_mut());
+        for files in receipts.flat_map(|valid| &mut valid.files) {
+            files.wrong.retain(|(path, _)| *path != former);
+        }
+    }
+
+    pub(super) fn describe_recording(&mut self, at: StepId) {
+        let step = &self.steps[at];
+        let Some(recorded) = step.recording() else { return };
+        let name = |input: &StepInput| quoted(&input.path);
+        let raw = step.inputs.iter().filter(|input| self.files[input.origin()].step.is_none());
+        let raw: BTreeSet<_> = raw.map(|input| input.cid).collect();
+        let given = recorded.results.iter().filter(|file| raw.contains(&file.cid));
+        let given = given.filter(|file| file.size_bytes > 0).map(|file| quoted(&file.path));
+        let withheld = step.inputs.iter().filter(|input| self.is_withheld(input));
+        let covered = recorded.recording.links.keys().filter(|link| {
+            let path = recorded.root().join(link);
+            path.exists() && !path.is_symlink()
+        });
+        let doubts = [
+            ("These results are only copies of files that the author supplied", given.collect()),
+            ("These withheld inputs could hold code", withheld.map(name).collect()),
+            (
+                "The command found links to other files in place of these",
+                covered.map(|link| quoted(link)).collect(),
+            ),
+        ];
+        let stdin = step.inputs.iter().filter(|input| input.size_bytes.is_none());
+        let stdin = stdin.filter_map(|input| self.local_path(input)).map(|path| {
+            match read::read_bounded(path, MAX_QUOTED_STDIN_BYTES) {
+                Ok(bytes) => quoted(&String::from_utf8_lossy(&bytes)),
+                Err(_) => format!("see {}", self.name(path)),
+            }
+        });
+        let replaced = step.inputs.iter().filter(|input| recorded.wrote(&input.path));
+        let facts = [("Stdin", stdin.collect()), ("Replaces", replaced.map(name).collect())];
+        let check = &mut self.steps[at].check;
+        check.listed_doubts.extend(doubts);
+        check.listed_facts.extend(facts);
+    }
+
+    /// What the author can do about recorded steps whose files have changed.
+    pub fn recording_advice(&self) -> Option<String> {
+        let is_wrong =
+            |file: usize| matches!(self.files[file].state, FileState::Changed | FileState::Missing);
+        let mut outdated = self.steps.iter().filter(|step| {
+            let read = step.inputs.iter().map(|input| input.file);
+            step.is_stale || step.check.files.clone().chain(read).any(is_wrong)
+        });
+        let step = outdated.find_map(Step::recording).filter(|_| !self.claims.is_published)?;
+        Some(match text::path(step.root()).as_str() {
+            "" => "run 'polity record'".into(),
+            root => format!("run 'polity record' in {root}"),
+        })
+    }
+}
