@@ -65,3 +65,14 @@ def test_a_missing_package_is_added_and_the_job_starts_from_clean_inputs(user, p
     assert (project / "out/result").read_text() == "found"
     assert not (project / "out/left-over").exists()
     user.polity("verify", "out", cwd=project)
+
+
+def test_a_recording_adds_the_packages_and_commands_that_it_misses(user, project, mirror):
+    (project / "polity.lock").unlink()
+    (project / "a.sh").write_text(SCRIPT + "tool=make; $tool --version > version")
+    env = {"CONDA_CHANNELS": f"{mirror}/conda-forge", "NO_PROXY": "127.0.0.1"}
+    done = user.polity("record", "--", "bash", "a.sh", cwd=project, env=env)
+    assert "needs r-extra. Adding it" in done.stderr
+    assert "needs make. Adding it" in done.stderr
+    assert (project / "version").read_text().startswith("GNU Make")
+    assert not (project / "left-over").exists()

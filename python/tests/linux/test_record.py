@@ -88,8 +88,8 @@ def test_credentials_reach_no_receipt_store_or_publication(folder):
     (folder.root / "settings").symlink_to(".env")
     printed = folder.polity("record -- Rscript fit.R", env={"C": token})
     assert "Withheld .Renviron, .env" in printed
-    folder.polity("record --input . --stdout all.txt -- grep -r '' . --exclude polity.lock")
-    folder.polity("publish . -o paper.zip")
+    folder.polity("record --input . --stdout all.txt -- grep -r '' . --exclude all.txt")
+    folder.polity("publish . -o paper.zip --yes")
     with zipfile.ZipFile(folder.root / "paper.zip") as paper:
         paper.extractall(folder.root / "unpacked")
     files = [*folder.root.rglob("*"), *folder.user.home.rglob("*")]
@@ -197,6 +197,23 @@ def test_stale_steps_repeat_in_order_also_after_a_move_or_a_clone(folder, new_us
     clone.polity("verify .")
 
 
+def test_a_repeated_step_finds_the_directories_that_it_needs(folder):
+    script = "set -e; mkdir new new/deep; echo 1 | tee new/deep/a given/b"
+    folder.write({"a.sh": script, "given/.gitkeep": ""})
+    folder.record("-- bash a.sh")
+    for text in [script, script, script.replace("mkdir", "true")]:
+        shutil.rmtree(folder.root / "given")
+        folder.write({"a.sh": text})
+        assert [step["wrote"] for step in folder.record()] == [["given/b", "new/deep/a"]]
+
+
+def test_data_beside_the_project_is_taken_on_request(folder):
+    folder.write({"../data/a": "1"})
+    assert "polity record --root" in folder.polity("record -- cp ../data/a b", 1)
+    folder.record("--outside ../data -- cp ../data/a b")
+    assert folder.read("b") == "1"
+
+
 def test_a_result_belongs_to_one_step_and_forgetting_can_be_undone(folder):
     folder.record("-- bash -c 'echo 1 | tee a b'")
     assert "replaces one with" in folder.polity("record -- bash -c 'echo 2 | tee a b'")
@@ -215,7 +232,9 @@ print(1, file=open("fit.txt", "w"))"""
     printed = folder.polity("record --yes -- python fit.py", DID_NOT_REPEAT)
     assert "timing.txt differs in line 1" in printed
     assert "Likely cause" in printed
-    assert len({file.read_text() for file in folder.root.glob(".polity/record/1/*/timing.txt")}) == 2
+    assert (
+        len({file.read_text() for file in folder.root.glob(".polity/record/1/*/timing.txt")}) == 2
+    )
     assert folder.steps() == []
     folder.follow(printed, "record --log timing.txt")
     assert folder.read("timing.txt").startswith("elapsed")

@@ -12,6 +12,8 @@ use std::path::Path;
 const MAX_SCRIPT_BYTES: u64 = 4 << 20;
 const CODE_EXTENSIONS: &str = "r rmd qmd rnw py ipynb sh jl m mk yml yaml toml";
 const OBJECT_EXTENSIONS: &str = "rds rda rdata qs pkl pickle joblib";
+const TAKE_OUTSIDE: &str =
+    "To copy the files that it reads there into the step, and so into its publications:";
 
 pub struct Advice {
     pub text: String,
@@ -136,8 +138,7 @@ impl Advisor<'_> {
             Vec::from_iter(self.trace.missing.iter().find_map(|path| self.near_match(path)));
         if let Some((link, target)) = self.trace.leaving_links.first_key_value() {
             let text = format!(
-                "{} is a link to {}, which the command cannot see. To copy the files that it reads \
-                 there into the step, and so into its publications:",
+                "{} is a link to {}, which the command cannot see. {TAKE_OUTSIDE}",
                 text::escape(link),
                 text::path(target)
             );
@@ -221,6 +222,10 @@ impl Advisor<'_> {
                     format!("{fact} If the project begins further up:"),
                     format!("--root {}", quoted(&text::path(root))),
                 ),
+                None if height == 1 && self.project.root.join(path).exists() => Advice::with(
+                    format!("{fact} {TAKE_OUTSIDE}"),
+                    self.options("--outside", &[path]),
+                ),
                 None => Advice::plain(format!("{fact} Move it into the project.")),
             });
         }
@@ -231,9 +236,7 @@ impl Advisor<'_> {
                     && self.project.root.join(&rest[1..]).exists()
             });
         if local.is_absolute() && local.exists() {
-            let text = format!(
-                "{fact} To copy the files that it reads there into the step, and so into its publications:"
-            );
+            let text = format!("{fact} {TAKE_OUTSIDE}");
             return Some(Advice::with(text, format!("--outside {}", quoted(path))));
         }
         let old = in_project.map_or(path.as_str(), |(old, _)| old);

@@ -1,6 +1,6 @@
 //! What the user asks of a step: its command and its options.
 
-use super::{Project, at, is_within, project};
+use super::{Project, at, is_within, join, project, resolve};
 use crate::{Failure, text};
 use bytes::Bytes;
 use identity::Digest;
@@ -135,7 +135,7 @@ impl StepOptions {
         }
     }
 
-    /// Lets the step read through a link that leaves the project, or at an absolute path.
+    /// Lets the step read through a link that leaves the project, or at a path outside it.
     pub fn allow_outside(&mut self, typed: &str, project: &Project) -> Result<(), Failure> {
         let path = on_this_machine(typed);
         let source = path.canonicalize().map_err(at(&path))?;
@@ -143,11 +143,16 @@ impl StepOptions {
             return Err(Failure::usage(format!("--outside cannot take {}", text::path(&source)))
                 .next("name just the data that the command reads outside the project"));
         }
-        let place = if path.is_absolute() && !path.starts_with(&project.root) {
+        // The project is `/out` in the box, so `../data` leads to `/data` there.
+        let beside = resolve(&join("out", &project.working_dir), typed)
+            .filter(|path| !is_within(path, "out"));
+        let is_absolute = path.is_absolute() && !path.starts_with(&project.root);
+        let alias = beside.map(|path| format!("/{path}")).or(is_absolute.then(|| typed.into()));
+        let place = if let Some(alias) = alias {
             let name = source.file_name().unwrap_or_default().to_string_lossy();
             let id = text::short_id(Digest::of("polity outside path", &[typed.as_bytes()]));
             let place = format!("{OUTSIDE_DIR}/{id}/{name}");
-            self.add_alias(typed, place.clone())?;
+            self.add_alias(&alias, place.clone())?;
             place
         } else {
             project.path_of(typed)?

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs,
     path::Path,
 };
 
@@ -28,6 +29,7 @@ pub struct StepNotes {
     options: StepOptions,
     /// Files that the command once made, and no longer writes.
     former_results: BTreeSet<String>,
+    /// What it sought in vain.
     missing: BTreeSet<String>,
     /// The examined files without content. Those that it only listed are signed as empty too.
     empty: BTreeSet<String>,
@@ -58,7 +60,7 @@ impl StepNotes {
         let listed = trace.listed.iter().map(|(dir, names)| (dir.clone(), hashed(names))).collect();
         let empty = trace.recording.placeholders.iter().filter(|(_, size)| **size == 0);
         let empty = empty.map(|(path, _)| path.clone()).collect();
-        Self { options, former_results, missing: trace.missing.clone(), empty, listed }
+        Self { options, former_results, missing: &trace.missing | &trace.hidden, empty, listed }
     }
 }
 
@@ -193,6 +195,7 @@ impl Steps {
             hide: options.hide.clone(),
             keep: options.keep.clone(),
             earlier_results: BTreeSet::from_iter(spec.stdout.clone()),
+            created_dirs: BTreeSet::new(),
             later_results: BTreeSet::new(),
             substitutes: BTreeMap::new(),
         };
@@ -231,7 +234,29 @@ impl Steps {
                 view.substitutes.insert(path.clone(), copy);
             }
         }
+        let mut created = BTreeSet::new();
+        for path in step.results.keys() {
+            let above = path.match_indices('/').map(|(end, _)| &path[..end]);
+            created.extend(above.skip_while(|dir| !step.notes.missing.contains(*dir)));
+        }
+        // A directory comes after those inside it.
+        for dir in created.into_iter().rev() {
+            if names_in(&view.source(dir))?.iter().all(|name| view.is_hidden(&join(dir, name))) {
+                view.created_dirs.insert(dir.into());
+            }
+        }
         Ok(view)
+    }
+
+    /// Creates the directories that a step wrote into, since Git keeps no empty ones.
+    pub fn create_result_dirs(&self, step: &Step) -> Result<(), Failure> {
+        for dir in &step.signed.recording.dirs {
+            let path = self.project.root.join(dir);
+            if self.project.is_direct(dir) && step.results.keys().any(|file| is_within(file, dir)) {
+                fs::create_dir_all(&path).map_err(at(&path))?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the project has a result, or what later steps made of it in place.

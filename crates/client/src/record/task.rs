@@ -109,12 +109,14 @@ pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Fail
         }
         let source = view.source(&path);
         let real = source.canonicalize().map_err(at(&source))?;
-        let is_allowed = view.substitutes.values().any(|outside| real.starts_with(outside))
-            || real
-                .strip_prefix(&view.root)
-                .is_ok_and(|target| !view.is_hidden(&target.to_string_lossy()));
-        if !is_allowed {
+        let target = real.strip_prefix(&view.root).ok().map(Path::to_string_lossy);
+        let is_substitute = view.substitutes.values().any(|outside| real.starts_with(outside));
+        if !is_substitute && target.is_none() {
             trace.leaving_links.insert(path, real);
+        } else if let Some(target) =
+            target.filter(|target| !is_substitute && view.is_hidden(target))
+        {
+            trace.hidden.insert(target.into());
         } else if real.is_dir() {
             let names = names_in(&real)?;
             waiting.extend(names.iter().map(|name| join(&path, name)));

@@ -25,6 +25,8 @@ pub struct ProjectView {
     pub(super) keep: BTreeSet<String>,
     /// What this command made earlier, in a recording or by hand.
     pub earlier_results: BTreeSet<String>,
+    /// Directories that it created, and that have nothing but hidden files. `mkdir` would fail.
+    pub created_dirs: BTreeSet<String>,
     /// The files of the steps that depend on this one.
     pub(super) later_results: BTreeSet<String>,
     /// Outside files, and the originals of inputs that the step has overwritten.
@@ -45,6 +47,7 @@ impl ProjectView {
         }
         let is_result = self.earlier_results.contains(path) || self.later_results.contains(path);
         (is_result && !self.substitutes.contains_key(path) && !self.is_kept(path))
+            || self.created_dirs.contains(path)
             || self.scratch_around(path).is_some()
     }
 

@@ -88,7 +88,7 @@ pub(super) struct Args {
     /// Let a path in a script, such as C:/birds, stand for the project or for its directory DIR
     #[arg(long, value_name = "OLD[=DIR]", help_heading = "Files")]
     map: Vec<String>,
-    /// Let the command read at this absolute path, or through this link. The step keeps copies
+    /// Let the command read at this path outside the project, or through this link. The step keeps copies
     #[arg(long, value_name = "PATH", help_heading = "Files")]
     outside: Vec<String>,
     /// Give the command just these files and directories, and run it only once

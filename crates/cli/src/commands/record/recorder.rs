@@ -70,6 +70,9 @@ impl<'a> Recorder<'a> {
         steps: &'a Steps,
         spec: StepSpec,
     ) -> Result<Self, Failure> {
+        if let Some(earlier) = steps.find(&spec) {
+            steps.create_result_dirs(earlier)?;
+        }
         let view = steps.view(&spec)?;
         let network = study.network()?;
         let mut approved = BTreeSet::new();
@@ -161,7 +164,19 @@ impl<'a> Recorder<'a> {
         if self.hide_targets(BuildTool::of_trace(&trial.trace), lock)? {
             return self.run_first(lock);
         }
-        Ok(FirstRun { run: FinishedRun::of_trial(&trial, draft)?, trace: trial.trace, plan: None })
+        let run = FinishedRun::of_trial(&trial, draft)?;
+        let printed = run.printed()?;
+        let is_missed = |dir: &String| {
+            trial.trace.hidden.contains(dir)
+                && !run.dir.join(dir).exists()
+                && dir.rsplit('/').next().is_some_and(|name| printed.contains(name))
+        };
+        if self.view.created_dirs.iter().any(is_missed) {
+            self.announce("Starting again, with the directories that the command used to create.");
+            self.view.created_dirs.clear();
+            return self.run_first(lock);
+        }
+        Ok(FirstRun { run, trace: trial.trace, plan: None })
     }
 
     /// Hides the targets that a run by hand has left. Returns whether there are any.
@@ -354,7 +369,10 @@ impl<'a> Recorder<'a> {
         if lines.is_empty() {
             return Ok(());
         }
-        self.out.print_message(format!("These files go to your node, from which other machines of its network can fetch them:{lines}"));
+        self.out.print_message(format!(
+            "These files go to your node, from which other machines of its \
+             network can fetch them:{lines}"
+        ));
         if confirmed(self.study.args.yes, "Send them?", self.out)? {
             return Ok(());
         }
@@ -383,7 +401,10 @@ impl<'a> Recorder<'a> {
         let mut advice = self.advisor(trace, run).on_success(&run.printed()?);
         if !former.is_empty() {
             let former = named(&former);
-            advice.push(Advice::plain(format!("The command no longer writes {former}. Such files stay, but no step accounts for them.")));
+            advice.push(Advice::plain(format!(
+                "The command no longer writes {former}. Such files stay, but no \
+                 step accounts for them."
+            )));
         }
         for step in &superseded {
             advice.push(Advice::plain(format!(

@@ -83,10 +83,16 @@ impl<'a> Study<'a> {
         let stale =
             later.find_map(|step| staleness(&steps, step, &step.spec, &self.project).transpose());
         out.print_advice(match stale.transpose()? {
-            _ if has_several_networks(&steps) => "Other steps were recorded elsewhere. To verify them together with this one, repeat \
-                 them here:\n  polity record".into(),
+            _ if has_several_networks(&steps) => {
+                "Other steps were recorded elsewhere. To verify them together with this one, \
+                 repeat them here:\n  polity record"
+                    .into()
+            }
             Some(_) => "Later steps are stale now. Repeat them with:\n  polity record".into(),
-            None => format!("See where each file came from with:\n  polity verify {}", self.project.typed("")),
+            None => format!(
+                "See where each file came from with:\n  polity verify {}",
+                self.project.typed("")
+            ),
         });
         self.finish(&[recorded])
     }

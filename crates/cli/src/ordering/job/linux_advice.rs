@@ -41,7 +41,8 @@ const KNOWN_ERRORS: [(&[&str], &str); 6] = [
 ];
 const CREATE_DIRECTORY: &str = "A task has only the directories of its inputs. To write to another, \
                                 the script must create it, as with dir.create() or mkdir.";
-const LAYOUT_ERRORS: [&str; 2] = ["cannot change working directory", "Cannot find directory '"];
+const LAYOUT_ERRORS: [&str; 3] =
+    ["RStudio not running", "cannot change working directory", "Cannot find directory '"];
 const RECORD: &str = "Or leave the project as it is, and record the command that you type by hand:\n  \
                       polity record -- COMMAND";
 const ADD_PACKAGE: &str =
@@ -74,8 +75,8 @@ pub(crate) fn has_warning(printed: &str) -> bool {
 }
 
 pub(super) fn advice(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {
-    let is_layout = unopened_file(printed).is_some() && !needs_network(printed)
-        || LAYOUT_ERRORS.iter().any(|error| printed.contains(error));
+    let is_layout =
+        unopened_file(printed).is_some() && !needs_network(printed) || has_layout_error(printed);
     let advice = cause(printed, lock, script_dir)?;
     Some(if is_layout { format!("{advice}\n{RECORD}") } else { advice })
 }
@@ -89,8 +90,12 @@ pub(crate) fn for_recording(printed: &str) -> Option<String> {
                 .into(),
         );
     }
-    let known = known_error_advice(printed).filter(|advice| !advice.contains("its inputs"));
+    let known = known_error_advice(printed).filter(|_| !has_layout_error(printed));
     known.or_else(|| Some(command_advice(printed)?.replace("'polity run' ", "")))
+}
+
+fn has_layout_error(printed: &str) -> bool {
+    LAYOUT_ERRORS.iter().any(|error| printed.contains(error))
 }
 
 fn needs_network(printed: &str) -> bool {

@@ -162,3 +162,28 @@ fn paths_in_parts_are_followed_and_layers_bring_their_packages() {
     let latin1 = read(&[("a.R", b"gr\xf6\xdfe <- '\xe9'\rlibrary(lme4)")]).unwrap();
     assert!(latin1.needs.iter().any(|need| need.name == "lme4"));
 }
+
+#[test]
+fn a_command_line_leads_to_its_scripts() {
+    let root = tempfile::tempdir().unwrap();
+    write(root.path(), "code/fit.R", "library(lme4)");
+    write(root.path(), "Makefile", "%.csv: code/%.R\n\t@Rscript $<\n");
+    write(
+        root.path(),
+        "a.ipynb",
+        r#"{"cells": [{"cell_type": "code", "source": "import numpy"}]}"#,
+    );
+    for (line, expected) in [
+        ("make", "make r-base r-lme4"),
+        ("Rscript|-e|source('code/fit.R')", "r-base r-lme4"),
+        ("bash|-ec|Rscript -e 'library(sf)'", "r-base r-sf"),
+        ("bash|-c|for f in code/*.R; do Rscript $f; done", "r-base r-lme4"),
+        ("jupyter|nbconvert|--execute|a.ipynb", "ipykernel nbclient nbconvert numpy python"),
+    ] {
+        let words = line.split('|').map(String::from).collect();
+        let wanted = Wanted { line: Some((root.path().into(), words)), ..Wanted::default() };
+        let needs = Project::around(root.path()).findings(&wanted, None).unwrap().needs;
+        let keys: BTreeSet<_> = needs.iter().map(|need| need.key()).collect();
+        assert_eq!(Vec::from_iter(keys).join(" "), expected, "{line}");
+    }
+}
