@@ -48,6 +48,8 @@ const char *from_root(const char *drive, char *buffer) {
 }
 
 EXPORT int open(const char *path, int flags, ...) {
+    if (needs_no_trace(path))
+        return openat(UNTRACED_DIR, path, flags, MODE_AFTER(flags));
     return __open(UNIX_PATH(path), flags, MODE_AFTER(flags));
 }
 ALIAS(open64, open);
@@ -80,6 +82,11 @@ EXPORT int mkdir(const char *path, mode_t mode) {
 
 EXPORT ssize_t readlink(const char *path, char *target, size_t size) {
     return KERNEL(SYS_readlink, (long)UNIX_PATH(path), (long)target, size);
+}
+
+// Python's `shutil.copy2` calls this.
+EXPORT ssize_t listxattr(const char *path, char *names, size_t size) {
+    return KERNEL(SYS_listxattr, (long)UNIX_PATH(path), (long)names, size);
 }
 
 EXPORT int unlinkat(int dir, const char *path, int flags) {

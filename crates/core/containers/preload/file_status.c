@@ -22,6 +22,8 @@ static void fix(int dir, const char *path, struct stat *status) {
 
 EXPORT int fstatat(int dir, const char *path, struct stat *status, int flags) {
     path = UNIX_PATH(path);
+    if (needs_no_trace(path))
+        dir = UNTRACED_DIR;
     if (KERNEL(SYS_newfstatat, dir, (long)path, (long)status, flags) < 0)
         return -1;
     fix(dir, path, status);

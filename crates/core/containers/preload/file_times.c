@@ -15,7 +15,6 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-#define ENVIRONMENT "/opt/env/"
 // Inputs differ by whole microseconds, because Python and R keep times as doubles.
 #define INPUT_SPAN_SECONDS 1000
 // 1980-01-02. A zip archive holds no earlier year.

@@ -39,6 +39,7 @@
 #define MILLISECOND_NS 1000000L
 #define SECOND_NS 1000000000L
 
+#define ENVIRONMENT "/opt/env/"
 // 2000-01-01, the true time of all inputs and of all files of the environment.
 #define GIVEN_FILE_SECONDS 946684800
 
@@ -81,6 +82,14 @@ enum purpose { DRAW = 1, THREAD, PROCESS, PROGRAM, KERNEL_ID };
 // therefore drop a plain comparison.
 static inline bool is_null(const void *volatile pointer) {
     return !pointer;
+}
+
+// The kernel ignores the directory of an absolute path. With this one, a trial does not stop the
+// program for a file of the environment.
+#define UNTRACED_DIR (-4242)
+static inline bool needs_no_trace(const char *path) {
+    return !is_null(path) && __builtin_strncmp(path, ENVIRONMENT, sizeof ENVIRONMENT - 1) == 0 &&
+           !__builtin_strstr(path, "..");
 }
 
 // task.c

@@ -111,6 +111,8 @@ const SOCKET: &[Call] = calls! { SYS_socket SYS_socketpair };
 /// which this error means.
 const NO_AUDITING: u32 = libc::EPROTONOSUPPORT as u32;
 const UNKNOWN: u32 = libc::ENOSYS as u32;
+/// `preload/preload.h` passes this in place of a directory with the paths of the environment.
+const UNTRACED_DIR: i32 = -4_242;
 
 /// Matches these calls if all conditions hold.
 struct Rule {
@@ -168,7 +170,10 @@ pub(super) fn install() -> Result<(), seccompiler::Error> {
 
 /// Stops this thread and all that it starts at these calls. Without a tracer, they fail.
 pub(super) fn trace(calls: impl Iterator<Item = i64>) -> Result<(), seccompiler::Error> {
-    let by_number = calls.map(|number| (number, Vec::new())).collect();
+    let rule = SeccompRule::new(vec![Condition::IsNot(0, UNTRACED_DIR).compile()?])?;
+    let mut by_number: BTreeMap<_, _> = calls.map(|number| (number, Vec::new())).collect();
+    by_number
+        .extend([libc::SYS_openat, libc::SYS_newfstatat].map(|call| (call, vec![rule.clone()])));
     apply(by_number, SeccompAction::Trace(0), SeccompAction::Allow)
 }
 

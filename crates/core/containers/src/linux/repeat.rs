@@ -6,7 +6,7 @@ use identity::Digest;
 use protocol::linux::{CPUS_VARIABLE, Day, Lock, Package};
 use std::collections::BTreeMap;
 
-/// The place of the environment in a box. `preload/file_times.c` also names it.
+/// The place of the environment in a box. `preload/preload.h` also names it.
 pub(crate) const PREFIX: &str = "/opt/env";
 
 /// Files of the kernel, each with the one of [`Conditions::files`] that covers it.
@@ -25,6 +25,8 @@ const FIXED_FILES: &[(&str, &[u8])] = &[
     (LIBRARY, include_bytes!("../../preload/preload.so")),
     (SITE_PROFILE, include_bytes!("site_profile.R")),
     (USER_PROFILE, include_bytes!("user_profile.R")),
+    ("/etc/jupyter/jupyter_config.json", include_bytes!("jupyter_config.json")),
+    ("/etc/ipython/ipython_kernel_config.py", include_bytes!("ipython_kernel_config.py")),
     (KERNEL_VERSION, b"Linux version 5.15.0 #1 SMP\n"),
 ];
 
@@ -163,7 +165,7 @@ mod tests {
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
         assert_eq!(
             Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "iszodbjem5rrdqqkekzp63qq76acp7vevwqezk77r6qcanlsb6ua",
+            "bfyrja2xgwwrgrfqzx2bniekevyc2am5jujfyr6kg27mhrhhczha",
             "signed results depend on these bytes: after a release, keep them and add a version"
         );
     }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     helper::WORKING_DIR,
-    linux::{inputs::prefixes, linux_box::HOME, repeat::PREFIX},
+    linux::{inputs::prefixes, linux_box::HOME},
 };
 use nix::unistd::Pid;
 use protocol::linux::{Recording, Trace};
@@ -19,6 +19,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// These are read-only, and have no alias.
+const SYSTEM_DIRS: [&str; 7] =
+    ["/opt/env/", "/etc/", "/lib64/", "/polity/", "/usr/bin/", "/usr/lib/", "/usr/lib64/"];
 /// The kernel's limits for the links in one path, and for scripts that interpret scripts.
 const MAX_LINKS: u32 = 40;
 const MAX_INTERPRETERS: u32 = 5;
@@ -52,7 +55,7 @@ impl Lookup {
         let Some(path) = operand.path(thread) else { return Ok(None) };
         let text = path.to_string_lossy();
         // Most calls end here.
-        if (path.starts_with(PREFIX) && !text.contains(WORKING_DIR))
+        if (SYSTEM_DIRS.iter().any(|dir| text.starts_with(dir)) && !text.contains(WORKING_DIR))
             || (text.is_empty() && operand.access == Access::Examine)
         {
             return Ok(None);
