@@ -29,6 +29,8 @@ pub struct StepNotes {
     options: StepOptions,
     /// Files that the command once made, and no longer writes.
     former_results: BTreeSet<String>,
+    /// The directories of its results that the command created itself.
+    pub created_dirs: BTreeSet<String>,
     /// What it sought in vain.
     missing: BTreeSet<String>,
     /// The examined files without content. Those that it only listed are signed as empty too.
@@ -60,7 +62,14 @@ impl StepNotes {
         let listed = trace.listed.iter().map(|(dir, names)| (dir.clone(), hashed(names))).collect();
         let empty = trace.recording.placeholders.iter().filter(|(_, size)| **size == 0);
         let empty = empty.map(|(path, _)| path.clone()).collect();
-        Self { options, former_results, missing: &trace.missing | &trace.hidden, empty, listed }
+        Self {
+            options,
+            former_results,
+            created_dirs: BTreeSet::new(),
+            missing: &trace.missing | &trace.hidden,
+            empty,
+            listed,
+        }
     }
 }
 
@@ -234,13 +243,8 @@ impl Steps {
                 view.substitutes.insert(path.clone(), copy);
             }
         }
-        let mut created = BTreeSet::new();
-        for path in step.results.keys() {
-            let above = path.match_indices('/').map(|(end, _)| &path[..end]);
-            created.extend(above.skip_while(|dir| !step.notes.missing.contains(*dir)));
-        }
         // A directory comes after those inside it.
-        for dir in created.into_iter().rev() {
+        for dir in step.notes.created_dirs.iter().rev().filter(|dir| view.source(dir).is_dir()) {
             if names_in(&view.source(dir))?.iter().all(|name| view.is_hidden(&join(dir, name))) {
                 view.created_dirs.insert(dir.into());
             }

@@ -233,6 +233,13 @@ impl<'a> Recorder<'a> {
         let printed = run.printed()?;
         let mut advice = advisor.on_failure(&printed);
         advice.extend(linux_advice::for_recording(&printed).map(Advice::plain));
+        let is_first_try = self.steps.all.is_empty() && self.study.args.as_of.is_none();
+        if advice.is_empty() && is_first_try && !run.succeeded() {
+            advice.push(Advice::plain(
+                "If the code was written for older packages, name a day on which it worked, as in: \
+                 --as-of 2021-03-01",
+            ));
+        }
         let (exit, what) = match run.end {
             End::Exit(0) => {
                 advice.push(advisor.on_no_results());
@@ -270,9 +277,7 @@ impl<'a> Recorder<'a> {
                 self.offer_logs(trace, first, &second, differing)?;
                 return self.repeat(trace, first, lock);
             };
-            self.announce(
-                "It does not. Trying again with the names of the files that it only listed.",
-            );
+            self.announce("It does not. Trying again with the file names that it listed.");
             recording = fuller;
         }
     }
@@ -419,7 +424,14 @@ impl<'a> Recorder<'a> {
                 named(edited)
             )));
         }
-        let notes = StepNotes::new(spec.options.clone(), former, trace);
+        let mut notes = StepNotes::new(spec.options.clone(), former, trace);
+        for path in &results {
+            let above = path.match_indices('/').map(|(end, _)| path[..end].to_owned());
+            let was_absent = |dir: &String| {
+                self.view.created_dirs.contains(dir) || !project.root.join(dir).exists()
+            };
+            notes.created_dirs.extend(above.filter(was_absent));
+        }
         run.stage_step(spec, plan, &notes, &project.root, draft)?;
         let replaced = superseded.into_iter().chain(self.steps.find(spec));
         let applied = draft.commit(replaced.map(|step| step.name.clone()).collect())?;
