@@ -3,6 +3,8 @@
 //! All functions block, and those of a [`Session`] must run outside an async runtime. The only
 //! downloaded program that this crate runs is the pinned micromamba.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod archives;
 mod error;
 mod exports;
