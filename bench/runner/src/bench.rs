@@ -25,9 +25,11 @@ mod kv;
 mod large;
 mod ledger;
 mod licensed_call;
+mod linux;
 pub(crate) mod local_network;
 mod machine;
 mod models;
+mod parts;
 mod pool;
 mod privacy;
 pub(crate) mod process;
@@ -58,7 +60,7 @@ mod web;
 use anyhow::{Context as _, bail, ensure};
 use bench_env::BenchEnv;
 use figure::Figure;
-use large::LargeParts;
+use parts::ChosenParts;
 use std::{num::NonZeroUsize, path::PathBuf, time::Instant};
 use wan::WanOptions;
 use xtask_lib::{debug_build, project::Project, steps::Steps};
@@ -66,7 +68,7 @@ use xtask_lib::{debug_build, project::Project, steps::Steps};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 33] = [
+const BENCHES: [(&str, Bench); 34] = [
     ("scale", scale::run),
     ("crowd", crowd::run),
     ("wan", wan::run),
@@ -79,6 +81,7 @@ const BENCHES: [(&str, Bench); 33] = [
     ("junk", junk::run),
     ("execution", execution::run),
     ("programs", programs::run),
+    ("linux", linux::run),
     ("pool", pool::run),
     ("models", models::run),
     ("streams", streams::run),
@@ -102,7 +105,8 @@ const BENCHES: [(&str, Bench); 33] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 20] = [
+const ONLY_IF_NAMED: [&str; 21] = [
+    "linux",
     "large",
     "web",
     "build",
@@ -125,7 +129,7 @@ const ONLY_IF_NAMED: [&str; 20] = [
     "kv",
 ];
 /// Benches that run once by default, because they are deterministic or take most of an hour.
-const RUN_ONCE: [&str; 5] = ["size", "trust", "build", "large", "wan"];
+const RUN_ONCE: [&str; 6] = ["size", "trust", "build", "large", "linux", "wan"];
 const DEFAULT_RUNS: usize = 3;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -143,7 +147,8 @@ struct Options {
     /// The program to measure instead of the release build.
     polity: Option<PathBuf>,
     wan: WanOptions,
-    large: LargeParts,
+    large: ChosenParts,
+    linux: ChosenParts,
 }
 
 impl Options {
@@ -161,7 +166,8 @@ impl Options {
             dir,
             polity: None,
             wan: WanOptions::default(),
-            large: LargeParts::default(),
+            large: ChosenParts::default(),
+            linux: ChosenParts::default(),
         };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
@@ -199,8 +205,12 @@ impl Options {
                     options.build = false;
                 }
                 part if part.starts_with("large/") => {
-                    options.large.select(part.trim_start_matches("large/"))?;
+                    options.large.select(large::PARTS, part.trim_start_matches("large/"))?;
                     options.names.push("large".into());
+                }
+                part if part.starts_with("linux/") => {
+                    options.linux.select(linux::PARTS, part.trim_start_matches("linux/"))?;
+                    options.names.push("linux".into());
                 }
                 row if row.starts_with("wan/") => {
                     options.wan.select(row.trim_start_matches("wan/"))?;
@@ -285,6 +295,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         None => new_env(project, &options.dir, options.quick)?,
     };
     env.large = options.large.clone();
+    env.linux = options.linux.clone();
     (env.summary, env.nodes) = (options.summary, options.nodes);
     env.wan = options.wan.clone();
     let origin = machine::origin(&project.root)?;
@@ -305,11 +316,14 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         };
         eprintln!("{name} took {} s", start.elapsed().as_secs());
         let lacks_rows = name == "wan" && !options.summary && !options.wan.rows.is_empty();
-        let is_resized = options.nodes.is_some() || options.large.have_custom_sizes();
+        let is_resized = options.nodes.is_some()
+            || options.large.have_custom_sizes()
+            || options.linux.have_custom_sizes();
         if options.is_trial() || is_resized || lacks_rows {
             continue;
         }
         let is_part = (name == "large" && !options.large.are_all())
+            || (name == "linux" && !options.linux.are_all())
             || (options.summary && summary::shortens(name));
         let order = BENCHES.map(|(name, _)| name);
         let run = table::BenchRun { bench: name, is_part, machine: &machine, figures: &figures };
@@ -368,12 +382,17 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_large_are_chosen_with_or_without_a_size() {
+    fn parts_are_chosen_with_or_without_a_size() {
         let sized = parse("large/tasks=100").expect("the options are valid");
         assert!(sized.includes("large") && sized.large.have_custom_sizes());
         let part = parse("large/tasks").expect("the options are valid").large;
         assert!(!part.are_all() && !part.have_custom_sizes());
         assert!(parse("large/other").is_err() && parse("large/tasks=many").is_err());
+        let linux = parse("linux/memory=100").expect("the options are valid");
+        assert!(
+            linux.includes("linux") && linux.linux.have_custom_sizes() && linux.large.are_all()
+        );
+        assert!(parse("linux/tasks").is_err() && parse("linux/programs=0").is_err());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The environment that all benches share: the programs under test, temporary directories, and the
 //! number of repetitions.
 
-use super::{large::LargeParts, wan::WanOptions};
+use super::{parts::ChosenParts, wan::WanOptions};
 use anyhow::{Context as _, ensure};
 use links::Namespace;
 use std::{
@@ -36,7 +36,8 @@ pub(crate) struct BenchEnv {
     /// The size of the large network in `scale` and `crowd`, if the user chose one.
     pub(crate) nodes: Option<usize>,
     pub(super) wan: WanOptions,
-    pub(super) large: LargeParts,
+    pub(super) large: ChosenParts,
+    pub(super) linux: ChosenParts,
     /// Ports that no further node gets.
     pub(crate) used_ports: RefCell<BTreeSet<u16>>,
     dir: TempDir,
@@ -82,7 +83,8 @@ impl BenchEnv {
             summary: false,
             nodes: None,
             wan: WanOptions::default(),
-            large: LargeParts::default(),
+            large: ChosenParts::default(),
+            linux: ChosenParts::default(),
             used_ports: RefCell::default(),
             dir,
             next_number: Cell::new(0),
@@ -101,6 +103,7 @@ impl BenchEnv {
             nodes: self.nodes,
             wan: self.wan.clone(),
             large: self.large.clone(),
+            linux: self.linux.clone(),
             ..env
         })
     }

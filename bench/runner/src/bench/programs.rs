@@ -7,7 +7,7 @@ use super::{
     figure::{Figure, Goal, Unit},
     local_network::{LocalNetwork, Node},
     process::{self, CommandOutput},
-    sample::Sample,
+    sample::{Sample, geometric_mean},
 };
 use anyhow::{Context as _, ensure};
 use std::{
@@ -32,7 +32,7 @@ const SHORT: [(&str, &str, f64); 2] = [
 ];
 
 /// The script that reads Parquet. It has its own goal, and is not part of the mean.
-const READ_TABLE: &str = "read_table.py";
+pub(super) const READ_TABLE: &str = "read_table.py";
 const TABLE: &str = "table.parquet";
 const WRITE_TABLE: &str = "\
 import sys, numpy, pandas
@@ -158,8 +158,4 @@ impl Scripts<'_> {
         command.envs([("OPENBLAS_NUM_THREADS", "1"), ("OMP_NUM_THREADS", "1")]);
         process::run(&self.env.scratch, command.args(args).current_dir(&self.directory), LIMIT)
     }
-}
-
-fn geometric_mean(values: &[f64]) -> f64 {
-    (values.iter().map(|value| value.ln()).sum::<f64>() / values.len() as f64).exp()
 }
