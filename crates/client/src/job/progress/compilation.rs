@@ -1,11 +1,11 @@
-//! Tells a waiting user that nodes are compiling a program, and how far along they are.
+//! Tells a waiting user that nodes are compiling a program or installing its packages.
 
 use crate::text;
 use api::{
     CompilationInfo, NodeApi,
     request::{call, list::ListCompilations},
 };
-use protocol::JobId;
+use protocol::{JobId, Kind, TaskIndex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -27,7 +27,14 @@ pub fn percent(permille: u16) -> u16 {
 /// `None` if nothing is known, which is not an error: a node of an earlier version cannot tell.
 pub async fn describe(node: &impl NodeApi, job: Option<JobId>) -> Option<String> {
     let listed = timeout(ANSWER_TIMEOUT, call(node, ListCompilations { job })).await;
-    progress_text(&listed.ok()?.ok()?)
+    let places = progress_text(&listed.ok()?.ok()?)?;
+    if let Some(job) = job
+        && let Ok(Ok(detail)) = timeout(ANSWER_TIMEOUT, node.job(job, TaskIndex(0))).await
+        && detail.order.payload.kind == Kind::Linux
+    {
+        return Some(format!("installing the packages: {places}"));
+    }
+    Some(format!("compiling the program: {places}"))
 }
 
 /// Like [`describe`], after a pause.
@@ -91,7 +98,7 @@ fn progress_text(compilations: &[CompilationInfo]) -> Option<String> {
     if compilations.len() > NAMED {
         places.push(format!("and on {}", text::plural(compilations.len() - NAMED, "more node")));
     }
-    (!places.is_empty()).then(|| format!("compiling the program: {}", places.join(", ")))
+    (!places.is_empty()).then(|| places.join(", "))
 }
 
 #[cfg(test)]
@@ -106,7 +113,7 @@ mod tests {
         let all = [(None, 379), (Some(other), 1_000), (Some(other), 0)]
             .map(|(node, permille)| CompilationInfo { program, node, permille });
         assert_eq!(progress_text(&[]), None);
-        let own = "compiling the program: 37% on your node";
+        let own = "37% on your node";
         assert_eq!(progress_text(&all[..1]).unwrap(), own);
         let whole = format!("{own}, 99% on node …{}, and on 1 more node", other.short());
         assert_eq!(progress_text(&all).unwrap(), whole);
