@@ -179,8 +179,13 @@ impl OrderChecker<'_> {
                 }
                 _ => self.updates_needed(),
             };
-            return Err(ApiError::new(Code::Refused, message)
-                .next("see the versions with: polity node list --json"));
+            let next = if (self.outdated)().is_empty() {
+                "try again in a few minutes; if that fails, see the versions with: \
+                 polity node list --json"
+            } else {
+                "see the versions with: polity node list --json"
+            };
+            return Err(ApiError::new(Code::Refused, message).next(next));
         }
         Ok(())
     }
