@@ -186,7 +186,8 @@ def test_both_runs_read_stdin(folder):
 def test_a_command_that_the_trial_cannot_follow_is_not_recorded(folder):
     folder.write({"a.sh": "echo 1 >result; sh -c 'kill -s RTMIN $$'; true"})
     failed = folder.user.polity("record", "--", "bash", "a.sh", cwd=folder.root, code=None)
-    assert failed.returncode != 0 and "real-time signal 34" in failed.stderr
+    assert failed.returncode != 0
+    assert "real-time signal 34" in failed.stderr
     assert not (folder.root / "result").exists()
     assert record(folder, "--input a.sh -- bash a.sh") == (["a.sh"], ["result"])
 
