@@ -246,6 +246,26 @@ fn whatever_can_replace_the_analysis_is_doubted() {
 }
 
 #[test]
+fn a_file_that_the_command_saw_with_other_contents_is_doubted() {
+    let versions = "which differ from the project's files: .polity/steps/";
+    let script = Command { output: ["a.R", "honest"], ..command("Rscript a.R", &[("a.R", "1")]) };
+    script.record().expect(0, &[versions]);
+    let variables = &[("POLITY_LOGS", "a.csv")];
+    let log =
+        Command { output: ["a.csv", "true"], variables, ..command("make", &[("a.csv", "1")]) };
+    log.record().expect(0, &[versions]);
+
+    let recording = Recording {
+        placeholders: [("checks.R".into(), 0)].into(),
+        aliases: [("~/lab/fit.R".into(), "a.csv".into())].into(),
+        ..Recording::default()
+    };
+    let files = [("a.R", "source('checks.R'); source('~/lab/fit.R')"), ("a.csv", "1")];
+    let project = Command { recording, ..command("Rscript a.R", &files) }.record();
+    project.expect(0, &["without their contents: checks.R", "as code through these links"]);
+}
+
+#[test]
 fn a_publication_may_withhold_data_but_neither_a_script_nor_a_step() {
     let (project, [clean, plot]) = two_steps();
     project.publish("figures", &[&clean, &plot], &["data/raw.csv"]);

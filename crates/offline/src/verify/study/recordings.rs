@@ -1,7 +1,7 @@
 //! What the check of a study adds for recorded steps, whose results share one directory.
 
 use super::{
-    FileState, Step, StepInput, Study,
+    FileKind, FileState, Step, StepInput, Study,
     folder::{self, Folder},
     ids::{FileId, StepId},
 };
@@ -128,7 +128,13 @@ impl Study {
             let path = recorded.root().join(link);
             path.exists() && !path.is_symlink()
         });
+        let exchanged = step.inputs.iter().filter(|input| self.is_exchanged(recorded, input));
+        let exchanged = exchanged.filter_map(|input| self.local_path(input));
         let doubts = [
+            (
+                "The command read these versions, which differ from the project's files",
+                exchanged.map(|kept| self.name(kept)).collect(),
+            ),
             ("These results are only copies of files that the author supplied", given.collect()),
             ("These withheld inputs could hold code", withheld.map(name).collect()),
             (
@@ -148,6 +154,17 @@ impl Study {
         let check = &mut self.steps[at].check;
         check.listed_doubts.extend(doubts);
         check.listed_facts.extend(facts);
+    }
+
+    /// Whether a reader finds other bytes at an input's path. Only data that a step changed in place
+    /// needs no doubt, because the report shows that change.
+    fn is_exchanged(&self, recorded: &RecordedStep, input: &StepInput) -> bool {
+        let usual = recorded.root().join(&input.path);
+        let is_result = || self.files.iter().any(|file| file.step.is_some() && file.path == usual);
+        self.local_path(input).is_some_and(|path| *path != usual)
+            && usual.is_file()
+            && (input.kind != FileKind::Data || !is_result())
+            && files::compare(&usual, &input.cid).is_some()
     }
 
     /// What the author can do about recorded steps whose files have changed.

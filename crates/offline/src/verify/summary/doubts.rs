@@ -340,6 +340,10 @@ impl Wording<'_> {
                 "The script does not import these modules, but a library may import them",
                 self.names(&sources.unimported),
             ),
+            (
+                "The code names these files, but the command got them without their contents",
+                self.names(&sources.named_placeholders),
+            ),
             ("These cells of the notebook did not run", self.list(skipped)),
             (
                 STORED_OUTPUTS,

@@ -83,7 +83,15 @@ impl Computation {
         unnamed.map(|module| module.name.clone()).collect()
     }
 
-    /// The links under whose names a program could load a file as code.
+    /// The placeholders that a source names. Only the author's trace says that none was opened.
+    pub(super) fn named_placeholders(&self, sources: &BTreeMap<Cid, String>) -> BTreeSet<String> {
+        let paths = self.recording.iter().flat_map(|recording| recording.placeholders.keys());
+        let named = paths
+            .filter(|path| is_named_in(sources, python_module(path).unwrap_or(split_last(path)).1));
+        named.cloned().collect()
+    }
+
+    /// The links and mapped paths under whose names a program could load a file as code.
     pub(super) fn code_links(&self) -> Vec<&String> {
         let links = self.recording.iter().flat_map(|recording| &recording.links);
         let loadable = links.filter(|(path, target)| {
@@ -92,7 +100,13 @@ impl Computation {
                 || split_last(path).1.contains(".py")
                 || sources.any(|source| std::path::Path::new(&source.name).starts_with(target))
         });
-        loadable.map(|(path, _)| path).collect()
+        let aliases = self.recording.iter().flat_map(|recording| &recording.aliases);
+        let renaming = aliases.filter(|(alias, target)| {
+            let name = alias.rsplit(['/', '\\']).next().unwrap_or_default();
+            let is_code = linux_forms::role_at(name) != Role::Data || name.contains(".py");
+            is_code && !target.is_empty() && name != split_last(target).1
+        });
+        loadable.chain(renaming).map(|(path, _)| path).collect()
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) struct Sources {
     /// The numbers of the notebook's code cells that did not run.
     pub(super) skipped_cells: BTreeSet<usize>,
     pub(super) unexplained_variables: BTreeSet<String>,
+    pub(super) named_placeholders: BTreeSet<String>,
 }
 
 impl Sources {
@@ -58,6 +59,7 @@ impl Sources {
         }
         if computation.recording.is_some() {
             texts.extend([computation.command_source()]);
+            sources.named_placeholders = computation.named_placeholders(&texts);
         }
         let inputs = computation.inputs.clone();
         let imports: BTreeMap<_, _> = inputs
