@@ -12,7 +12,7 @@ use crate::{
     text,
     verify::{
         NetworkPins, Review, Verdict,
-        study::{FileKind, FileState, Step, Study, Trace},
+        study::{FileKind, FileState, Step, StepKind, Study, Trace},
     },
 };
 use objects::Cid;
@@ -198,15 +198,20 @@ impl PublishPlan {
         traced: Option<&BTreeSet<usize>>,
     ) -> Result<(), Failure> {
         let dir = &step.dir;
-        let mut records = vec![
-            dir.join(RECEIPT),
-            dir.join(Witnesses::FILE_NAME),
-            dir.join(OWN_DIR).join("job"),
-            manifest::path(dir),
-            CollectRecord::path_in(dir),
-        ];
+        let mut records =
+            vec![dir.join(Witnesses::FILE_NAME), manifest::path(dir), CollectRecord::path_in(dir)];
         let known = Manifest::read(dir)?.map(|manifest| manifest.known).unwrap_or_default();
         records.extend(known.iter().map(|known| layout::known_receipt(dir, &known.job)));
+        // In a cloned project, a record that the verifier has not read could be a link to a secret.
+        if step.recording().is_some() || !matches!(step.kind, StepKind::Job | StepKind::Model) {
+            records.retain(|record| {
+                !record.ancestors().take_while(|above| above != dir).any(Path::is_symlink)
+            });
+        }
+        records.push(dir.join(RECEIPT));
+        if layout::job_in(dir).is_some() {
+            records.push(dir.join(OWN_DIR).join("job"));
+        }
         for record in records.iter().filter(|record| record.is_file()) {
             self.add_in_place(record, FileRole::Receipt, None)?;
         }

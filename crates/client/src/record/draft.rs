@@ -3,13 +3,13 @@
 //! A change is prepared in `draft`. Renaming that directory to `pending` commits it, and each later
 //! action can be repeated. At the end the directory gets a number, if it has anything worth keeping.
 
-use super::{Project, at, hashes::cid_of, is_within, join, names_in};
+use super::{
+    Project, at, consents::Consent, hashes::cid_of, is_protected, is_repository, join, names_in,
+    split,
+};
 use crate::{Exit, Failure, text, whole_file};
 use disk::{Disk, RealDisk, parent_dir};
-use offline::{
-    layout::OWN_DIR,
-    recorded::{GIT_FILES, STEPS_DIR},
-};
+use offline::recorded::{GIT_FILES, STEPS_DIR};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File, TryLockError},
@@ -69,7 +69,7 @@ impl Draft {
         let local = project.root.join(LOCAL_DIR);
         let path = local.join("lock");
         let dir = local.join(DRAFT);
-        for own in [&path, &dir, &project.root.join(STEPS_DIR)] {
+        for own in [&path, &dir, &local.join(PENDING), &project.root.join(STEPS_DIR)] {
             refuse_link(project, own)?;
         }
         fs::create_dir_all(&local).map_err(at(&local))?;
@@ -88,6 +88,22 @@ impl Draft {
             }
         }
         Ok(Self { project: project.clone(), dir, _lock: lock })
+    }
+
+    /// Sets an unfinished change aside if it came with the project. Returns its directory.
+    pub fn reject_foreign_change(&self) -> Result<Option<String>, Failure> {
+        let pending = self.dir.with_file_name(PENDING);
+        if !pending.exists() || self.consent_to(&pending)?.is_given() {
+            return Ok(None);
+        }
+        Ok(Some(format!("{LOCAL_DIR}/{}", keep(&pending)?)))
+    }
+
+    fn consent_to(&self, change: &Path) -> Result<Consent, Failure> {
+        let path = change.join(JOURNAL);
+        refuse_link(&self.project, &path)?;
+        let journal = disk::if_present(whole_file::read_bounded(&path, MAX_JOURNAL_BYTES));
+        Consent::to(&self.project, &journal.map_err(at(&path))?.unwrap_or_default())
     }
 
     /// Completes the change of a command that was killed, or whose disk was full.
@@ -144,6 +160,7 @@ impl Draft {
             Journal { started: (marker.ctime(), marker.ctime_nsec()), removed_steps, added_steps };
         let bytes = serde_json::to_vec(&journal).map_err(Failure::internal)?;
         whole_file::write_over(&self.path(JOURNAL), &bytes).map_err(at(&self.dir))?;
+        self.consent_to(&self.dir)?.give()?;
         rename(&self.dir, &self.dir.with_file_name(PENDING))?;
         RealDisk.sync_dir(parent_dir(&self.dir)).map_err(at(&self.dir))?;
         self.apply()
@@ -193,6 +210,7 @@ impl Draft {
 
     fn apply_pending(&self, pending: &Path) -> Result<Applied, Failure> {
         let journal = self.read_journal(pending)?;
+        let consent = self.consent_to(pending)?;
         for part in [SCRATCH, FIRST_RUN, SECOND_RUN] {
             remove(&pending.join(part))?;
         }
@@ -223,7 +241,7 @@ impl Draft {
         } else {
             applied.number = Some(keep(pending)?);
         }
-        Ok(applied)
+        consent.withdraw().map(|()| applied)
     }
 
     /// Returns the reason if it leaves the path alone.
@@ -239,8 +257,7 @@ impl Draft {
         if !self.project.is_direct(path) {
             return Ok(Some("Polity writes through no symbolic link"));
         }
-        if is_within(path, OWN_DIR) || path.split('/').any(|name| name.eq_ignore_ascii_case(".git"))
-        {
+        if is_protected(path) {
             return Ok(Some("that directory cannot have results"));
         }
         match target.metadata() {
@@ -288,6 +305,14 @@ fn refuse_link(project: &Project, path: &Path) -> Result<(), Failure> {
 
 /// Gives a directory the next free number.
 fn keep(dir: &Path) -> Result<u64, Failure> {
+    // The user is sent there, and a shell's prompt would obey a `.git` that the command wrote.
+    for path in entries_below(dir)?.iter().rev().filter(|path| is_repository(split(path).1)) {
+        let path = dir.join(path);
+        match path.is_dir() {
+            true => remove(&path)?,
+            false => fs::remove_file(&path).map_err(at(&path))?,
+        }
+    }
     let names = names_in(parent_dir(dir))?;
     let last = names.iter().filter_map(|name| name.parse::<u32>().ok()).max();
     let number = u64::from(last.unwrap_or(0)) + 1;

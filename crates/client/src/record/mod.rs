@@ -8,6 +8,7 @@
 
 pub mod advice;
 pub mod build_tools;
+mod consents;
 mod draft;
 mod hashes;
 mod project;
@@ -23,6 +24,7 @@ pub use steps::{Step, StepNotes, Steps};
 pub use view::ProjectView;
 
 use crate::{Failure, text};
+use offline::layout::OWN_DIR;
 use std::{fs, io, path::Path};
 
 /// The number of files that a sentence names.
@@ -41,6 +43,16 @@ fn at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
 fn is_within(path: &str, dir: &str) -> bool {
     dir.is_empty()
         || path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Tools of version control run commands from these directories, and keep tokens in them.
+fn is_repository(name: &str) -> bool {
+    [".git", ".hg", ".jj", ".svn"].iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// Whether a path belongs to Polity or to version control, also on a disk that ignores case.
+fn is_protected(path: &str) -> bool {
+    path.split('/').any(|name| is_repository(name) || name.eq_ignore_ascii_case(OWN_DIR))
 }
 
 /// The directory and the name.

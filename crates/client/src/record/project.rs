@@ -78,7 +78,7 @@ impl Project {
     }
 
     /// Whether a path stays in the project, and no part of it is a link.
-    pub(super) fn is_direct(&self, path: impl AsRef<Path>) -> bool {
+    pub fn is_direct(&self, path: impl AsRef<Path>) -> bool {
         let path = self.root.join(path);
         path.starts_with(&self.root)
             && path.iter().all(|part| part != "..")

@@ -1,6 +1,6 @@
 //! What the user asks of a step: its command and its options.
 
-use super::{Project, at, is_within, join, project, resolve};
+use super::{Project, ProjectView, at, is_protected, is_within, join, project, resolve};
 use crate::{Failure, text};
 use bytes::Bytes;
 use identity::Digest;
@@ -139,7 +139,11 @@ impl StepOptions {
     pub fn allow_outside(&mut self, typed: &str, project: &Project) -> Result<(), Failure> {
         let path = on_this_machine(typed);
         let source = path.canonicalize().map_err(at(&path))?;
-        if project::is_too_wide(&source) || source.starts_with(&project.root) {
+        // The step sees these files under another name, which would not hide them.
+        let real = source.to_string_lossy();
+        let is_private = ProjectView::is_credential(&real) || is_protected(&real);
+        let overlaps = source.starts_with(&project.root) || project.root.starts_with(&source);
+        if project::is_too_wide(&source) || is_private || overlaps {
             return Err(Failure::usage(format!("--outside cannot take {}", text::path(&source)))
                 .next("name just the data that the command reads outside the project"));
         }

@@ -1,8 +1,8 @@
 //! The recorded steps of a project: their order, whose results are whose, and which are stale.
 
 use super::{
-    Project, ProjectView, StepOptions, StepSpec, at, hashes::Hashes, is_within, join, named,
-    names_in,
+    Project, ProjectView, StepOptions, StepSpec, at, consents::Consent, hashes::Hashes,
+    is_protected, is_within, join, named, names_in,
 };
 use crate::{Failure, job::content::Content, text, whole_file};
 use objects::Cid;
@@ -44,6 +44,8 @@ pub struct Step {
     pub signed: RecordedStep,
     /// What repeats it.
     pub spec: StepSpec,
+    /// Whether the user has recorded this command, with these options, in this copy of the project.
+    pub has_consent: bool,
     notes: StepNotes,
     inputs: BTreeMap<String, Cid>,
     pub results: BTreeMap<String, Cid>,
@@ -99,11 +101,13 @@ impl Step {
         options.logs = logs.map(String::from).collect();
         options.aliases.extend(signed.recording.aliases.clone());
         variables.retain(|name, _| !StepSpec::is_reserved(name));
-        let stdin_file =
-            options.stdin_file.as_ref().filter(|file| !ProjectView::is_credential(file));
+        let stdin_file = options.stdin_file.as_ref().filter(|file| {
+            project.is_direct(file) && !ProjectView::is_credential(file) && !is_protected(file)
+        });
         let stdin = stdin_file.map(|file| project.root.join(file)).filter(|file| file.is_file());
         let stdin = read(&stdin.unwrap_or(dir.join(STDIN)), StepSpec::MAX_STDIN_BYTES)?;
-        Ok(Self {
+        let mut step = Self {
+            has_consent: false,
             name: dir.file_name().unwrap_or_default().to_string_lossy().into(),
             spec: StepSpec {
                 working_dir: signed.recording.working_dir.clone(),
@@ -118,14 +122,19 @@ impl Step {
             inputs: signed.inputs.iter().map(|file| (file.name.clone(), file.cid)).collect(),
             results: signed.results.iter().map(|file| (file.path.clone(), file.cid)).collect(),
             signed,
-        })
+        };
+        step.has_consent = Consent::to_step(project, &step.spec)?.is_given();
+        if !step.has_consent {
+            step.withdraw_consents();
+        }
+        Ok(step)
     }
 
     pub fn lock(&self) -> Result<Lock, Failure> {
         read_lock(&self.signed.dir.join(ENVIRONMENT_LOCK))
     }
 
-    /// For a step of somebody else, who cannot consent to reading this user's files.
+    /// Whoever else wrote the notes cannot consent to reading this user's files.
     pub fn withdraw_consents(&mut self) {
         let options = &mut self.spec.options;
         options.outside.values_mut().for_each(|source| *source = None);
@@ -208,6 +217,12 @@ impl Steps {
             later_results: BTreeSet::new(),
             substitutes: BTreeMap::new(),
         };
+        // The trial asks about a file by its path without links.
+        for hidden in &options.hide {
+            let real = view.root.join(hidden).canonicalize().unwrap_or_default();
+            let real = real.strip_prefix(&view.root).ok().and_then(Path::to_str);
+            view.hide.extend(real.filter(|real| !is_within(hidden, real)).map(String::from));
+        }
         for (place, source) in &options.outside {
             if let Some(source) = source.as_ref().filter(|source| source.exists()) {
                 view.substitutes.insert(place.clone(), source.clone());
@@ -226,7 +241,11 @@ impl Steps {
         }
 
         let mut from_copies = Vec::from_iter(options.outside.keys());
-        from_copies.retain(|place| !view.substitutes.contains_key(*place));
+        // No copy may stand in for a file that the user can read in the project.
+        from_copies.retain(|place| {
+            let real = view.root.join(place).canonicalize().unwrap_or_default();
+            !view.substitutes.contains_key(*place) && !real.starts_with(&view.root)
+        });
         for path in step.inputs.keys() {
             let is_log = step.signed.logs.iter().any(|log| log.path == *path);
             let is_gone = || !view.source(path).exists();
@@ -244,8 +263,11 @@ impl Steps {
             }
         }
         // A directory comes after those inside it.
-        for dir in step.notes.created_dirs.iter().rev().filter(|dir| view.source(dir).is_dir()) {
-            if names_in(&view.source(dir))?.iter().all(|name| view.is_hidden(&join(dir, name))) {
+        for dir in step.notes.created_dirs.iter().rev() {
+            let source = view.source(dir);
+            if source.is_dir()
+                && names_in(&source)?.iter().all(|name| view.is_hidden(&join(dir, name)))
+            {
                 view.created_dirs.insert(dir.into());
             }
         }
@@ -254,7 +276,7 @@ impl Steps {
 
     /// Creates the directories that a step wrote into, since Git keeps no empty ones.
     pub fn create_result_dirs(&self, step: &Step) -> Result<(), Failure> {
-        for dir in &step.signed.recording.dirs {
+        for dir in step.signed.recording.dirs.iter().filter(|dir| !is_protected(dir)) {
             let path = self.project.root.join(dir);
             if self.project.is_direct(dir) && step.results.keys().any(|file| is_within(file, dir)) {
                 fs::create_dir_all(&path).map_err(at(&path))?;

@@ -1,7 +1,8 @@
 //! The two runs of a step: the request for its trial, the plan of its signed task, and their files.
 
 use super::{
-    Draft, FIRST_RUN, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec, at,
+    Draft, FIRST_RUN, Project, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec, at,
+    consents::Consent,
     draft::{copy, link_or_copy, remove, rename},
     hashes::cid_of,
     join, named, names_in, resolve,
@@ -109,14 +110,17 @@ pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Fail
         }
         let source = view.source(&path);
         let real = source.canonicalize().map_err(at(&source))?;
-        let target = real.strip_prefix(&view.root).ok().map(Path::to_string_lossy);
-        let is_substitute = view.substitutes.values().any(|outside| real.starts_with(outside));
-        if !is_substitute && target.is_none() {
+        let mut substitutes = view.substitutes.iter();
+        let target = substitutes
+            .find_map(|(place, outside)| Some((place.as_str(), real.strip_prefix(outside).ok()?)))
+            .or_else(|| Some(("", real.strip_prefix(&view.root).ok()?)));
+        let Some(target) = target.map(|(place, below)| join(place, &below.to_string_lossy()))
+        else {
             trace.leaving_links.insert(path, real);
-        } else if let Some(target) =
-            target.filter(|target| !is_substitute && view.is_hidden(target))
-        {
-            trace.hidden.insert(target.into());
+            continue;
+        };
+        if view.is_hidden(&target) {
+            trace.hidden.insert(target);
         } else if real.is_dir() {
             let names = names_in(&real)?;
             waiting.extend(names.iter().map(|name| join(&path, name)));
@@ -297,15 +301,16 @@ impl FinishedRun {
         link_or_copy(&self.dir.join(path), &draft.new_file(path))
     }
 
-    /// Prepares the directory of the step that this signed run records.
+    /// Prepares the directory of the step that this signed run records. Returns the inputs that it keeps.
     pub fn stage_step(
         &self,
         spec: &StepSpec,
         plan: &Plan,
         notes: &StepNotes,
-        root: &Path,
+        project: &Project,
         draft: &Draft,
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<String>, Failure> {
+        let mut copied = Vec::new();
         let dir = draft.new_step(&spec.name());
         copy(self.receipt.as_ref().expect("the run is signed"), &dir.join(RECEIPT))?;
         let write = |name, bytes: &[u8]| fs::write(dir.join(name), bytes).map_err(at(&dir));
@@ -316,6 +321,7 @@ impl FinishedRun {
         write(NOTES, &serde_json::to_vec(notes).map_err(Failure::internal)?)?;
         if !spec.stdin.is_empty() {
             write(STDIN, &spec.stdin)?;
+            copied.push(STDIN.to_owned());
         }
         for (source, name) in self.streams.iter().zip(STREAMS) {
             if source.symlink_metadata().is_ok_and(|found| found.is_file()) {
@@ -324,14 +330,15 @@ impl FinishedRun {
         }
         let sources = plan.contents.iter().filter_map(|named| named.content.path());
         for (input, source) in plan.table.rows()[0].inputs.iter().zip(sources) {
-            if self.files.contains_key(&input.name) || source != root.join(&input.name) {
+            if self.files.contains_key(&input.name) || source != project.root.join(&input.name) {
                 let kept = dir.join(KEPT_INPUTS).join(&input.name);
                 copy(source, &kept)?;
                 if cid_of(&kept)? != input.cid {
                     return Err(edited_meanwhile(&[&input.name]));
                 }
+                copied.push(input.name.clone());
             }
         }
-        Ok(())
+        Consent::to_step(project, spec)?.give().map(|()| copied)
     }
 }

@@ -1,6 +1,6 @@
 //! What a command sees of its project: no credentials, no caches, and none of its earlier results.
 
-use super::{is_within, join, split};
+use super::{is_protected, is_repository, is_within, join, split};
 use offline::layout::OWN_DIR;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,10 +8,10 @@ use std::{
 };
 
 /// A `*` at the start or the end of a name stands for any text.
-const CREDENTIALS: &str = "*.Renviron .Renviron.* .env .env.* .envrc .netrc .httr-oauth .pgpass \
-    .my.cnf .condarc .mambarc .pypirc pip.conf .npmrc .cdsapirc .git-credentials .secrets .ssh .aws \
-    .gnupg id_rsa id_ecdsa id_ed25519 *.pem credentials.json client_secret* kaggle.json \
-    secrets.toml owner.key node.key";
+const CREDENTIALS: &str = "*Renviron .Renviron.* Renviron.site .env .env.* secrets.env .envrc \
+    .netrc _netrc .httr-oauth .pgpass .my.cnf .condarc .mambarc .pypirc pip.conf .npmrc .cdsapirc \
+    .git-credentials .secrets .ssh .aws .gnupg id_rsa id_ecdsa id_ed25519 *.pem credentials.json \
+    client_secret* kaggle.json secrets.toml secrets.yml secrets.yaml secrets.json owner.key node.key";
 const CACHES: &str = "__pycache__ *.pyc .ipynb_checkpoints .jupyter_cache .pytest_cache .cache \
     .RData .Rhistory .Rproj.user .snakemake _targets .drake .quarto _freeze .venv .DS_Store";
 const LIBRARIES: [&str; 2] = ["renv/library", "packrat/lib"];
@@ -36,14 +36,16 @@ pub struct ProjectView {
 impl ProjectView {
     pub fn is_hidden(&self, path: &str) -> bool {
         // `.git` itself stays visible, because `here::here()` looks for it.
-        if is_within(path, OWN_DIR) || split(path).0.split('/').any(|name| name == ".git") {
+        if path.eq_ignore_ascii_case(OWN_DIR) || is_protected(split(path).0) {
             return true;
         }
-        if has_name(path, CREDENTIALS) && !self.is_kept_by_name(path) {
+        if prefixes(path).any(|above| self.is_withheld(above)) {
             return true;
         }
-        if self.hide.iter().any(|hidden| is_within(path, hidden)) {
-            return !self.is_kept(path);
+        // Of `--hide` and `--keep`, the longer path decides.
+        if let Some(hidden) = self.hide.iter().rfind(|hidden| is_within(path, hidden)) {
+            let mut deeper = self.keep.iter().filter(|kept| is_within(kept, hidden));
+            return !deeper.any(|kept| is_within(path, kept) || is_within(kept, path));
         }
         let is_result = self.earlier_results.contains(path) || self.later_results.contains(path);
         (is_result && !self.substitutes.contains_key(path) && !self.is_kept(path))
@@ -53,15 +55,14 @@ impl ProjectView {
 
     /// The cache or credential that a path is, or lies in. What a command writes there is no result.
     pub fn scratch_around<'a>(&self, path: &'a str) -> Option<&'a str> {
-        let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
-        ends.map(|end| &path[..end]).find(|above| {
-            (split(above).1 == ".git" && *above != path)
-                || (has_name(above, CREDENTIALS) && !self.is_kept_by_name(above))
+        prefixes(path).find(|above| {
+            (is_repository(split(above).1) && *above != path)
+                || self.is_withheld(above)
                 || (self.is_cache(above) && !self.is_kept(path))
         })
     }
 
-    pub(super) fn is_credential(path: &str) -> bool {
+    pub fn is_credential(path: &str) -> bool {
         path.split('/').any(|name| has_name(name, CREDENTIALS))
     }
 
@@ -80,6 +81,10 @@ impl ProjectView {
         [&self.earlier_results, &self.later_results].iter().any(|results| {
             results.range(start.clone()..).next().is_some_and(|path| path.starts_with(&start))
         })
+    }
+
+    fn is_withheld(&self, path: &str) -> bool {
+        has_name(path, CREDENTIALS) && !self.is_kept_by_name(path)
     }
 
     fn is_kept(&self, path: &str) -> bool {
@@ -102,10 +107,20 @@ impl ProjectView {
     }
 }
 
+/// The directories above a path, and the path itself.
+fn prefixes(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..end]).chain([path])
+}
+
+/// On some disks, `.ENV` opens `.env`.
 fn has_name(path: &str, patterns: &str) -> bool {
     let name = split(path).1;
+    let is = |part: Option<&str>, text| part.is_some_and(|part| part.eq_ignore_ascii_case(text));
     patterns.split(' ').any(|pattern| match pattern.split_once('*') {
-        Some((start, end)) => name.starts_with(start) && name.ends_with(end),
-        None => name == pattern,
+        Some((start, end)) => {
+            is(name.get(..start.len()), start)
+                && is(name.get(name.len().saturating_sub(end.len())..), end)
+        }
+        None => name.eq_ignore_ascii_case(pattern),
     })
 }

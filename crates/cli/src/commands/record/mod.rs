@@ -9,7 +9,7 @@ use crate::context::Context;
 use client::{
     Exit, Failure,
     job::{argument, order},
-    record::{Project, StepOptions, StepSpec},
+    record::{Project, ProjectView, StepOptions, StepSpec},
     text,
 };
 use protocol::{is_variable_name, linux::Day};
@@ -180,7 +180,15 @@ impl Args {
             return Err(Failure::usage(format!("Polity sets {name} itself")).next("leave it out"));
         }
         let redirected = fs::read_link("/proc/self/fd/0").ok().filter(|file| file.is_file());
-        options.stdin_file = redirected.and_then(|file| project.path_of(file.to_str()?).ok());
+        let redirected = redirected.as_ref().and_then(|file| file.to_str());
+        if let Some(file) = redirected.filter(|file| ProjectView::is_credential(file)) {
+            return Err(Failure::usage(format!(
+                "stdin is {}, which may hold passwords, and readers would see it",
+                text::escape(file)
+            ))
+            .next("put what the command needs into a file with another name"));
+        }
+        options.stdin_file = redirected.and_then(|file| project.path_of(file).ok());
         Ok(StepSpec {
             working_dir: project.working_dir.clone(),
             command: command.to_vec(),

@@ -45,6 +45,9 @@ const LAST_LINES: usize = 10;
 /// R draws into this file if a script names none.
 const DEFAULT_PLOTS: &str = "Rplots.pdf";
 
+/// No file of a project has this path.
+const STDIN: &str = "/dev/stdin";
+
 pub(super) struct Recorder<'a> {
     study: &'a Study<'a>,
     steps: &'a Steps,
@@ -55,6 +58,8 @@ pub(super) struct Recorder<'a> {
     knows_targets: bool,
     /// The files that the user has allowed to leave the machine.
     approved: BTreeSet<String>,
+    /// Those of which only the name and the size may leave it.
+    approved_names: BTreeSet<String>,
 }
 
 struct FirstRun {
@@ -70,16 +75,25 @@ impl<'a> Recorder<'a> {
         steps: &'a Steps,
         spec: StepSpec,
     ) -> Result<Self, Failure> {
+        // Polity would write a lock there.
+        if !study.project.is_direct(&spec.working_dir) {
+            let dir = text::escape(&spec.working_dir);
+            return Err(Failure::usage(format!("the step's directory {dir} is behind a link"))
+                .next("put a real directory there, or remove the step with --forget"));
+        }
         if let Some(earlier) = steps.find(&spec) {
             steps.create_result_dirs(earlier)?;
         }
         let view = steps.view(&spec)?;
         let network = study.network()?;
         let mut approved = BTreeSet::new();
+        let mut approved_names = BTreeSet::new();
         if let Some(earlier) = steps.find(&spec).filter(|step| Some(step.signed.network) == network)
+            && study.is_own(earlier)?
         {
             approved.extend(earlier.signed.inputs.iter().map(|input| input.name.clone()));
-            approved.extend(earlier.signed.recording.placeholders.keys().cloned());
+            approved.extend(earlier.signed.stdin.map(|_| STDIN.to_owned()));
+            approved_names.extend(earlier.signed.recording.placeholders.keys().cloned());
         }
         Ok(Self {
             study,
@@ -89,6 +103,7 @@ impl<'a> Recorder<'a> {
             out: study.context.out,
             knows_targets: false,
             approved,
+            approved_names,
         })
     }
 
@@ -361,14 +376,16 @@ impl<'a> Recorder<'a> {
             return Ok(());
         }
         let mut lines = String::new();
-        for path in trace.read.keys().chain(recording.placeholders.keys()) {
-            if self.approved.insert(path.clone()) {
-                let size = trace.read.get(path).map(|file| text::format_size(file.size_bytes));
-                lines += &format!(
-                    "\n  {} ({})",
-                    text::escape(path),
-                    size.unwrap_or("only its name and size".into())
-                );
+        let stdin = Some((STDIN, self.spec.stdin.len() as u64)).filter(|(_, size)| *size > 0);
+        let files = trace.read.iter().map(|(path, file)| (path.as_str(), file.size_bytes));
+        for (path, size_bytes) in files.chain(stdin) {
+            if self.approved.insert(path.into()) {
+                lines += &format!("\n  {} ({})", text::escape(path), text::format_size(size_bytes));
+            }
+        }
+        for path in recording.placeholders.keys() {
+            if self.approved_names.insert(path.clone()) {
+                lines += &format!("\n  {} (only its name and size)", text::escape(path));
             }
         }
         if lines.is_empty() {
@@ -432,7 +449,19 @@ impl<'a> Recorder<'a> {
             };
             notes.created_dirs.extend(above.filter(was_absent));
         }
-        run.stage_step(spec, plan, &notes, &project.root, draft)?;
+        let copied = run.stage_step(spec, plan, &notes, project, draft)?;
+        if !copied.is_empty() {
+            advice.push(Advice::plain(format!(
+                "The step keeps a copy of {} in .polity/steps/{}. Git tracks such copies, even if it \
+                 ignores the originals.",
+                named(copied),
+                spec.name()
+            )));
+        }
+        if !spec.variables.is_empty() {
+            let names = named(spec.variables.keys());
+            advice.push(Advice::plain(format!("Readers of the receipt see the value of {names}.")));
+        }
         let replaced = superseded.into_iter().chain(self.steps.find(spec));
         let applied = draft.commit(replaced.map(|step| step.name.clone()).collect())?;
 

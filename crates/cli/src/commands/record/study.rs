@@ -46,6 +46,13 @@ impl<'a> Study<'a> {
             let dir = project.typed(&dir);
             out.print_message(format!("The files of an interrupted recording are in {dir}."));
         }
+        if let Some(dir) = draft.reject_foreign_change()? {
+            out.print_message(format!(
+                "An interrupted recording came with this copy of the project. Polity did not finish \
+                 it, and its files are in {}.",
+                project.typed(&dir)
+            ));
+        }
         if let Some(applied) = draft.resume()? {
             out.print_message("Finished writing the results of an interrupted recording.");
             report::applied(&applied, &project, out)?;
@@ -160,25 +167,41 @@ impl<'a> Study<'a> {
         Ok(self.context.data()?.genesis()?.map(|genesis| genesis.network()))
     }
 
-    fn check_consent(&self, step: &Step, reason: &str) -> Result<(), Failure> {
+    fn has_own_key(&self, step: &Step) -> Result<bool, Failure> {
         if own_keys(self.context)?.contains(&step.signed.submitter) {
-            return Ok(());
+            return Ok(true);
+        }
+        if self.network()? != Some(step.signed.network) {
+            return Ok(false);
         }
         // After a change of keys, only the node knows under which key its owner began.
         let data = self.context.data()?;
-        if self.network()? == Some(step.signed.network) {
-            let status = block_on_several(async { Ok(connect::node(&data)?.status().await?) })?;
-            if status.owner == step.signed.submitter {
-                return Ok(());
-            }
+        let status = block_on_several(async { Ok(connect::node(&data)?.status().await?) })?;
+        Ok(status.owner == step.signed.submitter)
+    }
+
+    pub(super) fn is_own(&self, step: &Step) -> Result<bool, Failure> {
+        Ok(step.has_consent && self.has_own_key(step)?)
+    }
+
+    fn check_consent(&self, step: &Step, reason: &str) -> Result<(), Failure> {
+        if self.is_own(step)? {
+            return Ok(());
         }
         if self.args.allow_linux {
-            return refuse_beside_keys(self.context);
+            return refuse_beside_keys(self.context).map_err(|mut failure| {
+                let next = failure.next.take().unwrap_or_default();
+                failure.next(format!(
+                    "{next}\n  If the code is your own, type each step's command once: \
+                     polity record --force -- COMMAND"
+                ))
+            });
         }
         Err(Failure::usage(format!(
             "this step is stale, because {reason}:\n  {}\nIt did not run, because somebody else \
-             recorded it, or you did on another machine. It would see only this project and have \
-             no network, but only this machine's kernel confines it",
+             recorded it or changed its options, or it comes from another copy of the project. It \
+             would see only this project and have no network, but only this machine's kernel \
+             confines it",
             step.spec.title()
         ))
         .next(format!("if you accept that: {}", report::with_options("--allow-linux"))))

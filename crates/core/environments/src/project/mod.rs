@@ -104,6 +104,8 @@ impl Project {
     pub fn last_commit(&self) -> Option<Day> {
         let mut git = Command::new("git");
         git.args(["rev-list", "--timestamp", "--max-count=1", "HEAD"]).current_dir(&self.root);
+        // Git would fetch a missing commit, with any command that the project's settings name.
+        git.env("GIT_ALLOW_PROTOCOL", "").env("GIT_NO_LAZY_FETCH", "1");
         let line = String::from_utf8(git.output().ok()?.stdout).ok()?;
         Some(Day::of(Time(line.split(' ').next()?.parse::<u64>().ok()?.checked_mul(1_000)?)))
     }
