@@ -39,6 +39,8 @@ pub(crate) struct Resolver<'a> {
     /// The keys of the dependencies of wheels and R source packages, by file name.
     dependencies: BTreeMap<String, Vec<String>>,
     relaxed: Relaxed,
+    /// The stated bounds of the packages that may have a later version instead, by key.
+    widened: BTreeMap<String, String>,
 }
 
 #[derive(Default)]
@@ -72,6 +74,7 @@ impl<'a> Resolver<'a> {
             known: preferences.locked.to_vec(),
             dependencies: BTreeMap::new(),
             relaxed: Relaxed::new(),
+            widened: BTreeMap::new(),
         })
     }
 
@@ -95,6 +98,16 @@ impl<'a> Resolver<'a> {
                 && need.certainty == Certainty::Stated
                 && need.bounds.starts_with("==")
         };
+        for need in needs.iter_mut().filter(|need| is_pin(need)) {
+            let is_unserved = self.in_channels(need)?.is_none_or(|name| {
+                version_in(self.preferences.locked, &name).is_some_and(|locked| {
+                    self.preferences.keeps_versions && !Version::of(locked).is_within(&need.bounds)
+                })
+            });
+            if is_unserved {
+                self.widen(need)?;
+            }
+        }
         let mut result = self.settle(&needs);
         if matches!(result, Err(Error::Conflict { .. })) {
             self.relaxed = exports::relax(&self.index, &needs)?;
@@ -111,7 +124,9 @@ impl<'a> Resolver<'a> {
                         .into(),
                 );
                 for need in needs.iter_mut().filter(|need| is_pin(need)) {
-                    need.certainty = Certainty::Direct;
+                    if !self.widen(need)? {
+                        need.certainty = Certainty::Direct;
+                    }
                 }
                 self.settle(&needs)?
             }
@@ -125,9 +140,12 @@ impl<'a> Resolver<'a> {
         let mut requirements = BTreeSet::new();
         for need in needs {
             let is_other = others.iter().any(|package| key_of(package) == need.key());
+            let bounds = self.widened.get(&need.key()).unwrap_or(&need.bounds).clone();
             requirements.insert(match self.in_channels(&need)?.filter(|_| !is_other) {
-                Some(name) => Need { format: PackageFormat::Conda, name, ..need }.requirement(),
-                None => need.requirement(),
+                Some(name) => {
+                    Need { format: PackageFormat::Conda, name, bounds, ..need }.requirement()
+                }
+                None => Need { bounds, ..need }.requirement(),
             });
         }
         // A channel's copy of such a package would mix its files with those of the chosen version.
@@ -141,7 +159,38 @@ impl<'a> Resolver<'a> {
             }
         }
         packages.extend(self.in_installation_order(others, &records));
+        self.report_widened(&packages);
         Ok((requirements, packages))
+    }
+
+    /// An old `pip freeze` pins many versions that never had a wheel. Lets a channel serve such a
+    /// pin within its major version, and returns whether one can.
+    fn widen(&mut self, pin: &mut Need) -> Result<bool, Error> {
+        let version = pin.bounds.trim_matches(['=', '*', '.']);
+        let next_major = Version::of(version).part(0).saturating_add(1);
+        let wider = Need { bounds: format!(">={version},<{next_major}"), ..pin.clone() };
+        let can_widen = pin.format == PackageFormat::Wheel
+            && self.in_channels(&wider)?.is_some()
+            && pypi::has_only_source(&pypi::list(self.session, &pin.name)?, &pin.bounds);
+        if can_widen {
+            self.widened.insert(pin.key(), pin.bounds.clone());
+            *pin = wider;
+        }
+        Ok(can_widen)
+    }
+
+    fn report_widened(&self, packages: &[Package]) {
+        for package in packages {
+            let (name, version) = package.name_and_version();
+            if let Some(bounds) = self.widened.get(&key_of(package))
+                && !Version::of(version).is_within(bounds)
+            {
+                self.session.note(format!(
+                    "Using {name} {version} instead of {}, which has no wheel for Linux.",
+                    bounds.trim_start_matches('=')
+                ));
+            }
+        }
     }
 
     /// R loads a package's dependencies to install it. Those from a channel may in turn load other

@@ -209,21 +209,30 @@ pub(crate) fn choose(
     Ok(package)
 }
 
+/// Whether a version has source code, but no wheel for any Python on Linux.
+pub(crate) fn has_only_source(files: &[Distribution], bounds: &str) -> bool {
+    let is_source = |file: &Distribution| {
+        let version = pattern!(r"-([^-]+)\.(tar\.gz|tar\.bz2|zip)$").captures(&file.file_name);
+        version.is_some_and(|version| Version::of(&version[1]).is_within(bounds))
+    };
+    let is_wheel = |file: &Distribution| {
+        pattern!(r"(-any|manylinux.*_x86_64)\.whl$").is_match(&file.file_name)
+            && file.version().is_within(bounds)
+    };
+    files.iter().any(is_source) && !files.iter().any(is_wheel)
+}
+
 fn no_wheel(files: &[Distribution], need: &Need, python: &str) -> Error {
     let Need { name, bounds, .. } = need;
     let has_wheel = files
         .iter()
         .any(|file| file.file_name.ends_with(".whl") && file.version().is_within(bounds));
-    let has_source = files.iter().any(|file| {
-        let version = pattern!(r"-([^-]+)\.(tar\.gz|tar\.bz2|zip)$").captures(&file.file_name);
-        version.is_some_and(|version| Version::of(&version[1]).is_within(bounds))
-    });
     let (cause, next) = if has_wheel {
         (
             format!("no wheel of it for Python {python} on Linux"),
             "state another version of it or of Python".into(),
         )
-    } else if has_source {
+    } else if has_only_source(files, bounds) {
         let advice = build_advice(&format!("'{name}{bounds}'"), name);
         (
             "only its source code".into(),

@@ -283,3 +283,22 @@ fn a_long_conflict_is_summarized_and_an_unreachable_cran_suggests_a_typo() {
     super::write(user.home.path(), ".Rprofile", format!("options(repos = 'http://{}')", user.host));
     assert!(user.lock(adding("r-ggplot")).unwrap_err().next_step().contains("spelling of ggplot"));
 }
+
+#[test]
+fn a_channel_serves_a_pin_without_a_wheel_within_its_major_version() {
+    let user = User::with_solver();
+    user.conda("python-3.11.1-0", 2022, &[]);
+    user.conda("unfit-1.0-0", 2018, &["python 3.5.*"]);
+    for name in ["absent", "unfit"] {
+        user.conda(&format!("{name}-1.1-0"), 2022, &["python"]);
+        user.conda(&format!("{name}-2.0-0"), 2022, &["python"]);
+        let page = format!(r#"<a href="a">{name}-1.0.tar.gz</a>"#);
+        user.mirror().files.insert(format!("simple/{name}/"), page.into());
+    }
+    user.write("requirements.txt", "absent==1.0\nunfit==1.0");
+    let lock = user.lock(Wanted::default()).unwrap();
+    check(&lock, "absent-1.1 unfit-1.1");
+    assert_eq!(user.lock(Wanted { dry_run: true, ..Wanted::default() }).unwrap(), lock);
+    user.conda("later-1-0", 2024, &[]);
+    check(&user.lock(adding("later")).unwrap(), "absent-1.1 later-1 unfit-1.1");
+}
