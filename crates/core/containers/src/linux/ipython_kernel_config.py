@@ -3,8 +3,12 @@
 import os
 import re
 
+from ipykernel.iostream import OutStream
 from IPython.core.formatters import PlainTextFormatter
 from jupyter_client import session
+
+# In seconds. A timer would cut printed text into varying pieces; the end of a cell still sends it.
+OutStream.flush_interval = 1e6
 
 format_plain = PlainTextFormatter.__call__
 

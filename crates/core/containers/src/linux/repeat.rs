@@ -165,7 +165,7 @@ mod tests {
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
         assert_eq!(
             Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "bfyrja2xgwwrgrfqzx2bniekevyc2am5jujfyr6kg27mhrhhczha",
+            "6ioaunm74atuo2aarlg4ed6pcoko3jdb7kmz6f4xmlcbsu2icaxa",
             "signed results depend on these bytes: after a release, keep them and add a version"
         );
     }
