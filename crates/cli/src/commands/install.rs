@@ -134,8 +134,12 @@ fn install_environment(
     context: &Context<'_>,
 ) -> Result<PathBuf, Failure> {
     let project = environment::project()?;
+    // A script that nobody runs may load a package that cannot be had.
+    let only_adds = !options.add.is_empty() && project.lock_path().exists();
+    let scripts =
+        if only_adds { Vec::new() } else { project.scripts().map_err(environment::failure)? };
     let wanted = Wanted {
-        scripts: project.scripts().map_err(environment::failure)?,
+        scripts,
         add: options.add.clone(),
         as_of: options.as_of,
         update: options.update,

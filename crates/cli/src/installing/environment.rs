@@ -63,9 +63,9 @@ fn offer_date(
     let Some(day) = project.last_commit().filter(is_old) else { return Ok(None) };
     let fact = format!("The last commit of this project is from {day}.");
     if asks_nothing || context.out.json || !context.out.terminal || !io::stdin().is_terminal() {
-        context.out.print_message(format!(
-            "{fact} For the versions of that day, run: polity install environment --as-of {day}"
-        ));
+        context
+            .out
+            .print_message(format!("{fact} For the versions of that day, add --as-of {day}"));
         return Ok(None);
     }
     let question = format!("{fact} Use the versions of that day instead of today's?");
