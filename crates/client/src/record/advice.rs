@@ -1,12 +1,12 @@
 //! Explains from its trace why a command failed in the box, or may have skipped its analysis.
 
 use super::{
-    Project, ProjectView, StepSpec, Steps, join, named, names_in, project, spec::on_this_machine,
-    task::FinishedRun,
+    Project, ProjectView, StepSpec, Steps, is_within, join, named, names_in, project,
+    spec::on_this_machine, task::FinishedRun,
 };
 use crate::{spelling, text, whole_file};
 use protocol::linux::{Recording, Trace};
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 /// Larger files are not searched for a line of code.
 const MAX_SCRIPT_BYTES: u64 = 4 << 20;
@@ -44,7 +44,7 @@ impl Advisor<'_> {
     pub fn on_failure(&self, printed: &str) -> Vec<Advice> {
         let mut all = Vec::from_iter(self.rstudio(printed).or_else(|| self.outside_path(printed)));
         all.extend(self.unseen_files());
-        // A hidden result is no cause if the command wrote it, or never came to mention it.
+        // A hidden result is not the cause if the command wrote it, or never mentioned it.
         let mut hidden = Vec::from_iter(&self.trace.hidden);
         hidden.retain(|path| {
             !ProjectView::is_credential(path)
@@ -88,6 +88,18 @@ impl Advisor<'_> {
             named(&examined)
         );
         Advice::with(text, self.options("--hide", &examined[..1]))
+    }
+
+    /// For the targets of a build tool that are directories, if the run wrote nothing there.
+    pub fn on_skipped_dirs(&self, targets: &BTreeSet<String>) -> Option<Advice> {
+        let mut skipped = Vec::from_iter(targets);
+        skipped.retain(|dir| !self.run.files.keys().any(|path| is_within(path, dir)));
+        let text = format!(
+            "The rule for {} may have been skipped, because that directory exists. A Makefile can \
+             list it under .PHONY. Or, if the rule makes everything in it:",
+            named(&skipped)
+        );
+        (!skipped.is_empty()).then(|| Advice::with(text, self.options("--hide", &skipped)))
     }
 
     /// What the author of a recorded step should know.

@@ -1,6 +1,6 @@
 //! Asks make and Snakemake for their targets. They would skip those that a run by hand has left.
 
-use super::{at, resolve, split};
+use super::{failed_at, is_within, resolve, split};
 use crate::{Failure, whole_file};
 use protocol::linux::{Trace, Trial, TrialRequest};
 use std::collections::BTreeSet;
@@ -8,6 +8,13 @@ use std::collections::BTreeSet;
 const MAKEFILES: [&str; 3] = ["GNUmakefile", "Makefile", "makefile"];
 const MAX_ANSWER_BYTES: u64 = 16 << 20;
 const ROOT_IN_BOX: &str = "/out";
+/// Parallel jobs would mix the lines of several directories.
+const MAKE_FLAGS: &str =
+    "--always-make --dry-run --keep-going --print-directory --trace --eval=.NOTPARALLEL:";
+/// A recipe with only these commands cannot make its target's content. For example, Makefiles touch
+/// a script whenever a file changes that the script loads.
+const IDLE_COMMANDS: [&str; 9] =
+    [":", "chmod", "echo", "exit", "false", "mkdir", "test", "touch", "true"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuildTool {
@@ -17,8 +24,8 @@ pub enum BuildTool {
 
 impl BuildTool {
     pub fn of_command(command: &[String]) -> Option<Self> {
-        match split(command.first()?).1 {
-            "make" => Some(Self::Make),
+        match split(command.get(tool_position(command))?).1 {
+            "make" | "gmake" => Some(Self::Make),
             "snakemake" => Some(Self::Snakemake),
             _ => None,
         }
@@ -35,38 +42,83 @@ impl BuildTool {
     pub fn query(self, mut request: TrialRequest) -> TrialRequest {
         request.recording.stdout = None;
         match self {
-            Self::Make => {
-                let flags = "--always-make --dry-run --keep-going --print-directory --trace";
-                request.variables.push(("GNUMAKEFLAGS".into(), flags.into()));
+            Self::Make => request.variables.push(("GNUMAKEFLAGS".into(), MAKE_FLAGS.into())),
+            Self::Snakemake => {
+                request.command.insert(tool_position(&request.command) + 1, "--summary".into());
             }
-            Self::Snakemake => request.command.insert(1, "--summary".into()),
         }
         request
     }
 
     pub fn targets(self, answer: &Trial, working_dir: &str) -> Result<BTreeSet<String>, Failure> {
-        let printed =
-            whole_file::read_end(&answer.stdout, MAX_ANSWER_BYTES).map_err(at(&answer.stdout))?;
-        let mut dirs = Vec::new();
+        // A script may send the output of make to a file.
+        let redirected = answer.written.values().chain([&answer.stderr]);
         let mut targets = BTreeSet::new();
-        for line in String::from_utf8_lossy(&printed).lines() {
-            if let Some((_, dir)) = line.split_once(": Entering directory '") {
-                dirs.push(dir.trim_end_matches('\'').trim_start_matches(ROOT_IN_BOX).to_owned());
-            } else if line.contains(": Leaving directory '") {
-                dirs.pop();
+        for path in redirected.filter(|_| self == Self::Make).chain([&answer.stdout]) {
+            let printed = whole_file::read_end(path, MAX_ANSWER_BYTES).map_err(failed_at(path))?;
+            let printed = String::from_utf8_lossy(&printed);
+            let dir = format!("{ROOT_IN_BOX}/{working_dir}");
+            match self {
+                Self::Make => targets.extend(make_targets(&printed, &dir)),
+                Self::Snakemake => targets.extend(
+                    printed.lines().filter_map(|row| in_project(&dir, row.split_once('\t')?.0)),
+                ),
             }
-            let target = match self {
-                Self::Make => [": update target '", ": target '"]
-                    .iter()
-                    .find_map(|before| Some(line.split_once(before)?.1.rsplit_once("' d")?.0)),
-                Self::Snakemake => line.split_once('\t').map(|(file, _)| file),
-            };
-            targets.extend(target.and_then(|target| match target.strip_prefix(ROOT_IN_BOX) {
-                Some(path) => resolve(path, ""),
-                None => resolve(dirs.last().map_or(working_dir, String::as_str), target),
-            }));
         }
         targets.retain(|path| !MAKEFILES.contains(&split(path).1));
         Ok(targets)
     }
+}
+
+/// The tool is the first word, except in `python -m snakemake`.
+fn tool_position(command: &[String]) -> usize {
+    match command {
+        [program, option, ..] if program.starts_with("python") && option == "-m" => 2,
+        _ => 0,
+    }
+}
+
+/// In make's trace, the lines of each recipe follow the line that names its target.
+fn make_targets(trace: &str, first_dir: &str) -> Vec<String> {
+    let mut dirs = Vec::new();
+    let mut current = Vec::new();
+    let mut targets = Vec::new();
+    for line in trace.lines() {
+        if let Some((_, dir)) = line.split_once(": Entering directory '") {
+            dirs.push(dir.trim_end_matches('\''));
+        } else if line.contains(": Leaving directory '") {
+            dirs.pop();
+            current.clear();
+        } else if let Some(names) = traced_target(line) {
+            current.clear();
+            // make never skips a phony target, and a file of that name may be a source.
+            if !line.ends_with("target is .PHONY") {
+                let dir = dirs.last().unwrap_or(&first_dir);
+                current.extend(names.split("', '").filter_map(|name| in_project(dir, name)));
+            }
+        } else if !line.starts_with("make: ") && !line.starts_with("make[") && !is_idle(line) {
+            targets.append(&mut current);
+        }
+    }
+    targets
+}
+
+/// Versions before 4.4 also use the second form.
+fn traced_target(line: &str) -> Option<&str> {
+    let forms = [(": update target '", "' due to"), (": target '", "' does not exist")];
+    forms.iter().find_map(|(before, after)| Some(line.split_once(before)?.1.split_once(after)?.0))
+}
+
+fn is_idle(recipe_line: &str) -> bool {
+    let line = recipe_line.replace(">&2", "");
+    let commands = line.split([';', '&', '|', '(', '`']);
+    let mut programs = commands.filter_map(|command| command.split_whitespace().next());
+    line.trim_start().starts_with('#')
+        || (!line.contains('>') && programs.all(|program| IDLE_COMMANDS.contains(&program)))
+}
+
+/// Translates a path that a program names in this directory of the box.
+fn in_project(dir: &str, path: &str) -> Option<String> {
+    let path = if path.starts_with('/') { path.into() } else { format!("{dir}/{path}") };
+    resolve(path.strip_prefix(ROOT_IN_BOX).filter(|_| is_within(&path, ROOT_IN_BOX))?, "")
 }

@@ -3,7 +3,7 @@
 //! Whoever sends a project or a commit can write all of `.polity`, and can copy the user's own receipts
 //! from a publication. So nothing in the project shows the user's consent.
 
-use super::{Project, StepSpec, at};
+use super::{Project, StepSpec, failed_at};
 use crate::{Failure, machine, whole_file};
 use data_encoding::HEXLOWER;
 use identity::Digest;
@@ -30,7 +30,7 @@ impl Consent {
             Failure::usage("there is no directory in which to remember your recordings")
                 .next("set HOME or XDG_STATE_HOME")
         })?;
-        let root = project.root.metadata().map_err(at(&project.root))?;
+        let root = project.root.metadata().map_err(failed_at(&project.root))?;
         let mut places = vec![project.root.as_os_str().as_bytes().to_vec()];
         // A later directory can get the same inode, but not the same time.
         if let Ok(Ok(created)) = root.created().map(|time| time.duration_since(UNIX_EPOCH)) {
@@ -51,13 +51,13 @@ impl Consent {
         self.0.iter().try_for_each(|file| {
             fs::create_dir_all(disk::parent_dir(file))
                 .and_then(|()| whole_file::write_over(file, b""))
-                .map_err(at(file))
+                .map_err(failed_at(file))
         })
     }
 
     pub(super) fn withdraw(&self) -> Result<(), Failure> {
         self.0.iter().try_for_each(|file| {
-            disk::if_present(fs::remove_file(file)).map(drop).map_err(at(file))
+            disk::if_present(fs::remove_file(file)).map(drop).map_err(failed_at(file))
         })
     }
 }

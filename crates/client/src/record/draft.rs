@@ -4,8 +4,8 @@
 //! action can be repeated. At the end the directory gets a number, if it has anything worth keeping.
 
 use super::{
-    Project, at, consents::Consent, hashes::cid_of, is_protected, is_repository, join, names_in,
-    split,
+    Project, consents::Consent, failed_at, hashes::cid_of, is_protected, is_repository, join,
+    names_in, split,
 };
 use crate::{Exit, Failure, text, whole_file};
 use disk::{Disk, RealDisk, parent_dir};
@@ -72,10 +72,11 @@ impl Draft {
         for own in [&path, &dir, &local.join(PENDING), &project.root.join(STEPS_DIR)] {
             refuse_link(project, own)?;
         }
-        fs::create_dir_all(&local).map_err(at(&local))?;
-        let lock = File::options().append(true).create(true).open(&path).map_err(at(&path))?;
+        fs::create_dir_all(&local).map_err(failed_at(&local))?;
+        let lock =
+            File::options().append(true).create(true).open(&path).map_err(failed_at(&path))?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::Error(error) => at(&path)(error),
+            TryLockError::Error(error) => failed_at(&path)(error),
             TryLockError::WouldBlock => {
                 Failure::new(Exit::Refused, "another recording is running in this project")
                     .next("wait until it has ended, and try again")
@@ -84,7 +85,7 @@ impl Draft {
         for (name, content) in GIT_FILES {
             let path = project.root.join(name);
             if !path.exists() {
-                whole_file::write_over(&path, content.as_bytes()).map_err(at(&path))?;
+                whole_file::write_over(&path, content.as_bytes()).map_err(failed_at(&path))?;
             }
         }
         Ok(Self { project: project.clone(), dir, _lock: lock })
@@ -103,7 +104,7 @@ impl Draft {
         let path = change.join(JOURNAL);
         refuse_link(&self.project, &path)?;
         let journal = disk::if_present(whole_file::read_bounded(&path, MAX_JOURNAL_BYTES));
-        Consent::to(&self.project, &journal.map_err(at(&path))?.unwrap_or_default())
+        Consent::to(&self.project, &journal.map_err(failed_at(&path))?.unwrap_or_default())
     }
 
     /// Completes the change of a command that was killed, or whose disk was full.
@@ -125,7 +126,7 @@ impl Draft {
     /// Starts a change. It will spare the files that are edited from now on.
     pub fn begin(&self) -> Result<(), Failure> {
         let marker = self.scratch("started");
-        fs::create_dir_all(&marker).map_err(at(&marker))
+        fs::create_dir_all(&marker).map_err(failed_at(&marker))
     }
 
     pub fn path(&self, part: &str) -> PathBuf {
@@ -147,22 +148,23 @@ impl Draft {
     /// Puts the new files and steps into the project, and takes these steps out.
     pub fn commit(&self, mut removed_steps: Vec<String>) -> Result<Applied, Failure> {
         let marker = self.scratch("started");
-        let marker = marker.metadata().map_err(at(&marker))?;
+        let marker = marker.metadata().map_err(failed_at(&marker))?;
         let added_steps = names_in(&self.path(NEW_STEPS))?;
         removed_steps.extend(added_steps.clone());
         removed_steps.retain(|name| self.has_step(name));
         for part in [NEW, NEW_STEPS].map(|part| self.path(part)) {
+            disk::if_present(RealDisk.sync_dir(&part)).map_err(failed_at(&part))?;
             for path in entries_below(&part)?.iter().map(|name| part.join(name)) {
-                File::open(&path).and_then(|file| file.sync_all()).map_err(at(&path))?;
+                File::open(&path).and_then(|file| file.sync_all()).map_err(failed_at(&path))?;
             }
         }
         let journal =
             Journal { started: (marker.ctime(), marker.ctime_nsec()), removed_steps, added_steps };
         let bytes = serde_json::to_vec(&journal).map_err(Failure::internal)?;
-        whole_file::write_over(&self.path(JOURNAL), &bytes).map_err(at(&self.dir))?;
+        whole_file::write_over(&self.path(JOURNAL), &bytes).map_err(failed_at(&self.dir))?;
         self.consent_to(&self.dir)?.give()?;
         rename(&self.dir, &self.dir.with_file_name(PENDING))?;
-        RealDisk.sync_dir(parent_dir(&self.dir)).map_err(at(&self.dir))?;
+        RealDisk.sync_dir(parent_dir(&self.dir)).map_err(failed_at(&self.dir))?;
         self.apply()
     }
 
@@ -198,8 +200,8 @@ impl Draft {
             refuse_link(&self.project, &dir.join(name))?;
         }
         let path = dir.join(JOURNAL);
-        let bytes = whole_file::read_bounded(&path, MAX_JOURNAL_BYTES).map_err(at(&path))?;
-        serde_json::from_slice(&bytes).map_err(|error| at(&path)(error.into()))
+        let bytes = whole_file::read_bounded(&path, MAX_JOURNAL_BYTES).map_err(failed_at(&path))?;
+        serde_json::from_slice(&bytes).map_err(|error| failed_at(&path)(error.into()))
     }
 
     fn apply(&self) -> Result<Applied, Failure> {
@@ -255,7 +257,7 @@ impl Draft {
         let kept = pending.join(REPLACED).join(path);
         let target = self.project.root.join(path);
         if !self.project.is_direct(path) {
-            return Ok(Some("Polity writes through no symbolic link"));
+            return Ok(Some("its path leads through a symbolic link"));
         }
         if is_protected(path) {
             return Ok(Some("that directory cannot have results"));
@@ -263,12 +265,12 @@ impl Draft {
         match target.metadata() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) if error.kind() != io::ErrorKind::NotADirectory => {
-                return Err(at(&target)(error));
+                return Err(failed_at(&target)(error));
             }
             Ok(found) if found.is_file() => {
                 let present = cid_of(&target)?;
                 if present == cid_of(&new)? {
-                    return fs::remove_file(&new).map(|()| None).map_err(at(&new));
+                    return fs::remove_file(&new).map(|()| None).map_err(failed_at(&new));
                 }
                 // Making a hard link changes the `ctime`.
                 let is_edited = match kept.exists() {
@@ -284,9 +286,13 @@ impl Draft {
                 if !kept.exists() {
                     link_or_copy(&target, &kept)?;
                 }
-                RealDisk.sync_dir(parent_dir(&kept)).map_err(at(&kept))?;
-                if new.metadata().map_err(at(&new))?.permissions() != found.permissions() {
-                    fs::set_permissions(&new, found.permissions()).map_err(at(&new))?;
+                // The whole path of the second name must survive a power failure.
+                for dir in parent_dir(&kept).ancestors().take_while(|dir| dir.starts_with(pending))
+                {
+                    RealDisk.sync_dir(dir).map_err(failed_at(dir))?;
+                }
+                if new.metadata().map_err(failed_at(&new))?.permissions() != found.permissions() {
+                    fs::set_permissions(&new, found.permissions()).map_err(failed_at(&new))?;
                 }
             }
             _ => return Ok(Some("a file or directory of another kind is in its way")),
@@ -310,7 +316,7 @@ fn keep(dir: &Path) -> Result<u64, Failure> {
         let path = dir.join(path);
         match path.is_dir() {
             true => remove(&path)?,
-            false => fs::remove_file(&path).map_err(at(&path))?,
+            false => fs::remove_file(&path).map_err(failed_at(&path))?,
         }
     }
     let names = names_in(parent_dir(dir))?;
@@ -337,39 +343,43 @@ fn files_below(top: &Path) -> Result<Vec<String>, Failure> {
 }
 
 pub(super) fn remove(dir: &Path) -> Result<(), Failure> {
-    disk::if_present(fs::remove_dir_all(dir)).map(drop).map_err(at(dir))
+    disk::if_present(fs::remove_dir_all(dir)).map(drop).map_err(failed_at(dir))
 }
 
 fn create_parent(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(parent_dir(path)).map_err(at(parent_dir(path)))
+    fs::create_dir_all(parent_dir(path)).map_err(failed_at(parent_dir(path)))
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
     create_parent(to)?;
     match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            copy_atomically(from, to).and_then(|()| fs::remove_file(from)).map_err(at(to))
+            copy_atomically(from, to).and_then(|()| fs::remove_file(from)).map_err(failed_at(to))
         }
-        result => result.map_err(at(to)),
+        result => result.map_err(failed_at(to)),
     }
 }
 
 /// The copy has the user's default permissions.
 pub(super) fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     create_parent(to)?;
-    let mut source = File::open(from).map_err(at(from))?;
-    File::create(to).and_then(|mut file| io::copy(&mut source, &mut file)).map(drop).map_err(at(to))
+    let mut source = File::open(from).map_err(failed_at(from))?;
+    File::create(to)
+        .and_then(|mut file| io::copy(&mut source, &mut file))
+        .map(drop)
+        .map_err(failed_at(to))
 }
 
 /// Some file systems have no hard links.
 pub(super) fn link_or_copy(from: &Path, to: &Path) -> Result<(), Failure> {
     create_parent(to)?;
-    fs::hard_link(from, to).or_else(|_| copy_atomically(from, to)).map_err(at(to))
+    fs::hard_link(from, to).or_else(|_| copy_atomically(from, to)).map_err(failed_at(to))
 }
 
 fn copy_atomically(from: &Path, to: &Path) -> io::Result<()> {
     let draft = tempfile::NamedTempFile::new_in(parent_dir(to))?;
     fs::copy(from, draft.path())?;
     draft.as_file().sync_all()?;
-    Ok(draft.persist(to).map(drop)?)
+    draft.persist(to)?;
+    RealDisk.sync_dir(parent_dir(to))
 }

@@ -1,6 +1,6 @@
 //! Remembers the CIDs of large files, so that checking an unchanged step reads none of them.
 
-use super::{Project, at, draft::LOCAL_DIR};
+use super::{Project, draft::LOCAL_DIR, failed_at};
 use crate::{
     Failure,
     job::content::{Content, FileStamp},
@@ -38,7 +38,8 @@ impl Hashes {
         let Some(found) = path.metadata().ok().filter(|found| found.is_file()) else {
             return Ok(None);
         };
-        let stamp = File::open(path).and_then(|file| FileStamp::of(&file)).map_err(at(path))?;
+        let stamp =
+            File::open(path).and_then(|file| FileStamp::of(&file)).map_err(failed_at(path))?;
         let is_settled = stamp.is_some_and(|stamp| stamp.is_settled(SystemTime::now()));
         let stamp = json!(stamp);
         let key = path.to_string_lossy();
@@ -60,10 +61,10 @@ impl Hashes {
             return Ok(());
         }
         let bytes = serde_json::to_vec(&*known).map_err(Failure::internal)?;
-        whole_file::write_over(&self.path, &bytes).map_err(at(&self.path))
+        whole_file::write_over(&self.path, &bytes).map_err(failed_at(&self.path))
     }
 }
 
 pub(super) fn cid_of(path: &Path) -> Result<Cid, Failure> {
-    Ok(Content::File(path.into()).compute_cids().map_err(at(path))?.root.cid)
+    Ok(Content::File(path.into()).compute_cids().map_err(failed_at(path))?.root.cid)
 }

@@ -36,13 +36,12 @@ pub fn named<S: AsRef<str>>(paths: impl IntoIterator<Item = S>) -> String {
     text::short_list(escaped, MAX_NAMED)
 }
 
-fn at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
+fn failed_at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
     move |error| Failure::file(path, &error)
 }
 
 fn is_within(path: &str, dir: &str) -> bool {
-    dir.is_empty()
-        || path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    dir.is_empty() || protocol::fleet::is_within(path, dir)
 }
 
 /// Tools of version control run commands from these directories, and keep tokens in them.
@@ -77,12 +76,12 @@ fn resolve(dir: &str, relative: &str) -> Option<String> {
     (!relative.starts_with('/')).then(|| parts.join("/"))
 }
 
-/// The names in a directory that an order could have. An absent directory has none.
+/// An absent directory has no names. Bytes that are not UTF-8 become U+FFFD, as in a trace.
 fn names_in(dir: &Path) -> Result<Vec<String>, Failure> {
     let mut names = Vec::new();
     if dir.is_dir() {
-        for entry in fs::read_dir(dir).map_err(at(dir))? {
-            names.extend(entry.map_err(at(dir))?.file_name().into_string());
+        for entry in fs::read_dir(dir).map_err(failed_at(dir))? {
+            names.push(entry.map_err(failed_at(dir))?.file_name().to_string_lossy().into_owned());
         }
     }
     Ok(names)

@@ -1,6 +1,6 @@
 //! Finds the root of a project, and translates between its paths and those that the user types.
 
-use super::{at, is_within, names_in, resolve, split};
+use super::{failed_at, is_within, names_in, resolve, split};
 use crate::{Failure, text};
 use offline::recorded;
 use protocol::linux::Lock;
@@ -10,6 +10,8 @@ use std::{
 };
 
 const ROOT_MARKERS: [&str; 3] = [".git", ".here", Lock::FILE_NAME];
+/// `here::here()` accepts these too. They come second, because parts of a project also have them.
+const WEAK_MARKERS: [&str; 3] = ["DESCRIPTION", "_quarto.yml", "renv.lock"];
 /// Without a marker, a working directory of such a name is a part of the project above it.
 const CODE_DIRS: [&str; 7] = ["analysis", "code", "notebooks", "r", "script", "scripts", "src"];
 
@@ -27,9 +29,9 @@ impl Project {
     /// # Errors
     /// If its root would be the home directory or lie above it.
     pub fn find(named_root: Option<&Path>) -> Result<Self, Failure> {
-        let current = env::current_dir().map_err(at(".".as_ref()))?;
+        let current = env::current_dir().map_err(failed_at(".".as_ref()))?;
         let root = match named_root {
-            Some(root) => root.canonicalize().map_err(at(root))?,
+            Some(root) => root.canonicalize().map_err(failed_at(root))?,
             None => root_above(&current).into(),
         };
         let shown = text::path(&root);
@@ -108,5 +110,8 @@ fn root_above(current: &Path) -> &Path {
     let name = current.file_name().unwrap_or_default();
     let is_code_dir = CODE_DIRS.iter().any(|usual| name.eq_ignore_ascii_case(usual));
     let marked = candidates.iter().find(has_steps).or_else(|| candidates.iter().find(has_marker));
+    let has_weak_marker = |dir: &&&Path| WEAK_MARKERS.iter().any(|name| dir.join(name).is_file());
+    let marked =
+        marked.or_else(|| candidates.iter().skip(is_code_dir.into()).find(has_weak_marker));
     marked.or(candidates.get(1).filter(|_| is_code_dir)).copied().unwrap_or(current)
 }

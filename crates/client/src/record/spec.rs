@@ -1,6 +1,6 @@
 //! What the user asks of a step: its command and its options.
 
-use super::{Project, ProjectView, at, is_protected, is_within, join, project, resolve};
+use super::{Project, ProjectView, failed_at, is_protected, is_within, join, project, resolve};
 use crate::{Failure, text};
 use bytes::Bytes;
 use identity::Digest;
@@ -138,12 +138,8 @@ impl StepOptions {
     /// Lets the step read through a link that leaves the project, or at a path outside it.
     pub fn allow_outside(&mut self, typed: &str, project: &Project) -> Result<(), Failure> {
         let path = on_this_machine(typed);
-        let source = path.canonicalize().map_err(at(&path))?;
-        // The step sees these files under another name, which would not hide them.
-        let real = source.to_string_lossy();
-        let is_private = ProjectView::is_credential(&real) || is_protected(&real);
-        let overlaps = source.starts_with(&project.root) || project.root.starts_with(&source);
-        if project::is_too_wide(&source) || is_private || overlaps {
+        let source = path.canonicalize().map_err(failed_at(&path))?;
+        if !may_open_outside(&source, project) {
             return Err(Failure::usage(format!("--outside cannot take {}", text::path(&source)))
                 .next("name just the data that the command reads outside the project"));
         }
@@ -153,7 +149,8 @@ impl StepOptions {
         let is_absolute = path.is_absolute() && !path.starts_with(&project.root);
         let alias = beside.map(|path| format!("/{path}")).or(is_absolute.then(|| typed.into()));
         let place = if let Some(alias) = alias {
-            let name = source.file_name().unwrap_or_default().to_string_lossy();
+            let name =
+                path.file_name().or(source.file_name()).unwrap_or_default().to_string_lossy();
             let id = text::short_id(Digest::of("polity outside path", &[typed.as_bytes()]));
             let place = format!("{OUTSIDE_DIR}/{id}/{name}");
             self.add_alias(&alias, place.clone())?;
@@ -161,7 +158,8 @@ impl StepOptions {
         } else {
             project.path_of(typed)?
         };
-        self.outside.insert(place, Some(source));
+        // A link such as `/data/latest` may get another target later.
+        self.outside.insert(place, Some(if is_absolute { path } else { source }));
         Ok(())
     }
 
@@ -176,6 +174,14 @@ impl StepOptions {
         }
         Ok(())
     }
+}
+
+/// `source` has no links. The step sees its files under another name, which would not hide them.
+pub(super) fn may_open_outside(source: &Path, project: &Project) -> bool {
+    let text = source.to_string_lossy();
+    let is_private = ProjectView::is_credential(&text) || is_protected(&text);
+    let overlaps = source.starts_with(&project.root) || project.root.starts_with(source);
+    !(project::is_too_wide(source) || is_private || overlaps)
 }
 
 /// Adds an alias, unless the box cannot have it beside the others.

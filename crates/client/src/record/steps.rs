@@ -1,8 +1,8 @@
 //! The recorded steps of a project: their order, whose results are whose, and which are stale.
 
 use super::{
-    Project, ProjectView, StepOptions, StepSpec, at, consents::Consent, hashes::Hashes,
-    is_protected, is_within, join, named, names_in,
+    Project, ProjectView, StepOptions, StepSpec, consents::Consent, failed_at, hashes::Hashes,
+    is_protected, is_within, join, named, names_in, spec::may_open_outside,
 };
 use crate::{Failure, job::content::Content, text, whole_file};
 use objects::Cid;
@@ -31,12 +31,16 @@ pub struct StepNotes {
     former_results: BTreeSet<String>,
     /// The directories of its results that the command created itself.
     pub created_dirs: BTreeSet<String>,
-    /// What it sought in vain.
+    /// The paths that it looked for and did not find.
     missing: BTreeSet<String>,
+    /// The links that it could not follow, because they leave the project.
+    leaving_links: BTreeSet<String>,
     /// The examined files without content. Those that it only listed are signed as empty too.
     empty: BTreeSet<String>,
     /// Hashes take the place of names, because Git tracks this file and may ignore those.
     listed: BTreeMap<String, BTreeSet<u64>>,
+    /// Only these directories must still exist, because a clone lacks the empty ones.
+    nonempty_dirs: BTreeSet<u64>,
 }
 
 pub struct Step {
@@ -59,14 +63,27 @@ pub struct Steps {
 }
 
 impl StepNotes {
-    pub fn new(options: StepOptions, former_results: BTreeSet<String>, trace: &Trace) -> Self {
+    pub fn new(
+        options: StepOptions,
+        former_results: BTreeSet<String>,
+        trace: &Trace,
+        view: &ProjectView,
+    ) -> Self {
         let hashed = |names: &BTreeSet<String>| names.iter().map(|name| hash(name)).collect();
         let listed = trace.listed.iter().map(|(dir, names)| (dir.clone(), hashed(names))).collect();
         let empty = trace.recording.placeholders.iter().filter(|(_, size)| **size == 0);
         let empty = empty.map(|(path, _)| path.clone()).collect();
+        let mut dirs = &trace.recording.dirs | &trace.with_listings.dirs;
+        dirs.retain(|dir| {
+            options.inputs.is_empty()
+                && !is_part_of_git(dir)
+                && fs::read_dir(view.source(dir)).is_ok_and(|mut entries| entries.next().is_some())
+        });
         Self {
             options,
             former_results,
+            leaving_links: trace.leaving_links.keys().cloned().collect(),
+            nonempty_dirs: hashed(&dirs),
             created_dirs: BTreeSet::new(),
             missing: &trace.missing | &trace.hidden,
             empty,
@@ -83,13 +100,15 @@ impl Step {
     fn read(dir: &Path, project: &Project) -> Result<Self, Failure> {
         let signed = RecordedStep::read(dir)?;
         let read = |path: &Path, max_bytes| match project.is_direct(path) {
-            true => disk::if_present(whole_file::read_bounded(path, max_bytes)).map_err(at(path)),
+            true => {
+                disk::if_present(whole_file::read_bounded(path, max_bytes)).map_err(failed_at(path))
+            }
             false => Ok(None),
         };
         let path = dir.join(NOTES);
         let notes: StepNotes = match read(&path, MAX_NOTES_BYTES)? {
             Some(bytes) => {
-                serde_json::from_slice(&bytes).map_err(|error| at(&path)(error.into()))?
+                serde_json::from_slice(&bytes).map_err(|error| failed_at(&path)(error.into()))?
             }
             None => StepNotes::default(),
         };
@@ -127,6 +146,15 @@ impl Step {
         if !step.has_consent {
             step.withdraw_consents();
         }
+        // The consent for a link ends when that link gets another target, or files take its place.
+        let options = &mut step.spec.options;
+        options.outside.retain(|place, source| {
+            options.aliases.values().any(|mapped| mapped == place)
+                || !project.root.join(place).canonicalize().is_ok_and(|target| {
+                    target.starts_with(&project.root)
+                        || source.as_ref().is_some_and(|source| *source != target)
+                })
+        });
         Ok(step)
     }
 
@@ -139,6 +167,21 @@ impl Step {
         let options = &mut self.spec.options;
         options.outside.values_mut().for_each(|source| *source = None);
         options.keep.retain(|path| !ProjectView::is_credential(path));
+    }
+
+    /// Whether these options hide a file that the command used, or open a link that it tried.
+    pub fn is_affected_by(&self, options: &StepOptions) -> bool {
+        let recording = &self.signed.recording;
+        let mut used =
+            self.inputs.keys().chain(recording.placeholders.keys()).chain(&recording.dirs);
+        let hidden = &options.hide - &self.spec.options.hide;
+        used.any(|path| hidden.iter().any(|hidden| is_within(path, hidden)))
+            || self.notes.leaving_links.iter().any(|link| options.outside.contains_key(link))
+    }
+
+    /// Its results and its logs.
+    fn written(&self) -> impl Iterator<Item = &String> {
+        self.results.keys().chain(self.signed.logs.iter().map(|log| &log.path))
     }
 
     fn overwrites(&self, path: &str) -> bool {
@@ -164,7 +207,7 @@ impl Step {
 impl Steps {
     pub fn read(project: &Project) -> Result<Self, Failure> {
         let mut waiting = Vec::new();
-        for dir in recorded::step_dirs(&project.root).map_err(at(&project.root))? {
+        for dir in recorded::step_dirs(&project.root).map_err(failed_at(&project.root))? {
             waiting.push(Step::read(&dir, project).map_err(|failure| {
                 let name =
                     text::shell_quote(&dir.file_name().unwrap_or_default().to_string_lossy());
@@ -193,6 +236,24 @@ impl Steps {
         self.all
             .iter()
             .rfind(|step| step.results.contains_key(path) && step.spec.name() != spec.name())
+    }
+
+    /// Whether another step has a result at or below a path.
+    pub fn is_made_by_another(&self, spec: &StepSpec, path: &str) -> bool {
+        self.all.iter().any(|step| {
+            step.results.keys().any(|result| is_within(result, path))
+                && step.spec.name() != spec.name()
+        })
+    }
+
+    /// Adds options that were given for all steps. They hide no result of another step.
+    pub fn spec_with(&self, step: &Step, given: &StepOptions) -> StepSpec {
+        let mut spec = step.spec.clone();
+        let StepOptions { inputs, stdin_file, .. } = spec.options;
+        spec.options = StepOptions { inputs, stdin_file, ..given.clone() };
+        spec.options.hide.retain(|path| !self.is_made_by_another(&step.spec, path));
+        spec.options.inherit(step.spec.options.clone());
+        spec
     }
 
     /// The steps that use the results of this one, directly or not.
@@ -224,20 +285,22 @@ impl Steps {
             view.hide.extend(real.filter(|real| !is_within(hidden, real)).map(String::from));
         }
         for (place, source) in &options.outside {
-            if let Some(source) = source.as_ref().filter(|source| source.exists()) {
-                view.substitutes.insert(place.clone(), source.clone());
+            if let Some(source) = source.as_ref().and_then(|source| source.canonicalize().ok())
+                && may_open_outside(&source, &self.project)
+            {
+                view.substitutes.insert(place.clone(), source);
             }
         }
         let Some(step) = self.find(spec) else { return Ok(view) };
         let logs = step.signed.logs.iter().map(|log| &log.path);
+        let logs = logs.filter(|path| !step.inputs.contains_key(*path));
         let former = step.notes.former_results.iter().chain(logs);
         view.earlier_results
             .extend(former.filter(|path| self.other_maker(spec, path).is_none()).cloned());
         view.earlier_results
             .extend(step.results.keys().filter(|path| !step.overwrites(path)).cloned());
         for later in self.after(step) {
-            let written = later.results.keys().chain(later.signed.logs.iter().map(|log| &log.path));
-            view.later_results.extend(written.filter(|path| !step.uses(path)).cloned());
+            view.later_results.extend(later.written().filter(|path| !step.uses(path)).cloned());
         }
 
         let mut from_copies = Vec::from_iter(options.outside.keys());
@@ -247,12 +310,11 @@ impl Steps {
             !view.substitutes.contains_key(*place) && !real.starts_with(&view.root)
         });
         for path in step.inputs.keys() {
-            let is_log = step.signed.logs.iter().any(|log| log.path == *path);
             let is_gone = || !view.source(path).exists();
-            let is_as_left =
-                is_log || step.overwrites(path) && (is_gone() || self.has_result(step, path)?);
+            let is_unedited =
+                step.signed.wrote(path) && (is_gone() || self.has_output(step, path)?);
             // A publication has the copies of outside files, but no notes.
-            if is_as_left || is_gone() && step.notes.options.outside.is_empty() {
+            if is_unedited || is_gone() && step.notes.options.outside.is_empty() {
                 from_copies.push(path);
             }
         }
@@ -278,16 +340,21 @@ impl Steps {
     pub fn create_result_dirs(&self, step: &Step) -> Result<(), Failure> {
         for dir in step.signed.recording.dirs.iter().filter(|dir| !is_protected(dir)) {
             let path = self.project.root.join(dir);
-            if self.project.is_direct(dir) && step.results.keys().any(|file| is_within(file, dir)) {
-                fs::create_dir_all(&path).map_err(at(&path))?;
+            if self.project.is_direct(dir) && step.written().any(|file| is_within(file, dir)) {
+                fs::create_dir_all(&path).map_err(failed_at(&path))?;
             }
         }
         Ok(())
     }
 
-    /// Whether the project has a result, or what later steps made of it in place.
-    fn has_result(&self, step: &Step, path: &str) -> Result<bool, Failure> {
-        let mut versions = vec![step.results[path]];
+    /// Whether the project has a file as the step wrote it, or as other steps changed it in place.
+    fn has_output(&self, step: &Step, path: &str) -> Result<bool, Failure> {
+        let mut versions = Vec::from_iter(step.results.get(path).copied());
+        if versions.is_empty() {
+            // Steps may share a log.
+            let logs = self.all.iter().flat_map(|any| &any.signed.logs);
+            versions.extend(logs.filter(|log| log.path == path).map(|log| log.cid));
+        }
         for later in self.all.iter().filter(|later| later.overwrites(path)) {
             if versions.contains(&later.inputs[path]) {
                 versions.push(later.results[path]);
@@ -323,26 +390,43 @@ impl Steps {
             }
         }
         for path in step.results.keys() {
-            if !self.has_result(step, path)? {
+            if !self.has_output(step, path)? {
                 let exists = self.project.root.join(path).exists();
                 return because(path, if exists { "is not as recorded" } else { "is missing" });
             }
         }
         // The copies of outside files include only those that the command read.
-        let is_at_hand = |path: &str| !view.source(path).starts_with(&step.signed.dir);
+        let is_available = |path: &str| !view.source(path).starts_with(&step.signed.dir);
         let recording = &step.signed.recording;
         for (path, size_bytes) in &recording.placeholders {
             match view.source(path).metadata() {
-                _ if view.is_hidden(path) || !is_at_hand(path) => {}
+                _ if view.is_hidden(path) || !is_available(path) => {}
                 Ok(found) if found.len() == *size_bytes => {}
                 Ok(_) if *size_bytes == 0 && !step.notes.empty.contains(path) => {}
                 Ok(_) => return because(path, "changed"),
                 Err(_) => return because(path, "is missing"),
             }
         }
-        for (link, target) in recording.links.iter().filter(|(link, _)| is_at_hand(link)) {
-            if view.source(link).canonicalize().ok() != view.source(target).canonicalize().ok() {
+        for (link, target) in recording.links.iter().filter(|(link, _)| is_available(link)) {
+            // A link to an input that the step overwrote does not lead to the step's copy.
+            let target = if step.signed.wrote(target) {
+                view.root.join(target)
+            } else {
+                view.source(target)
+            };
+            if view.source(link).canonicalize().ok() != target.canonicalize().ok() {
                 return because(link, "points to another file");
+            }
+        }
+        for dir in recording.dirs.iter().filter(|dir| step.notes.nonempty_dirs.contains(&hash(dir)))
+        {
+            if is_available(dir) && !view.has_results_in(dir) && !view.source(dir).is_dir() {
+                return because(dir, "is missing");
+            }
+        }
+        for link in &step.notes.leaving_links {
+            if view.root.join(link).canonicalize().is_ok_and(|real| real.starts_with(&view.root)) {
+                return because(link, "is in the project now");
             }
         }
         if let Some(path) = new_file(step, &view)? {
@@ -364,13 +448,15 @@ impl Steps {
         let earlier = self.find(spec);
         let mut superseded = Vec::new();
         for other in self.all.iter().filter(|other| other.spec.name() != spec.name()) {
-            let is_handed_on = |path: &String| {
+            let is_changed_in_place = |path: &String| {
                 trace.read.contains_key(path)
                     || other.overwrites(path)
                         && earlier.is_some_and(|step| step.results.contains_key(path))
             };
-            let shared =
-                other.results.keys().filter(|path| results.contains(path) && !is_handed_on(path));
+            let shared = other
+                .results
+                .keys()
+                .filter(|path| results.contains(path) && !is_changed_in_place(path));
             let shared: Vec<_> = shared.collect();
             let Some(first) = shared.first() else { continue };
             if shared.len() < other.results.len() {
@@ -400,21 +486,29 @@ impl Steps {
 /// A file that the command would find today, by its name or in a listing.
 fn new_file(step: &Step, view: &ProjectView) -> Result<Option<String>, Failure> {
     let is_new = |path: &String| {
-        view.source(path).exists()
+        // The box shows no pipes or sockets.
+        view.source(path).metadata().is_ok_and(|found| found.is_file() || found.is_dir())
             && !view.is_hidden(path)
             && !view.has_results_in(path)
             && !step.inputs.keys().any(|input| is_within(input, path))
-            // Making the project a repository changes no analysis.
-            && !path.starts_with(".git")
+            && !is_part_of_git(path)
     };
+    let is_unreadable_name =
+        |path: &String| path.contains(char::REPLACEMENT_CHARACTER) && !view.is_hidden(path);
     for (dir, seen) in &step.notes.listed {
         let unseen =
             names_in(&view.source(dir))?.into_iter().filter(|name| !seen.contains(&hash(name)));
-        if let Some(path) = unseen.map(|name| join(dir, &name)).find(is_new) {
+        let mut unseen = unseen.map(|name| join(dir, &name));
+        if let Some(path) = unseen.find(|path| is_new(path) || is_unreadable_name(path)) {
             return Ok(Some(path));
         }
     }
     Ok(step.notes.missing.iter().find(|path| is_new(path)).cloned())
+}
+
+/// An analysis is the same whether or not its project is a repository.
+fn is_part_of_git(path: &str) -> bool {
+    path.starts_with(".git")
 }
 
 /// A package that was added for another step makes no step stale.
@@ -430,7 +524,7 @@ fn changed_package(step: &Step, lock: &Path) -> Result<Option<String>, Failure> 
 }
 
 fn read_lock(path: &Path) -> Result<Lock, Failure> {
-    let bytes = whole_file::read_bounded(path, Lock::MAX_BYTES as u64).map_err(at(path))?;
+    let bytes = whole_file::read_bounded(path, Lock::MAX_BYTES as u64).map_err(failed_at(path))?;
     let lock = String::from_utf8_lossy(&bytes).parse::<Lock>();
     lock.map_err(|error| Failure::usage(format!("{}: {error}", text::path(path))))
 }

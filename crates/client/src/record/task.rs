@@ -1,9 +1,10 @@
 //! The two runs of a step: the request for its trial, the plan of its signed task, and their files.
 
 use super::{
-    Draft, FIRST_RUN, Project, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec, at,
+    Draft, FIRST_RUN, Project, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec,
     consents::Consent,
     draft::{copy, link_or_copy, remove, rename},
+    failed_at,
     hashes::cid_of,
     join, named, names_in, resolve,
     spec::{offer_alias, with_tilde},
@@ -70,7 +71,7 @@ pub fn trial_request(
         }
     }
     let stdin = draft.scratch(STDIN);
-    fs::write(&stdin, &spec.stdin).map_err(at(&stdin))?;
+    fs::write(&stdin, &spec.stdin).map_err(failed_at(&stdin))?;
     let own_view = view.clone();
     Ok(TrialRequest {
         lock: lock.clone(),
@@ -109,7 +110,7 @@ pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Fail
             continue;
         }
         let source = view.source(&path);
-        let real = source.canonicalize().map_err(at(&source))?;
+        let real = source.canonicalize().map_err(failed_at(&source))?;
         let mut substitutes = view.substitutes.iter();
         let target = substitutes
             .find_map(|(place, outside)| Some((place.as_str(), real.strip_prefix(outside).ok()?)))
@@ -127,7 +128,7 @@ pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Fail
             trace.recording.dirs.insert(path.clone());
             trace.listed.insert(path, names.into_iter().collect());
         } else if real.is_file() {
-            trace.read.insert(path, stamp(&source).map_err(at(&source))?);
+            trace.read.insert(path, stamp(&source).map_err(failed_at(&source))?);
         }
         if trace.read.len().max(trace.listed.len()) > limits::INPUTS {
             return Err(Failure::usage(format!("--input names over {} files", limits::INPUTS))
@@ -266,7 +267,7 @@ impl FinishedRun {
         let mut printed = String::new();
         for path in self.streams.iter().filter(|path| path.exists()) {
             printed += &String::from_utf8_lossy(
-                &whole_file::read_end(path, PRINTED_BYTES).map_err(at(path))?,
+                &whole_file::read_end(path, PRINTED_BYTES).map_err(failed_at(path))?,
             );
         }
         Ok(printed)
@@ -313,7 +314,7 @@ impl FinishedRun {
         let mut copied = Vec::new();
         let dir = draft.new_step(&spec.name());
         copy(self.receipt.as_ref().expect("the run is signed"), &dir.join(RECEIPT))?;
-        let write = |name, bytes: &[u8]| fs::write(dir.join(name), bytes).map_err(at(&dir));
+        let write = |name, bytes: &[u8]| fs::write(dir.join(name), bytes).map_err(failed_at(&dir));
         write(
             ENVIRONMENT_LOCK,
             plan.lock.as_ref().expect("a step has a lock").to_string().as_bytes(),

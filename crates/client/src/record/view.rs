@@ -47,13 +47,15 @@ impl ProjectView {
             let mut deeper = self.keep.iter().filter(|kept| is_within(kept, hidden));
             return !deeper.any(|kept| is_within(path, kept) || is_within(kept, path));
         }
-        let is_result = self.earlier_results.contains(path) || self.later_results.contains(path);
+        let is_result = self.earlier_results.contains(path)
+            || self.later_results.contains(path)
+            || is_cached_chunk(path);
         (is_result && !self.substitutes.contains_key(path) && !self.is_kept(path))
             || self.created_dirs.contains(path)
             || self.scratch_around(path).is_some()
     }
 
-    /// The cache or credential that a path is, or lies in. What a command writes there is no result.
+    /// The cache or credential that a path is, or lies in. What a command writes there is a log.
     pub fn scratch_around<'a>(&self, path: &'a str) -> Option<&'a str> {
         prefixes(path).find(|above| {
             (is_repository(split(above).1) && *above != path)
@@ -113,6 +115,16 @@ fn prefixes(path: &str) -> impl Iterator<Item = &str> {
 }
 
 /// On some disks, `.ENV` opens `.env`.
+/// knitr saves a chunk as `LABEL_MD5.rdb` and the like, in whatever directory `cache.path` names.
+fn is_cached_chunk(path: &str) -> bool {
+    let ending = path.rsplit_once('_').and_then(|(_, ending)| ending.split_once('.'));
+    ending.is_some_and(|(hash, extension)| {
+        hash.len() == 32
+            && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
+            && ["RData", "rdb", "rdx"].contains(&extension)
+    })
+}
+
 fn has_name(path: &str, patterns: &str) -> bool {
     let name = split(path).1;
     let is = |part: Option<&str>, text| part.is_some_and(|part| part.eq_ignore_ascii_case(text));

@@ -56,6 +56,8 @@ pub(super) struct Recorder<'a> {
     out: Out,
     /// Whether a build tool has named its targets.
     knows_targets: bool,
+    /// The targets that are directories. They stay visible, because they may also hold raw data.
+    target_dirs: BTreeSet<String>,
     /// The files that the user has allowed to leave the machine.
     approved: BTreeSet<String>,
     /// Those of which only the name and the size may leave it.
@@ -102,6 +104,7 @@ impl<'a> Recorder<'a> {
             view,
             out: study.context.out,
             knows_targets: false,
+            target_dirs: BTreeSet::new(),
             approved,
             approved_names,
         })
@@ -203,10 +206,11 @@ impl<'a> Recorder<'a> {
         let answer = context.launch.trial(query).map_err(environment::internal)?;
         let mut targets = tool.targets(&answer, &self.spec.working_dir)?;
         targets.retain(|path| {
-            project.root.join(path).is_file()
-                && !self.view.is_hidden(path)
-                && self.steps.other_maker(&self.spec, path).is_none()
+            !self.view.is_hidden(path) && !self.steps.is_made_by_another(&self.spec, path)
         });
+        self.target_dirs =
+            targets.iter().filter(|path| project.root.join(path).is_dir()).cloned().collect();
+        targets.retain(|path| project.root.join(path).is_file());
         self.view.earlier_results.extend(targets.clone());
         targets.retain(|path| self.view.is_hidden(path));
         if !targets.is_empty() {
@@ -257,7 +261,8 @@ impl<'a> Recorder<'a> {
         }
         let (exit, what) = match run.end {
             End::Exit(0) => {
-                advice.push(advisor.on_no_results());
+                let skipped = advisor.on_skipped_dirs(&self.target_dirs);
+                advice.push(skipped.unwrap_or_else(|| advisor.on_no_results()));
                 (Exit::Usage, "wrote no result".into())
             }
             End::Exit(code) => (Exit::Program(code), format!("failed with exit code {code}")),
@@ -292,7 +297,7 @@ impl<'a> Recorder<'a> {
                 self.offer_logs(trace, first, &second, differing)?;
                 return self.repeat(trace, first, lock);
             };
-            self.announce("It does not. Trying again with the file names that it listed.");
+            self.announce("The runs differ. Trying again with the file names that it listed.");
             recording = fuller;
         }
     }
@@ -420,7 +425,9 @@ impl<'a> Recorder<'a> {
                 && project.root.join(path).exists()
         });
 
-        let mut advice = self.advisor(trace, run).on_success(&run.printed()?);
+        let advisor = self.advisor(trace, run);
+        let mut advice = advisor.on_success(&run.printed()?);
+        advice.extend(advisor.on_skipped_dirs(&self.target_dirs));
         if !former.is_empty() {
             let former = named(&former);
             advice.push(Advice::plain(format!(
@@ -441,7 +448,7 @@ impl<'a> Recorder<'a> {
                 named(edited)
             )));
         }
-        let mut notes = StepNotes::new(spec.options.clone(), former, trace);
+        let mut notes = StepNotes::new(spec.options.clone(), former, trace, &self.view);
         for path in &results {
             let above = path.match_indices('/').map(|(end, _)| path[..end].to_owned());
             let was_absent = |dir: &String| {

@@ -104,14 +104,14 @@ impl<'a> Study<'a> {
         self.finish(&[recorded])
     }
 
-    /// Repeats the stale steps, which also get the given options.
+    /// Repeats the stale steps, and those that the given options affect. Both get these options.
     pub(super) fn update(&self, given: &StepOptions) -> Result<Exit, Failure> {
         let out = self.context.out;
         let mut recorded = Vec::new();
         let mut runs = BTreeMap::new();
         let steps = loop {
             let steps = read_steps(&self.project, self.context)?;
-            let next = self.first_stale(&steps, &runs)?;
+            let next = self.first_stale(&steps, given, &runs)?;
             steps.save_hashes()?;
             let Some((step, reason)) = next else { break steps };
             let title = step.spec.title();
@@ -123,11 +123,7 @@ impl<'a> Study<'a> {
             }
             self.check_consent(step, &reason)?;
             out.print_message(format!("Repeating {title}, because {reason}."));
-            let mut spec = step.spec.clone();
-            let StepOptions { inputs, stdin_file, .. } = spec.options;
-            spec.options = StepOptions { inputs, stdin_file, ..given.clone() };
-            spec.options.inherit(step.spec.options.clone());
-            recorded.push(self.run(&steps, spec)?);
+            recorded.push(self.run(&steps, steps.spec_with(step, given))?);
             out.print_message("");
         };
         if steps.all.is_empty() {
@@ -139,12 +135,16 @@ impl<'a> Study<'a> {
             count => format!("repeated {count} of {all}"),
         };
         out.print_message(format!("{} {work}.", out.paint(Tone::Good, "Up to date:")));
+        if runs.is_empty() && *given != StepOptions::default() {
+            out.print_advice("No step got your options. Give them together with its command.");
+        }
         self.finish(&recorded)
     }
 
     fn first_stale<'s>(
         &self,
         steps: &'s Steps,
+        given: &StepOptions,
         runs: &BTreeMap<String, usize>,
     ) -> Result<Option<(&'s Step, String)>, Failure> {
         let network = self.network()?;
@@ -153,9 +153,15 @@ impl<'a> Study<'a> {
             Some((step, OTHER_NETWORK.to_owned()))
         };
         for (position, step) in steps.all.iter().enumerate() {
-            let is_forced = self.args.force && !runs.contains_key(&step.spec.name());
-            let reason = staleness(steps, step, &step.spec, &self.project)?;
-            if let Some(reason) = reason.or(is_forced.then(|| "you gave --force".into())) {
+            let mut reason = staleness(steps, step, &step.spec, &self.project)?;
+            if reason.is_none() && !runs.contains_key(&step.spec.name()) {
+                if self.args.force {
+                    reason = Some("you gave --force".into());
+                } else if step.is_affected_by(&steps.spec_with(step, given).options) {
+                    reason = Some("its options changed".into());
+                }
+            }
+            if let Some(reason) = reason {
                 return Ok(elsewhere(&steps.all[..position]).or(Some((step, reason))));
             }
         }

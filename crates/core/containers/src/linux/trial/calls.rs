@@ -27,6 +27,12 @@ pub(super) enum Access {
     Move,
 }
 
+impl Access {
+    pub(super) fn creates(self) -> bool {
+        matches!(self, Self::Create | Self::Overwrite | Self::Write)
+    }
+}
+
 /// A file in the arguments of a call.
 #[derive(Clone, Copy)]
 pub(super) struct Operand {

@@ -113,11 +113,15 @@ impl Lookup {
                     here.pop();
                     ahead.extend(target.iter().rev().map(Into::into));
                 }
-                // The file is no link.
+                // The file is not a link.
                 Err(error) if error.kind() == ErrorKind::InvalidInput => {}
                 Err(error) if error.kind() == ErrorKind::NotFound => {
                     let mut sought = here.clone();
                     sought.extend(ahead.iter().rev().take_while(|name| *name != ".."));
+                    // A call that creates a file lacks only its directory.
+                    if operand.access.creates() && sought != here && here.starts_with(WORKING_DIR) {
+                        sought.pop();
+                    }
                     return self
                         .note_missing(&here, &sought, access, has_climbed_out)
                         .map(|()| None);
@@ -156,7 +160,7 @@ impl Lookup {
     ) -> io::Result<()> {
         let text = sought.to_string_lossy();
         let below = |dir: &str| text.strip_prefix(dir)?.strip_prefix('/');
-        let creates = matches!(access, Access::Create | Access::Overwrite | Access::Write);
+        let creates = access.creates();
         let outside = if let Some(path) = from_drive(&text) {
             path
         } else if let Some((path, absent)) =
@@ -204,7 +208,7 @@ impl Lookup {
     }
 }
 
-/// To Linux, a path of Windows is a relative one.
+/// To Linux, a Windows path is relative.
 fn from_drive(path: &str) -> Option<String> {
     let mut ends = path.match_indices('/').map(|(at, _)| &path[at + 1..]);
     let found = ends.find(|end| {
