@@ -51,18 +51,18 @@ def test_directories_links_and_odd_names_make_a_step_stale(folder, tmp_path):
 
 
 def test_a_link_to_outside_data_may_get_another_target(folder, tmp_path):
-    Folder(folder.user, tmp_path).write({"v1/a": "1", "v2/a": "2"})
+    Folder(folder.user, tmp_path).write({"v1/a": "1", "v2/a": "2", "v3/a": "3"})
     links = [tmp_path / "latest", folder.root / "data"]
     for link in links:
         link.symlink_to(tmp_path / "v1")
     folder.record(f"--outside {links[0]} --outside data --stdout out -- cat {links[0]}/a data/a")
     assert staleness(folder) is None
-    for link in links:
+    for link, version in zip(links, ["v2", "v3"], strict=True):
         link.unlink()
-        link.symlink_to(tmp_path / "v2")
+        link.symlink_to(tmp_path / version)
         assert str(staleness(folder)).endswith(f"{link.name}/a changed")
     folder.follow(folder.polity("record", 1), "record --outside")
-    assert folder.read("out") == "22"
+    assert folder.read("out") == "23"
 
 
 def test_make_builds_its_results_again_and_keeps_its_sources(folder):
