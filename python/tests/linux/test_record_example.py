@@ -43,7 +43,13 @@ def test_the_guide_repeats_only_dependent_steps_and_publishes_them(
 
 def test_an_executed_notebook_has_no_times_or_addresses(user, project):
     source = "import time; print(1); time.sleep(0.5); print(2); object()"
-    cell = dict(cell_type="code", source=source, metadata={}, outputs=[], execution_count=None)
+    cell = {
+        "cell_type": "code",
+        "source": source,
+        "metadata": {},
+        "outputs": [],
+        "execution_count": None,
+    }
     book = {"cells": [cell], "metadata": {}, "nbformat": 4, "nbformat_minor": 4}
     (project / "a.ipynb").write_text(json.dumps(book))
     user.polity("record", "--", "jupyter-execute", "a.ipynb", "--output=b", cwd=project)
