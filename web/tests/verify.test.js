@@ -275,6 +275,51 @@ test("it shows the script, the command and the environment of a Linux step", asy
   await panel.getByText("r-base 4.5.3 (conda-forge/linux-64)").waitFor();
 });
 
+test("it shows the figures and reports of recorded steps, and runs nothing in them", async (context) => {
+  // What `polity publish` wrote for three recorded commands in R, without the unsigned pages.
+  const zip = join(import.meta.dirname, "recorded.zip");
+  const own = JSON.parse(world.polity("verify", zip, "--json").stdout).network;
+  const { page, complaints } = await world.open(file);
+  context.after(() => page.context().close());
+  await page.getByLabel("Its hash").fill(own);
+  assert.match(await drop(page, zip), /^ONLY ITS AUTHOR/);
+  await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+  await page.getByText("The whole report", { exact: true }).press("Enter");
+  const printed = world.polity("verify", zip, "--genesis", own, "--details").stdout;
+  assert.equal(words(await page.locator("details > pre").textContent()), words(printed));
+  await page.getByText("The whole report", { exact: true }).press("Enter");
+
+  const panel = page.getByRole("region", { name: "Selection" });
+  assert.match(
+    words(await panel.innerText()),
+    /^figures\/a.pdf.* data\/raw.csv .*Rscript code\/clean.R.* Command Rscript plot.R Directory code/,
+  );
+  assert.match(await panel.locator("figure pre").innerText(), /^clean <- readRDS/);
+  assert.equal(await page.locator("iframe").getAttribute("title"), "figures/a.pdf");
+  await page.getByText("this PDF file may have scripts").waitFor();
+  const [notebook, report] = (await page.locator(".document").allInnerTexts()).map(words);
+  assert.equal(notebook, "6*7 42");
+  assert.match(report, /^Growth \[A picture that is not among the signed files\].* 4 9/);
+  assert.match(await page.getByAltText("Bars").getAttribute("src"), /^data:image\/png/);
+  assert.equal(await page.locator(".document").locator("script, style, [onerror]").count(), 0);
+  await inspect(page, "recorded");
+
+  execFileSync("python3", ["-m", "zipfile", "-e", zip, "recorded"], { cwd: world.dir });
+  const project = join(world.dir, "recorded/paper/study");
+  writeFileSync(join(project, "data/raw.csv"), "edited");
+  // Nothing runs even without the page's policy.
+  const bare = await world.open(file, { bypassCSP: true });
+  context.after(() => bare.page.context().close());
+  assert.match(await drop(bare.page, project), /^FAILED[^]*clean.R" is stale[^]*polity record/);
+  await bare.page.getByAltText("Bars").evaluate((image) => image.decode());
+  // Chromium loads its own PDF viewer, and reports inline styles and handlers as it parses them.
+  const isExpected = (text) => /^chrome(-extension)?:|inline (style|event handler)/.test(text);
+  assert.deepEqual(
+    [...complaints, ...bare.complaints].filter((text) => !isExpected(text)),
+    [],
+  );
+});
+
 test("it shows where each figure of a study comes from, and runs none of its files", async (context) => {
   const write = (path, content) => writeFileSync(join(world.dir, "study", path), content);
   const script = "<script>console.error('it ran')</script>";

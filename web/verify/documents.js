@@ -39,7 +39,8 @@ export async function reportView(html, signedPicture) {
     if (!(node instanceof Element) || DROPPED_TAGS.test(node.localName)) return "";
     const children = await copyChildren(node);
     if (/^h\d$/.test(node.localName)) return element("p", "", element("strong", "", ...children));
-    const made = element(KEPT_TAGS.test(node.localName) ? node.localName : "span", "", ...children);
+    const tag = node.matches("th:empty") ? "td" : node.localName;
+    const made = element(KEPT_TAGS.test(tag) ? tag : "span", "", ...children);
     if (node instanceof HTMLTableCellElement)
       Object.assign(made, { colSpan: node.colSpan, rowSpan: node.rowSpan });
     return made;
