@@ -191,6 +191,10 @@ fn check_place(
             Err(Failure::usage(format!("{dir} has no receipt yet"))
                 .next(format!("wait for it with: polity job get {job} -o {dir}")))
         }
+        None if !path.exists() && place.join(crate::recorded::GIT_FILES[1].0).exists() => {
+            Err(Failure::usage("this project has no recorded steps")
+                .next("record one with: polity record -- COMMAND"))
+        }
         None if place.is_dir() && !path.exists() => check_file(&path, outputs, pins, verify)
             .map_err(|failure| failure.next("name the folder of results, with its hidden .polity")),
         None => check_file(&path, outputs, pins, verify),

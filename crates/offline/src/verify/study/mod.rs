@@ -149,6 +149,7 @@ impl Study {
         study.assign_shared_paths(&mut folder);
         study.compare_networks();
         origins::resolve(&mut study, &mut folder);
+        study.find_edited_logs();
         study.link_steps();
         study.mark_linux_notebooks();
         study.accept_resumed_steps();

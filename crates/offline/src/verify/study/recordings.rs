@@ -11,6 +11,7 @@ use crate::{
     text,
     verify::{files, summary::quoted},
 };
+use protocol::Input;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -113,6 +114,37 @@ impl Study {
         for files in receipts.flat_map(|valid| &mut valid.files) {
             files.wrong.retain(|(path, _)| *path != former);
         }
+    }
+
+    /// A log may change freely, unless its step also read it, as with a notebook that runs in place.
+    /// A publication has no logs.
+    pub(super) fn find_edited_logs(&mut self) {
+        if self.claims.is_published {
+            return;
+        }
+        for at in self.step_ids() {
+            let Some(recorded) = self.steps[at].recording() else { continue };
+            let logs: BTreeSet<_> = recorded.logs.iter().map(|log| &log.path).collect();
+            let mut read = recorded.inputs.iter().filter(|input| logs.contains(&input.name));
+            let Some(edited) = read.find(|input| self.is_edited(recorded, input)) else { continue };
+            let failure = format!(
+                "{} is stale: it ran with another version of {}. Undo the change, or repeat the step.",
+                self.name(&recorded.dir),
+                self.name(&recorded.root().join(&edited.name))
+            );
+            self.steps[at].is_stale = true;
+            self.steps[at].check.failures.push(failure);
+        }
+    }
+
+    /// Whether the project's file is neither this input nor what any step wrote there.
+    fn is_edited(&self, recorded: &RecordedStep, input: &Input) -> bool {
+        let path = recorded.root().join(&input.name);
+        let steps = self.steps.iter().filter_map(Step::recording);
+        let written = steps.flat_map(|step| step.logs.iter().chain(&step.results));
+        let versions = written.filter(|file| file.path == input.name).map(|file| file.cid);
+        path.is_file()
+            && versions.chain([input.cid]).all(|cid| files::compare(&path, &cid).is_some())
     }
 
     pub(super) fn describe_recording(&mut self, at: StepId) {
