@@ -387,6 +387,39 @@ impl<'a> Resolver<'a> {
         merged.clone()
     }
 
+    /// Demands all dependencies of a package, so that its bounds beat those of the packages below
+    /// it. Returns a merged demand for a wheel that only the bounds of others make impossible.
+    fn demand_all(&mut self, dependencies: &[Need]) -> Result<Option<Need>, Error> {
+        for need in dependencies.iter().filter(|need| need.format == PackageFormat::Wheel) {
+            let earlier = self.demands.get(&need.key()).cloned();
+            let merged = self.demand(need);
+            if let Some(earlier) = earlier.filter(|earlier| earlier.bounds != merged.bounds)
+                && !self.is_available(&merged)?
+                && self.is_available(&earlier)?
+                && self.is_available(need)?
+            {
+                return Ok(Some(merged));
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_available(&self, need: &Need) -> Result<bool, Error> {
+        Ok(self.in_channels(need)?.is_some()
+            || self.known.iter().any(|package| self.fits(package, need))
+            || pypi::list(self.session, &need.name)?
+                .iter()
+                .any(|wheel| wheel.fits(need, &self.python)))
+    }
+
+    fn fits(&self, package: &Package, need: &Need) -> bool {
+        package.format == need.format
+            && key_of(package) == need.key()
+            && Version::of(package.name_and_version().1).is_within(&need.bounds)
+            && (need.format != PackageFormat::Wheel
+                || pypi::runs_on(&package.file_name, &Version::of(&self.python)))
+    }
+
     fn visit(&mut self, need: &Need, selection: &mut Selection, depth: usize) -> Result<(), Error> {
         if need.format == PackageFormat::Conda {
             return self.add_specs(need, &mut selection.specs).map(drop);
@@ -410,6 +443,7 @@ impl<'a> Resolver<'a> {
             selection.visited.insert(need.key(), None);
             return Ok(());
         }
+        let known_before = self.known.len();
         let package = self.choose(&need)?;
         let version = Version::of(package.name_and_version().1);
         selection.visited.insert(need.key(), Some((version, need.extras.clone())));
@@ -420,6 +454,21 @@ impl<'a> Resolver<'a> {
             _ => cran::dependencies(&cran::description(&path, origin)?, origin)?,
         };
         self.dependencies.insert(origin.clone(), dependencies.iter().map(Need::key).collect());
+        if let Some(contested) = self.demand_all(&dependencies)? {
+            let bounds = format!("{},<{}", need.bounds, package.name_and_version().1);
+            let older = Need { bounds: bounds.trim_start_matches(',').into(), ..need };
+            if !self.is_available(&older)? {
+                return Err(self.conflict(&contested.demand()));
+            }
+            if self.known.len() > known_before {
+                self.session.note(format!(
+                    "{origin} needs another version of {}; trying an older wheel.",
+                    contested.name
+                ));
+            }
+            selection.unmet = Some(older);
+            return Ok(());
+        }
         for dependency in dependencies {
             self.visit(&dependency, selection, depth + 1)?;
         }
@@ -429,14 +478,7 @@ impl<'a> Resolver<'a> {
 
     fn choose(&mut self, need: &Need) -> Result<Package, Error> {
         (self.session.on_event)(Event::Step("fetching packages that no channel has"));
-        let is_wheel = need.format == PackageFormat::Wheel;
-        let fits = |package: &Package| {
-            package.format == need.format
-                && key_of(package) == need.key()
-                && Version::of(package.name_and_version().1).is_within(&need.bounds)
-                && (!is_wheel || pypi::runs_on(&package.file_name, &Version::of(&self.python)))
-        };
-        if let Some(package) = self.known.iter().find(|package| fits(package)) {
+        if let Some(package) = self.known.iter().find(|package| self.fits(package, need)) {
             self.session.fetch_from(self.channels, [package.clone()])?;
             return Ok(package.clone());
         }
@@ -450,7 +492,7 @@ impl<'a> Resolver<'a> {
                 package.file_name
             )));
         }
-        let package = if is_wheel {
+        let package = if need.format == PackageFormat::Wheel {
             pypi::choose(self.session, need, &self.python, as_of)?
         } else {
             if self.cran_index.is_none() {
@@ -469,7 +511,7 @@ impl<'a> Resolver<'a> {
             let index = self.cran_index.as_deref().unwrap_or_default();
             cran::choose(self.session, index, need, self.r_series.as_deref(), as_of)?
         };
-        if !fits(&package) {
+        if !self.fits(&package, need) {
             return Err(self.conflict(&need.demand()));
         }
         self.known.push(package.clone());

@@ -107,6 +107,20 @@ fn wheels_come_only_when_asked_for_and_take_their_dependencies_from_the_channel(
 }
 
 #[test]
+fn an_older_wheel_replaces_one_whose_bounds_contradict_those_above_it() {
+    let user = User::with_solver();
+    user.conda("python-3.11.1-0", 2022, &[]);
+    user.conda("shared-1-0", 2022, &["python"]);
+    user.conda("shared-2-0", 2024, &["python"]);
+    user.wheel("tool-1-py3-none-any", &["plugin", "shared<2"]);
+    user.wheel("plugin-2-py3-none-any", &["shared>=2"]);
+    let error = user.lock(adding("pypi:tool")).unwrap_err().to_string();
+    assert!(error.contains("plugin-2-py3-none-any.whl needs shared <2,>=2"), "{error}");
+    user.wheel("plugin-1-py3-none-any", &["shared"]);
+    check(&user.lock(adding("pypi:tool")).unwrap(), "shared-1 plugin-1 tool-1");
+}
+
+#[test]
 fn cran_serves_the_packages_and_versions_that_no_channel_has() {
     let user = user_of_r();
     user.on_cran("PACKAGES", "Package: Faux\nVersion: 2.0\n\nPackage: tiny\nVersion: 1.0\n");
