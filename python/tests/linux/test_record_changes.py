@@ -4,7 +4,7 @@ import os
 import shutil
 
 import pytest
-from test_record import USAGE, Folder
+from test_record import UNVERIFIED, USAGE, Folder
 
 
 @pytest.fixture
@@ -22,9 +22,33 @@ def test_an_edit_counts_in_an_input_that_is_also_a_log(folder):
     folder.write({"notebook": "first\n"})
     folder.record("--log notebook -- bash -c 'cp notebook out; echo ran >> notebook'")
     assert staleness(folder) is None
+    folder.polity("verify .")
     folder.write({"notebook": "second\n"})
+    assert "is stale" in " ".join(folder.polity("verify .", UNVERIFIED).split())
     folder.record()
     assert (folder.read("out"), folder.read("notebook")) == ("second\n", "second\nran\n")
+
+
+def test_a_neighbour_with_the_name_of_the_box_directory_is_not_the_project(folder):
+    folder.write({"inner/polity.lock": folder.read("polity.lock"), "inner/raw": "1", "out/a": ""})
+    inner = Folder(folder.user, folder.root / "inner")
+    printed = inner.polity("record -- cp raw ../out/x", USAGE)
+    assert "no recorded steps" in inner.polity("verify .", USAGE)
+    inner.follow(printed, "record --root")
+    assert folder.read("out/x") == "1"
+    assert not (inner.root / "x").exists()
+
+
+def test_dropped_files_and_annexed_inputs_are_named(folder):
+    script = "cp old copy; ln -s copy latest; cp raw ~/figure; cat annexed; true"
+    folder.write({"a.sh": script, "raw": "1", ".git/annex/objects/key": "2"})
+    (folder.root / "old").symlink_to("raw")
+    (folder.root / "annexed").symlink_to(".git/annex/objects/key")
+    printed = folder.polity("record -- bash a.sh")
+    for words in ["drops the link latest.", "drops ~/figure.", "git annex unlock annexed"]:
+        assert words in printed
+    assert "link old" not in printed
+    assert "BUT bash a.sh: " in folder.polity("publish . --dry-run -o paper.zip")
 
 
 def test_directories_links_and_odd_names_make_a_step_stale(folder, tmp_path):

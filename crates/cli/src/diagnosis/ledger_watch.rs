@@ -13,6 +13,8 @@ use tokio::{
 const FIRST_CHECK: Duration = Duration::from_millis(2_500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// On a busy machine, the first block of a node that has just started is late without a stall.
+const START_MS: u64 = 15_000;
 const SILENT_NODE: &str = "the node did not answer within 10 s; it may be paused or overloaded";
 const SILENT_NODE_ADVICE: &str = "read its log, and restart it if it stays silent";
 
@@ -58,7 +60,12 @@ async fn watch(data: &DataDir, out: Out) {
     sleep(FIRST_CHECK).await;
     loop {
         if let Ok(node) = connect::running(data) {
-            let asking = async { Stall::of_ledger(&node, &node.status().await?).await };
+            let asking = async {
+                let status = node.status().await?;
+                let is_starting = status.uptime_ms.is_some_and(|uptime_ms| uptime_ms < START_MS);
+                let found = Stall::of_ledger(&node, &status).await;
+                found.map(|found| found.filter(|stall| !is_starting || *stall != Stall::NoBlock))
+            };
             let Ok(answer) = timeout(ANSWER_TIMEOUT, asking).await else {
                 if !std::mem::replace(&mut is_silence_reported, true) {
                     out.interject(&format!("{SILENT_NODE}; {SILENT_NODE_ADVICE}"));

@@ -228,8 +228,9 @@ impl PublishPlan {
             tasks.extend(step.tasks.iter().filter(|task| task.verdict >= Verdict::Witnessed));
         }
         let path = self.path_of(dir)?;
+        let name = if step.recording().is_some() { &step.title } else { &path };
         for doubt in step.overview(false).doubts {
-            self.doubts.entry(doubt).or_default().push(path.clone());
+            self.doubts.entry(doubt).or_default().push(name.clone());
         }
         if !known.is_empty() && shows_other_runs(step) {
             self.notes.push(format!(

@@ -1,17 +1,19 @@
 //! Explains from its trace why a command failed in the box, or may have skipped its analysis.
 
 use super::{
-    Project, ProjectView, StepSpec, Steps, is_within, join, named, names_in, project,
+    Project, ProjectView, StepSpec, Steps, is_protected, is_within, join, named, names_in, project,
     spec::on_this_machine, task::FinishedRun,
 };
 use crate::{spelling, text, whole_file};
 use protocol::linux::{Recording, Trace};
-use std::{collections::BTreeSet, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 
 /// Larger files are not searched for a line of code.
 const MAX_SCRIPT_BYTES: u64 = 4 << 20;
 const CODE_EXTENSIONS: &str = "r rmd qmd rnw py ipynb sh jl m mk yml yaml toml";
 const OBJECT_EXTENSIONS: &str = "rds rda rdata qs pkl pickle joblib";
+/// The project is `/out` in the box, so this path leads back into it there.
+const NEIGHBOUR: &str = "../out";
 const TAKE_OUTSIDE: &str =
     "To copy the files that it reads there into the step, and so into its publications:";
 
@@ -48,6 +50,7 @@ impl Advisor<'_> {
         let mut hidden = Vec::from_iter(&self.trace.hidden);
         hidden.retain(|path| {
             !ProjectView::is_credential(path)
+                && !is_protected(path)
                 && !self.run.files.contains_key(*path)
                 && printed.contains(super::split(path).1)
         });
@@ -60,6 +63,28 @@ impl Advisor<'_> {
             all.push(Advice::with(text, self.options("--keep", &hidden)));
         }
         all
+    }
+
+    /// For a command that got the project in place of a directory beside it.
+    pub fn on_mistaken_dir(&self) -> Option<Advice> {
+        let is_named = self.trace.missing_outside.iter().any(|path| path == NEIGHBOUR);
+        let place = || self.line_with(NEIGHBOUR).unwrap_or("The command".into());
+        (is_named && !self.project.root.ends_with("out"))
+            .then(|| self.on_outside(NEIGHBOUR, &place()))
+    }
+
+    /// For a command whose output the user's shell sends into a file of the project.
+    pub fn on_redirection(&self) -> Option<Advice> {
+        let [stdout, stderr] = [1, 2].map(|fd| fs::read_link(format!("/proc/self/fd/{fd}")).ok());
+        // A file that gets both streams is a log.
+        let file = stdout.filter(|file| file.is_file() && Some(file) != stderr.as_ref())?;
+        let path = file.strip_prefix(&self.project.root).ok()?.to_str()?.to_owned();
+        let text = format!(
+            "Your shell wrote {}, so no step accounts for it. To make it a result:",
+            text::escape(&path)
+        );
+        (file.metadata().ok()?.len() > 0)
+            .then(|| Advice::with(text, self.options("--stdout", &[&path])))
     }
 
     /// For a command that succeeded without a result.
@@ -156,6 +181,16 @@ impl Advisor<'_> {
             );
             all.push(Advice::with(text, self.options("--outside", &[link])));
         }
+        let annexed =
+            self.trace.recording.links.iter().filter(|(_, target)| target.contains(".git/annex/"));
+        let annexed = Vec::from_iter(annexed.map(|(link, _)| self.project.typed(link)));
+        if !annexed.is_empty() {
+            all.push(Advice::plain(format!(
+                "The command cannot follow links into .git. Make them regular files with: \
+                 git annex unlock {}",
+                annexed.join(" ")
+            )));
+        }
         let credentials: Vec<_> =
             self.trace.hidden.iter().filter(|path| ProjectView::is_credential(path)).collect();
         if !credentials.is_empty() {
@@ -209,6 +244,7 @@ impl Advisor<'_> {
     fn outside_path(&self, printed: &str) -> Option<Advice> {
         let sought = self.trace.missing_outside.iter().rev();
         let mut sought = sought
+            .filter(|path| *path != NEIGHBOUR)
             .filter(|path| path.starts_with("../") || Recording::place_of_alias(path).is_ok());
         let (path, place) = sought.find_map(|path| {
             let is_named = printed.contains(path.trim_start_matches('~'))
@@ -219,6 +255,10 @@ impl Advisor<'_> {
             }
             Some((path, self.line_with(path).or(is_named.then(|| "The command".into()))?))
         })?;
+        Some(self.on_outside(path, &place))
+    }
+
+    fn on_outside(&self, path: &str, place: &str) -> Advice {
         let fact = format!("{place} uses {}, which is outside the project.", text::escape(path));
         let quoted = |path: &str| text::shell_quote(&text::escape(path));
         if path.starts_with("../") {
@@ -229,17 +269,22 @@ impl Advisor<'_> {
                 .ancestors()
                 .nth(height)
                 .filter(|root| !project::is_too_wide(root));
-            return Some(match root {
+            return match root {
                 Some(root) => Advice::with(
                     format!("{fact} If the project begins further up:"),
                     format!("--root {}", quoted(&text::path(root))),
                 ),
-                None if height == 1 && self.project.root.join(path).exists() => Advice::with(
-                    format!("{fact} {TAKE_OUTSIDE}"),
-                    self.options("--outside", &[path]),
-                ),
+                None if height == 1
+                    && path != NEIGHBOUR
+                    && self.project.root.join(path).exists() =>
+                {
+                    Advice::with(
+                        format!("{fact} {TAKE_OUTSIDE}"),
+                        self.options("--outside", &[&path.to_owned()]),
+                    )
+                }
                 None => Advice::plain(format!("{fact} Move it into the project.")),
-            });
+            };
         }
         let local = on_this_machine(path);
         let in_project =
@@ -249,11 +294,11 @@ impl Advisor<'_> {
             });
         if local.is_absolute() && local.exists() {
             let text = format!("{fact} {TAKE_OUTSIDE}");
-            return Some(Advice::with(text, format!("--outside {}", quoted(path))));
+            return Advice::with(text, format!("--outside {}", quoted(path)));
         }
-        let old = in_project.map_or(path.as_str(), |(old, _)| old);
+        let old = in_project.map_or(path, |(old, _)| old);
         let text = format!("{fact} If {} is where the project used to be:", text::escape(old));
-        Some(Advice::with(text, format!("--map {}", quoted(old))))
+        Advice::with(text, format!("--map {}", quoted(old)))
     }
 
     /// The first line of code with a text, as `FILE:LINE`. Backslashes count as slashes.

@@ -48,8 +48,11 @@ pub(super) fn text(plan: &PublishPlan, is_detailed: bool) -> String {
         listing += "They show these variables and arguments:\n";
     }
     for step in &plan.steps {
+        // A recorded step goes by its command.
+        let is_recorded = step.path.starts_with(client::job::layout::OWN_DIR);
+        let name = if is_recorded { String::new() } else { format!("{}: ", step.path) };
         for command in &step.commands {
-            listing += &format!("  {}: {}\n", text::escape(&step.path), text::escape(command));
+            listing += &format!("  {}{}\n", text::escape(&name), text::escape(command));
         }
     }
     if !plan.doubts.is_empty() {

@@ -246,6 +246,11 @@ impl<'a> Recorder<'a> {
             ))
             .next("let it write that file elsewhere"));
         }
+        if let Some(advice) = advisor.on_mistaken_dir() {
+            let failure =
+                Failure::usage("nothing was recorded, because the command left the project");
+            return Err(report::advised(failure, &[advice]));
+        }
         if run.succeeded() && !results.is_empty() {
             return self.steps.superseded(&self.spec, &results, trace).map(drop);
         }
@@ -428,6 +433,9 @@ impl<'a> Recorder<'a> {
         let advisor = self.advisor(trace, run);
         let mut advice = advisor.on_success(&run.printed()?);
         advice.extend(advisor.on_skipped_dirs(&self.target_dirs));
+        if !self.study.args.command.is_empty() && spec.stdout.is_none() {
+            advice.extend(advisor.on_redirection());
+        }
         if !former.is_empty() {
             let former = named(&former);
             advice.push(Advice::plain(format!(

@@ -33,6 +33,10 @@ pub(super) struct Lookup {
     /// By their places in the box.
     unused_aliases: BTreeMap<PathBuf, (String, String)>,
     trace: Trace,
+    /// Whether the command named `../out`. In the box, that is the project and not its neighbour.
+    has_named_neighbour: bool,
+    /// Whether it could have that name from a listing.
+    has_listed_parent: bool,
 }
 
 impl Lookup {
@@ -47,7 +51,14 @@ impl Lookup {
         }
         let Recording { working_dir, stdout, .. } = recording;
         let recording = Recording { working_dir, stdout, ..Recording::default() };
-        Ok(Self { mirror, unused_aliases, trace: Trace { recording, ..Trace::default() } })
+        let trace = Trace { recording, ..Trace::default() };
+        Ok(Self {
+            mirror,
+            unused_aliases,
+            trace,
+            has_named_neighbour: false,
+            has_listed_parent: false,
+        })
     }
 
     /// Brings in all that a call needs. Returns the file of the project that it may replace.
@@ -105,6 +116,10 @@ impl Lookup {
                 continue;
             }
             here.push(name);
+            self.has_named_neighbour |= has_climbed_out
+                && links == 0
+                && here == Path::new(WORKING_DIR)
+                && (operand.access.creates() || !self.has_listed_parent);
             let access = if ahead.is_empty() { operand.access } else { Access::Examine };
             match fs::read_link(self.visit(thread, &here, access)?) {
                 Ok(_) if ahead.is_empty() && !follows => break,
@@ -130,6 +145,7 @@ impl Lookup {
                 Ok(_) | Err(_) => return Ok(None),
             }
         }
+        self.has_listed_parent |= operand.access == Access::List && here == Path::new("/");
         Ok(here.strip_prefix(WORKING_DIR).ok().map(Into::into))
     }
 
@@ -203,6 +219,9 @@ impl Lookup {
     }
 
     pub(super) fn into_trace(mut self) -> io::Result<Trace> {
+        if self.has_named_neighbour {
+            self.trace.missing_outside.push(format!("..{WORKING_DIR}"));
+        }
         self.mirror.describe(&mut self.trace)?;
         Ok(self.trace)
     }

@@ -137,6 +137,12 @@ impl Mirror {
         }
     }
 
+    /// Whether the command has put the file at this path, and not into a cache.
+    pub(super) fn is_made_by_command(&self, path: &Path) -> bool {
+        self.entries.get(path).is_none_or(|entry| entry.is_replaced)
+            && !(self.is_hidden)(&path.to_string_lossy(), false)
+    }
+
     /// Gives a file its name, kind and size, if the project has it.
     fn add(&mut self, path: &Path) -> io::Result<()> {
         let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(()) };

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     IoContext,
     helper::{Mount, UPPER, WORKING_DIR},
+    state,
 };
 use futures::channel::mpsc;
 use lookup::Lookup;
@@ -29,6 +30,7 @@ use mirror::Mirror;
 use protocol::{
     NoResult,
     linux::{Trial, TrialRequest},
+    printable,
 };
 use std::{
     fs::{self, File},
@@ -37,6 +39,8 @@ use std::{
     sync::Arc,
 };
 use tracer::Tracer;
+
+const MAX_NAMED_FILES: usize = 5;
 
 impl LinuxTasks {
     /// Runs a command as a recorded task would, but with all of its project. The project stays as it
@@ -77,6 +81,9 @@ impl LinuxTasks {
             let exit_code = ended?.ok_or_else(|| {
                 io::Error::other("the command printed more than a task may; print less")
             })?;
+            if let Some(watcher) = watcher.filter(|_| exit_code == 0) {
+                watcher.printed(true, dropped_files(&dir.path, &lookup.mirror)?.as_bytes());
+            }
             Ok(conclude(dir, exit_code, lookup)?)
         })
         .await
@@ -106,6 +113,35 @@ fn stage(
     fs::metadata(dir.join(UPPER).join(working_dir))
         .context(format_args!("the working directory {working_dir} is hidden or missing"))?;
     Ok(lookup)
+}
+
+/// Lines about the links in the project and the visible files in the home that the command has left.
+fn dropped_files(dir: &Path, mirror: &Mirror) -> io::Result<String> {
+    let home = dir.join("home");
+    let mut lines = Vec::new();
+    for top in [&mirror.path, &home] {
+        state::make_tree_readable(top)?;
+        state::walk(top, |path, metadata| {
+            let path = path.strip_prefix(top).map_err(io::Error::other)?;
+            let name = printable(&path.to_string_lossy(), 300);
+            if *top == home && metadata.is_file() && !name.starts_with('.') {
+                lines.push(format!(
+                    "Polity drops ~/{name}. To keep it, write it into the project.\n"
+                ));
+            } else if *top != home && metadata.is_symlink() && mirror.is_made_by_command(path) {
+                lines.push(format!(
+                    "Polity drops the link {name}. To keep it, write a copy instead.\n"
+                ));
+            }
+            Ok(())
+        })?;
+    }
+    lines.sort();
+    if lines.len() > MAX_NAMED_FILES {
+        let more = lines.split_off(MAX_NAMED_FILES).len();
+        lines.push(format!("It drops {more} more.\n"));
+    }
+    Ok(lines.concat())
 }
 
 fn conclude(dir: ScratchDir, exit_code: u8, lookup: Lookup) -> io::Result<Trial> {
