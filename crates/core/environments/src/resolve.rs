@@ -389,7 +389,11 @@ impl<'a> Resolver<'a> {
 
     /// Demands all dependencies of a package, so that its bounds beat those of the packages below
     /// it. Returns a merged demand for a wheel that only the bounds of others make impossible.
-    fn demand_all(&mut self, dependencies: &[Need]) -> Result<Option<Need>, Error> {
+    fn demand_all(
+        &mut self,
+        dependencies: &[Need],
+        selection: &Selection,
+    ) -> Result<Option<Need>, Error> {
         for need in dependencies.iter().filter(|need| need.format == PackageFormat::Wheel) {
             let earlier = self.demands.get(&need.key()).cloned();
             let merged = self.demand(need);
@@ -399,6 +403,12 @@ impl<'a> Resolver<'a> {
                 && self.is_available(need)?
             {
                 return Ok(Some(merged));
+            }
+            // That choice ends the round, and its own bounds go with it.
+            if let Some(Some((chosen, _))) = selection.visited.get(&need.key())
+                && !chosen.is_within(&merged.bounds)
+            {
+                break;
             }
         }
         Ok(None)
@@ -454,7 +464,7 @@ impl<'a> Resolver<'a> {
             _ => cran::dependencies(&cran::description(&path, origin)?, origin)?,
         };
         self.dependencies.insert(origin.clone(), dependencies.iter().map(Need::key).collect());
-        if let Some(contested) = self.demand_all(&dependencies)? {
+        if let Some(contested) = self.demand_all(&dependencies, selection)? {
             let bounds = format!("{},<{}", need.bounds, package.name_and_version().1);
             let older = Need { bounds: bounds.trim_start_matches(',').into(), ..need };
             if !self.is_available(&older)? {

@@ -114,6 +114,7 @@ fn an_older_wheel_replaces_one_whose_bounds_contradict_those_above_it() {
     user.conda("shared-2-0", 2024, &["python"]);
     user.wheel("tool-1-py3-none-any", &["plugin", "shared<2"]);
     user.wheel("plugin-2-py3-none-any", &["shared>=2"]);
+    user.write("a.py", "print(1)");
     let error = user.lock(adding("pypi:tool")).unwrap_err().to_string();
     assert!(error.contains("plugin-2-py3-none-any.whl needs shared <2,>=2"), "{error}");
     user.wheel("plugin-1-py3-none-any", &["shared"]);
