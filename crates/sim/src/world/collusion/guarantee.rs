@@ -111,6 +111,12 @@ impl Collusion {
 
     /// The author lies about a task of an honest home that validators do not repeat (decision 84).
     pub(super) fn check_long_task(&mut self) {
+        // A draw may miss the author.
+        let was_contested = (0..8).any(|_| self.is_long_task_contested());
+        self.count_if(was_contested, "long tasks settled against a liar");
+    }
+
+    fn is_long_task_contested(&mut self) -> bool {
         let (mut nodes, _) = self.validators();
         nodes.push(self.author);
         let mut draft = self.draft(self.honest_home, &nodes);
@@ -121,11 +127,10 @@ impl Collusion {
         self.finish(self.honest_home, &[job]);
         let (_, report) = self.world.receipt_of(job).expect("the long job ends");
         assert!(report.unsettled.is_empty() && !self.world.has_false_result(job), "{report:?}");
-        // The draw may have missed the author.
         let sides = report.contests.get(&self.target).map(|sides| sides.len());
         assert!(sides.is_none_or(|sides| sides == 2), "the receipt names both sides");
         assert!(self.world.chain.tip().sanctions().is_empty(), "a majority sanctions nobody");
-        self.count_if(sides.is_some(), "long tasks settled against a liar");
+        sides.is_some()
     }
 
     /// The author names a beacon from before the sanction of its executor.
