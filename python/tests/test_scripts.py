@@ -222,6 +222,6 @@ def test_a_missing_module_or_file_name_gets_advice_that_helps(script, tmp_path):
     (tmp_path / "lib/near.py").write_text("")
     (tmp_path / "a.py").write_text("import near\nimport far")
     assert advice("a.py").endswith("add: inputs=['lib/near.py']")
-    assert "module far; if its package has no" in advice("a.py", inputs=["lib/near.py"])
+    assert "module far; if its package has compiled" in advice("a.py", inputs=["lib/near.py"])
     assert "add '{}'" in advice(script, each="c.csv", args=["--n=3"])
     assert advice(script, each="empty.csv", args=["{}", "--n=3"]) is None
