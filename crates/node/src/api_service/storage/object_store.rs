@@ -256,8 +256,7 @@ fn object_unavailable(error: storage::exchange::FetchError) -> ApiError {
     {
         return blob_error(error).next("see the tiers with: polity storage tier list");
     }
-    ApiError::new(Code::ObjectUnavailable, error.to_string())
-        .next(UNAVAILABLE_ADVICE)
+    ApiError::new(Code::ObjectUnavailable, error.to_string()).next(UNAVAILABLE_ADVICE)
 }
 
 pub(crate) fn parse_label(label: String) -> Result<Label, ApiError> {
