@@ -9,8 +9,6 @@ from pathlib import Path
 import pytest
 from stand_in import StandIn
 
-WEATHER = Path(__file__).parents[2] / "examples/data"
-
 
 def pytest_configure():
     """A run that is stopped shows where it was, and stops its nodes, as after Ctrl-C."""
@@ -64,11 +62,11 @@ def stand_in(tmp_path, monkeypatch):
     server.server_close()
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def guests():
     return _named("POLITY_GUESTS")
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def weather():
-    return WEATHER
+    return Path(__file__).parents[2] / "examples/data"

@@ -11,12 +11,10 @@ from polity import _job, _node
 
 
 @pytest.fixture(scope="module")
-def finished(node):
+def finished(node, guests, weather):
     """A finished job with two tasks."""
-    from conftest import WEATHER, _named
-
-    program = _named("POLITY_GUESTS") / "cycles.wasm"
-    return polity.run(program, each=WEATHER / "JFK-2013-W0[12].csv", progress=False).wait()
+    weeks = weather / "JFK-2013-W0[12].csv"
+    return polity.run(guests / "cycles.wasm", each=weeks, progress=False).wait()
 
 
 def test_results_come_with_names_files_and_output(finished):
