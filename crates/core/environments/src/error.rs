@@ -44,6 +44,11 @@ impl Error {
                 "check the network and your settings for mirrors and proxies, and try again; \
                  finished downloads are kept"
             }
+            Self::WrongHash(name) if name.ends_with(".tar.gz") => {
+                "mirrors of CRAN can have different files under one name, so set \
+                 RENV_CONFIG_REPOS_OVERRIDE to the mirror that the lock's author used; in your own \
+                 project, run: polity install environment --update"
+            }
             Self::WrongHash(_) => {
                 "try again or use another source; if polity.lock was edited, restore it"
             }

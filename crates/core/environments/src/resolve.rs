@@ -310,6 +310,10 @@ impl<'a> Resolver<'a> {
             }
         };
         specs.extend(installers.map(String::from));
+        // These wheels expect the libraries of a desktop.
+        if pattern!("(?i)^opencv[-_](contrib[-_])?python$").is_match(&need.name) {
+            specs.extend(["libgl", "libglib"].map(String::from));
+        }
         Ok(false)
     }
 

@@ -10,6 +10,7 @@ use std::{
 };
 
 pub(crate) const CONDA_FORGE: &str = "conda-forge";
+pub(crate) const DEFAULT_ALIAS: &str = "https://conda.anaconda.org";
 
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
@@ -46,7 +47,7 @@ impl Settings {
         let variables = &|name: &str| variables(name).filter(|value| !value.is_empty());
         let mut settings = Self {
             channels: Vec::new(),
-            channel_alias: "https://conda.anaconda.org".into(),
+            channel_alias: DEFAULT_ALIAS.into(),
             mirrors: BTreeMap::new(),
             python_indexes: Vec::new(),
             wheel_directories: Vec::new(),
@@ -96,7 +97,11 @@ impl Settings {
                     let name = string(name).unwrap_or_default();
                     let below =
                         string(value).map(|url| format!("{}/{name}", url.trim_end_matches('/')));
-                    if let Some(url) = below.or_else(|| string(&value[0])) {
+                    // Miniforge lists the default place, which must not beat the user's own mirror.
+                    let default = format!("{DEFAULT_ALIAS}/{name}");
+                    let first =
+                        string(&value[0]).filter(|url| url.trim_end_matches('/') != default);
+                    if let Some(url) = below.or(first) {
                         self.mirrors.insert(name, url);
                     }
                 }

@@ -7,7 +7,7 @@
 use crate::{
     Error, Event, Session,
     error::at,
-    sources::conda::{Index, Record, name_in},
+    sources::conda::{Index, Record, inherit_bounds, name_in},
     version::Version,
 };
 use protocol::{
@@ -48,6 +48,8 @@ impl Preferences<'_> {
         let locked = locked
             .and_then(|package| records.iter().find(|record| record.sha256 == package.sha256))
             .cloned();
+        // A locked build keeps its own bounds, so that the lock stays possible.
+        inherit_bounds(records);
         for record in records.iter_mut() {
             // MKL chooses its code by the maker of the processor.
             let is_mkl = record.build.split('_').any(|part| part == "mkl");
@@ -116,6 +118,10 @@ pub(crate) fn solve(
     let mut candidates = BTreeMap::new();
     while let Some(name) = pending.pop() {
         let mut records = index.records(&name)?;
+        // Under a date, PyPy's few builds could win over a slightly late build of CPython.
+        if name == "python" && !specs.iter().any(|spec| spec.contains("pypy")) {
+            records.retain(|record| !record.build.ends_with("_pypy"));
+        }
         preferences.apply(&established, &name, &mut records);
         // micromamba adds it to every Python.
         let pip = (name == "python").then_some("pip");

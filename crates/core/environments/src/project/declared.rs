@@ -79,7 +79,8 @@ impl Findings {
             "^(appnope|appscript|pyobjc.*|python-app|libcxx.*|cctools.*|ld64.*|tapi|sigtool|.*-(osx|win)-(64|arm64)|\
              pywin32.*|pypiwin32|(py)?winpty|win-inet-pton|wincertstore|vc|vc14-runtime|vs20.*|ucrt|m2w64-.*|msys2-.*|\
              icc-rt|pkg-resources|sysroot-linux-64|kernel-headers-linux-64|.*-linux-aarch64|libwinpthread|vcomp14|\
-             pyreadline3?|(console|powershell)-shortcut.*|anaconda-.*|navigator-updater|tensorflow-(intel|metal))$"
+             pyreadline3?|(console|powershell)-shortcut.*|anaconda-.*|navigator-updater|ruamel-yaml-conda|\
+             tensorflow-(intel|metal))$"
         );
         // Exports list these with versions that differ between systems. The solver adds its own.
         let runtimes = pattern!(
@@ -87,10 +88,16 @@ impl Findings {
         );
         let key = need.key();
         let is_pinned = need.bounds.starts_with('=') && !need.bounds.contains('*');
-        let is_exported_mkl = key == "mkl" && need.certainty == Certainty::Exported;
+        let is_exported_mkl =
+            key.split('-').next() == Some("mkl") && need.certainty == Certainty::Exported;
+        let is_variant =
+            |other: &&Need| key == "py-opencv" && other.key() == key && other.name != need.name;
         if system_specific.is_match(&key) || is_exported_mkl || is_pinned && runtimes.is_match(&key)
         {
             self.leave_out(&need.origin, &format!("{}, which depends on the system", need.name));
+        } else if let Some(other) = self.needs.iter().find(is_variant) {
+            let what = format!("{}, because {} has the same files", need.name, other.name);
+            self.leave_out(&need.origin, &what);
         } else {
             self.needs.push(need);
         }
@@ -201,10 +208,13 @@ impl Findings {
             self.leave_out(origin, &format!("the option {option}{advice}"));
         } else if is_local {
             self.leave_out(origin, &format!("the local package '{line}'"));
-        } else if let Some((name, _)) = line.split_once(" @ file:") {
+        } else if let Some((name, path)) = line.split_once(" @ file:") {
             // `pip freeze` writes this for a package that conda has installed.
             self.leave_out(origin, &format!("the path of {name}"));
-            self.add(Need::conda(&Need::parse(PackageFormat::Wheel, name, origin)?.key(), origin));
+            let name = Need::parse(PackageFormat::Wheel, name, origin)?.key();
+            let wheel = pattern!(r"/[^/-]+-([0-9][0-9.]*)-[^/]*\.whl").captures(path);
+            let bounds = wheel.map(|parts| format!("={}", &parts[1])).unwrap_or_default();
+            self.add(Need { bounds, certainty: Certainty::Exported, ..Need::conda(&name, origin) });
         } else if pattern!("^[[:word:].-]+=[0-9]").is_match(&line) {
             // `conda list --export` writes this.
             match line.strip_suffix("=pypi_0") {

@@ -14,7 +14,10 @@ const PACKAGES: &str = "sklearn=scikit-learn skimage=scikit-image skbio=scikit-b
     umap=umap-learn attr=attrs pywt=pywavelets serial=pyserial zmq=pyzmq fitz=pymupdf git=gitpython \
     pkg_resources=setuptools shapefile=pyshp Crypto=pycryptodome community=python-louvain ot=pot \
     absl=absl-py ruamel=ruamel.yaml stan=pystan pyro=pyro-ppl pyximport=cython magic=python-magic \
-    allel=scikit-allel skfda=scikit-fda skfuzzy=scikit-fuzzy OpenGL=pyopengl openslide=openslide-python";
+    allel=scikit-allel skfda=scikit-fda skfuzzy=scikit-fuzzy OpenGL=pyopengl openslide=openslide-python \
+    cairo=pycairo h3=h3-py snappy=python-snappy OpenSSL=pyopenssl libsbml=python-libsbml \
+    mujoco=mujoco-python nco=pynco tiledb=tiledb-py chemfiles=chemfiles-python plumed=py-plumed \
+    freetype=freetype-py soxr=soxr-python";
 
 pub(super) struct Import {
     /// With its dots, also the leading ones.

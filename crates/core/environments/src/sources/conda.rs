@@ -4,6 +4,7 @@ use crate::{
     Error, Event, Session,
     http::{MAX_INDEX_BYTES, below, describe},
     need::key,
+    pattern,
     settings::Channel,
 };
 use protocol::linux::{Package, PackageFormat};
@@ -161,6 +162,27 @@ impl Record {
             &self.sha256,
             self.size,
         )
+    }
+}
+
+/// Channels correct a forgotten lower bound with a new build of the version, and keep the old build.
+pub(crate) fn inherit_bounds(records: &mut [Record]) {
+    let mut stated = HashMap::<(String, String), Vec<(u64, String)>>::new();
+    for Record { version, build_number, depends, .. } in &*records {
+        for spec in depends.iter().filter(|spec| pattern!(r"^[^ ]+ >=[^,| ]+$").is_match(spec)) {
+            let builds = stated.entry((version.clone(), name_in(spec).into())).or_default();
+            builds.push((*build_number, spec.clone()));
+        }
+    }
+    for Record { version, build_number, depends, .. } in records {
+        // A rebuild raises these bounds only because the channel has dropped older interpreters.
+        for spec in depends.iter_mut().filter(|spec| !["python", "r-base"].contains(&spec.as_str()))
+        {
+            let builds = stated.get(&(version.clone(), spec.clone())).into_iter().flatten();
+            if let Some((_, bounded)) = builds.filter(|(number, _)| number > build_number).min() {
+                spec.clone_from(bounded);
+            }
+        }
     }
 }
 

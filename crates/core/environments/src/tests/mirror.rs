@@ -1,7 +1,7 @@
 //! A user with a project, whose settings name a mirror of conda-forge, PyPI and CRAN on loopback.
 
 use super::write;
-use crate::{Archives, Error, Event, Project, Session, Settings, Wanted};
+use crate::{Archives, Error, Event, Project, Session, Settings, Wanted, settings::DEFAULT_ALIAS};
 use data_encoding::HEXLOWER;
 use flate2::{Compression, write::GzEncoder};
 use protocol::linux::{Day, Lock, Package};
@@ -51,6 +51,9 @@ impl User {
         let home = user.home.path();
         let alias = url.replace(TOKEN, "${TOKEN}");
         write(home, ".condarc", format!("channels: [defaults]\nchannel_alias: {alias}"));
+        let miniforge =
+            format!("mirrored_channels: {{conda-forge: [{DEFAULT_ALIAS}/conda-forge]}}");
+        write(home, ".conda/.condarc", miniforge);
         write(home, ".config/pip/pip.conf", format!("[global]\nindex-url = {url}/simple"));
         write(home, ".Rprofile", format!("options(repos = c(CRAN = '{url}/cran'))"));
         user
@@ -123,6 +126,7 @@ impl User {
             files.get(INDEX).map_or(json!({}), |text| serde_json::from_slice(text).unwrap());
         index["packages.conda"][format!("{stem}.conda")] = json!({
             "name": parts[2], "version": parts[1], "build": parts[0], "depends": depends,
+            "build_number": parts[0].parse::<u64>().unwrap_or(0),
             "sha256": sha256, "size": stem.len(), "timestamp": day(year).start().0,
         });
         files.insert(INDEX.into(), index.to_string().into());

@@ -101,6 +101,14 @@ fn a_list_takes_the_place_of_the_imports_of_its_language() {
 }
 
 #[test]
+fn a_freeze_of_a_conda_environment_keeps_what_it_knows() {
+    let list = "numpy @ file:///a/dist/numpy-1.26.4-cp310-cp310-linux_x86_64.whl#sha256=0\n\
+        mkl-fft @ file:///a/work\nruamel-yaml-conda @ file:///a/work\n\
+        opencv-python==4.9.0.80\nopencv-python-headless==4.8.1.78";
+    check(&[("requirements.txt", list)], "numpy=1.26.4 py-opencv==4.9.0.80");
+}
+
+#[test]
 fn an_export_of_a_mac_keeps_its_versions_and_lists_each_change() {
     let export = "channels:\n- defaults\ndependencies:\n- appnope=0.1.2\n- libgfortran=5.0.0=h1\n\
         - numpy=1.21.2=py39h4b4dc7a_0\n- scipy >=1,<=2\n- pip:\n  - pyabf==2.3\nprefix: /Users/ada";

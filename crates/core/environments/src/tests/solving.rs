@@ -77,6 +77,20 @@ fn stated_versions_beat_the_date_and_openblas_beats_mkl() {
 }
 
 #[test]
+fn a_date_brings_neither_pypy_nor_a_build_whose_bounds_were_corrected() {
+    let user = User::with_solver();
+    user.conda("python-3.6.9-0_pypy", 2019, &[]);
+    user.conda("python-3.7.1-0", 2021, &[]);
+    user.conda("core-4.5-0", 2019, &[]);
+    user.conda("core-4.8-0", 2021, &[]);
+    user.conda("client-5-0", 2019, &["core"]);
+    user.conda("client-5-1", 2020, &["core >=4.6"]);
+    user.write("environment.yml", "dependencies: [python, client]");
+    let lock = user.lock(Wanted { as_of: Some(day(2020)), ..Wanted::default() }).unwrap();
+    check(&lock, "core-4.8 client-5-1 python-3.7.1");
+}
+
+#[test]
 fn wheels_come_only_when_asked_for_and_take_their_dependencies_from_the_channel() {
     let user = User::with_solver();
     user.conda("python-3.11.1-0", 2022, &[]);
