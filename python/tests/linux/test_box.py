@@ -10,11 +10,11 @@ import socket
 import subprocess
 import tarfile
 import tempfile
-import time
 import zipfile
 from pathlib import Path
 
 import pytest
+from waiting import until
 
 LOCK = Path(__file__).parent / "environment/polity.lock"
 SHELL_PACKAGES = {
@@ -93,14 +93,6 @@ def finish(process: subprocess.Popen[str], fails: bool = False) -> str:
     printed, _ = process.communicate(timeout=600)
     assert (process.returncode != 0) == fails, printed
     return printed
-
-
-def wait_for(find):
-    deadline = time.monotonic() + 300
-    while not (found := find()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return found
 
 
 def add_archives(environments: Path, packages: dict[str, bytes]) -> str:
@@ -273,13 +265,13 @@ def test_a_killed_installation_leaves_nothing_and_two_at_once_build_once(account
         return set(account.environments.glob("scratch/*/tmp/gate"))
 
     killed = account.start(*INSTALL, cwd=project)
-    abandoned = wait_for(gates)
+    abandoned = until(gates)
     killed.kill()
     finish(killed, fails=True)
-    wait_for(lambda: not processes_named(name))
+    until(lambda: not processes_named(name))
     assert account.built() == before
     both = [account.start(*INSTALL, cwd=project) for _ in range(2)]
-    (gate,) = wait_for(lambda: gates() - abandoned)
+    (gate,) = until(lambda: gates() - abandoned)
     gate.unlink()
     for process in both:
         finish(process)
@@ -305,7 +297,7 @@ def test_removal_spares_a_running_task_and_the_next_one_builds_again(account):
     script = '>/tmp/gate; while [ "$1" -a -e /tmp/gate ]; do sleep 0.05; done'
     project = account.project({"a.sh": script})
     running = account.start("run", "a.sh", "--arg=wait", cwd=project)
-    (gate,) = wait_for(lambda: list(account.home.glob(".local/**/tmp/gate")))
+    (gate,) = until(lambda: list(account.home.glob(".local/**/tmp/gate")))
     account.polity(*INSTALL, "--remove-unused", "--grace=0s", cwd=project)
     assert len(account.built()) == 1
     gate.unlink()

@@ -103,6 +103,14 @@ run: ; bash run
     assert folder.read("output/b") == "fitted\n"
 
 
+@pytest.mark.parametrize("recipe", ["cd sub && make", "$(MAKE) --no-print-directory -C sub"])
+def test_a_make_that_the_dry_run_does_not_show_also_builds_its_results(folder, recipe):
+    folder.write({"Makefile": f"all: ; {recipe}; cp sub/a b\n", "sub/Makefile": "a: ; echo 2 >a\n"})
+    folder.write({"sub/a": "old"})
+    [step] = folder.record("-- make")
+    assert (step["wrote"], folder.read("b")) == (["b", "sub/a"], "2\n")
+
+
 def test_a_directory_that_make_takes_as_finished_is_named(folder):
     rules = "figures: raw ; mkdir -p $@ && cp raw $@/a\n"
     folder.write({"Makefile": rules, "raw": "new", "figures/a": "old"})
@@ -115,7 +123,7 @@ def test_hiding_without_a_command_reaches_only_the_step_that_computes_the_file(f
     folder.record("-- bash a.sh")
     folder.record("-- cp fit.rds b")
     assert [step["wrote"] for step in folder.record("--hide fit.rds")] == [["a", "fit.rds"], ["b"]]
-    assert "No step got your options" in folder.polity("record --log b")
+    assert "Your options affect no step" in folder.polity("record --log b")
 
 
 def test_knitr_finds_no_cached_chunk_under_any_cache_path(folder):

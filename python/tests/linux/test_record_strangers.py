@@ -33,6 +33,23 @@ def test_edited_notes_open_no_file_to_the_users_own_step(folder, tmp_path):
     assert not has_secret(folder.root / ".polity")
 
 
+def test_edited_notes_declare_no_inputs(folder):
+    folder.write({"a.sh": "echo 1 > out", "private.csv": SECRET})
+    [step] = folder.record("-- bash a.sh")
+    notes = json.dumps({"options": {"inputs": [""]}})
+    folder.write({f".polity/steps/{step['step']}/notes.json": notes, "a.sh": "echo 2 > out"})
+    assert "changed its options" in folder.polity("record", USAGE)
+
+
+def test_a_strangers_receipt_is_named_when_nothing_runs(folder, new_user):
+    folder.record("--keep fit.rds --stdout out -- echo 1")
+    assert "somebody else" not in folder.polity("record")
+    clone = Folder(new_user(), folder.root)
+    assert "came with --keep for fit.rds" in clone.polity("record --stdout out -- echo 1")
+    for line in ["record", "record --stdout out -- echo 1"]:
+        assert "somebody else's receipt" in clone.polity(line)
+
+
 def test_another_project_neither_runs_by_the_users_receipt_nor_writes_files(folder, tmp_path):
     folder.write({"code/a.sh": "echo 1 > out"})
     Folder(folder.user, folder.root / "code").record("-- bash a.sh")

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 import test_box
-from test_box import give, processes_named, wait_for
+from test_box import give, processes_named
 from test_record import Folder
 from test_reruns import channel
+from waiting import until
 
 account = test_box.account
 
@@ -202,7 +203,7 @@ def test_a_killed_trial_leaves_no_process_and_has_changed_nothing(folder):
     with folder.started("-- bash a.sh") as process:
         assert processes_named(name)
         process.kill()
-    wait_for(lambda: not processes_named(name))
+    until(lambda: not processes_named(name))
     assert snapshot(folder.root) == before
 
 

@@ -202,4 +202,4 @@ def test_a_rerun_is_refused_beside_the_keys_of_a_network(user, new_user, project
     member.polity("verify", "counts", cwd=project)
     for env in [online, online | {"POLITY_DATA": str(member.home)}]:
         refused = member.polity("verify", "counts", *RERUN, cwd=project, env=env, code=REFUSED)
-        assert f"{data} has keys of a network" in words(refused)
+        assert f"{data} holds keys for a network" in words(refused)

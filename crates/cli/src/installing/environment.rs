@@ -31,10 +31,15 @@ const MAX_QUEUED_EVENTS: usize = 1_024;
 pub(crate) fn prepare(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failure> {
     context.launch.check_linux().map_err(internal)?;
     let lock = lock(wanted, context)?;
+    build(&lock, context).map_err(internal)?;
+    Ok(lock)
+}
+
+/// Installs the packages, and returns those that overwrite files of others.
+pub(crate) fn build(lock: &Lock, context: &Context<'_>) -> anyhow::Result<Vec<String>> {
     let display = StepDisplay::new(context.out);
     let on_progress = |permille| display.show("installing the packages", Some(permille));
-    context.launch.build_environment(&lock, &on_progress).map_err(internal)?;
-    Ok(lock)
+    context.launch.build_environment(lock, &on_progress)
 }
 
 /// Only locks and downloads.

@@ -1,7 +1,7 @@
 //! Prepares this machine to run the Linux tasks of a receipt again, once the user has allowed that.
 
 use super::rerun_files::temp_dir;
-use crate::{context::Context, installing::environment, terminal::step_display::StepDisplay};
+use crate::{context::Context, installing::environment};
 use client::{
     DataDir, Exit, Failure, machine, publish, text,
     verify::{Environment, PackageListing},
@@ -66,9 +66,7 @@ fn install(
             context.out.print_message(format!("The packages stay unchecked: {}", failure.message));
         }
     }
-    let display = StepDisplay::new(context.out);
-    let on_progress = |permille| display.show("installing the packages", Some(permille));
-    let built = context.launch.build_environment(lock, &on_progress);
+    let built = environment::build(lock, context);
     signed.overwriting.extend(built.map_err(|error| Failure::usage(format!("{error:#}")))?);
     Ok(())
 }
@@ -96,8 +94,8 @@ pub(crate) fn refuse_beside_keys(context: &Context<'_>) -> Result<(), Failure> {
         if data.genesis()?.is_some() && (data.owner_key()?.is_some() || data.node_key()?.is_some())
         {
             let message = format!(
-                "nothing ran again, because {} has keys of a network. With one bug in the kernel, \
-                 the author's Linux programs could steal them",
+                "nothing was rerun, because {} holds keys for a network. A bug in the kernel would \
+                 let the author's programs steal them",
                 text::path(data.root())
             );
             return Err(Failure::new(Exit::Refused, message)

@@ -2,12 +2,11 @@
 
 use super::{failed_at, is_within, resolve, split};
 use crate::{Failure, whole_file};
-use protocol::linux::{Trace, Trial, TrialRequest};
+use protocol::linux::{Trace, Trial, TrialRequest, WORKING_DIR};
 use std::collections::BTreeSet;
 
 const MAKEFILES: [&str; 3] = ["GNUmakefile", "Makefile", "makefile"];
 const MAX_ANSWER_BYTES: u64 = 16 << 20;
-const ROOT_IN_BOX: &str = "/out";
 /// Parallel jobs would mix the lines of several directories.
 const MAKE_FLAGS: &str =
     "--always-make --dry-run --keep-going --print-directory --trace --eval=.NOTPARALLEL:";
@@ -20,6 +19,13 @@ const IDLE_COMMANDS: [&str; 9] =
 pub enum BuildTool {
     Make,
     Snakemake,
+}
+
+#[derive(Debug, Default)]
+pub struct Targets {
+    pub paths: BTreeSet<String>,
+    /// The directories that make entered.
+    pub dirs: BTreeSet<String>,
 }
 
 impl BuildTool {
@@ -50,24 +56,30 @@ impl BuildTool {
         request
     }
 
-    pub fn targets(self, answer: &Trial, working_dir: &str) -> Result<BTreeSet<String>, Failure> {
+    pub fn targets(self, answer: &Trial, working_dir: &str) -> Result<Targets, Failure> {
         // A script may send the output of make to a file.
         let redirected = answer.written.values().chain([&answer.stderr]);
-        let mut targets = BTreeSet::new();
+        let mut targets = Targets::default();
         for path in redirected.filter(|_| self == Self::Make).chain([&answer.stdout]) {
             let printed = whole_file::read_end(path, MAX_ANSWER_BYTES).map_err(failed_at(path))?;
             let printed = String::from_utf8_lossy(&printed);
-            let dir = format!("{ROOT_IN_BOX}/{working_dir}");
+            let dir = format!("{WORKING_DIR}/{working_dir}");
             match self {
-                Self::Make => targets.extend(make_targets(&printed, &dir)),
-                Self::Snakemake => targets.extend(
+                Self::Make => add_make_targets(&printed, &dir, &mut targets),
+                Self::Snakemake => targets.paths.extend(
                     printed.lines().filter_map(|row| in_project(&dir, row.split_once('\t')?.0)),
                 ),
             }
         }
-        targets.retain(|path| !MAKEFILES.contains(&split(path).1));
+        targets.paths.retain(|path| !MAKEFILES.contains(&split(path).1));
         Ok(targets)
     }
+}
+
+/// The directories whose Makefiles a command read.
+pub fn makefile_dirs(trace: &Trace) -> impl Iterator<Item = &str> {
+    let paths = trace.read.keys().map(|path| split(path));
+    paths.filter(|(_, name)| MAKEFILES.contains(name)).map(|(dir, _)| dir)
 }
 
 /// The tool is the first word, except in `python -m snakemake`.
@@ -79,13 +91,14 @@ fn tool_position(command: &[String]) -> usize {
 }
 
 /// In make's trace, the lines of each recipe follow the line that names its target.
-fn make_targets(trace: &str, first_dir: &str) -> Vec<String> {
+fn add_make_targets(trace: &str, first_dir: &str, targets: &mut Targets) {
     let mut dirs = Vec::new();
     let mut current = Vec::new();
-    let mut targets = Vec::new();
     for line in trace.lines() {
         if let Some((_, dir)) = line.split_once(": Entering directory '") {
-            dirs.push(dir.trim_end_matches('\''));
+            let dir = dir.trim_end_matches('\'');
+            dirs.push(dir);
+            targets.dirs.extend(in_project(first_dir, dir));
         } else if line.contains(": Leaving directory '") {
             dirs.pop();
             current.clear();
@@ -97,10 +110,9 @@ fn make_targets(trace: &str, first_dir: &str) -> Vec<String> {
                 current.extend(names.split("', '").filter_map(|name| in_project(dir, name)));
             }
         } else if !line.starts_with("make: ") && !line.starts_with("make[") && !is_idle(line) {
-            targets.append(&mut current);
+            targets.paths.extend(current.drain(..));
         }
     }
-    targets
 }
 
 /// Versions before 4.4 also use the second form.
@@ -120,5 +132,5 @@ fn is_idle(recipe_line: &str) -> bool {
 /// Translates a path that a program names in this directory of the box.
 fn in_project(dir: &str, path: &str) -> Option<String> {
     let path = if path.starts_with('/') { path.into() } else { format!("{dir}/{path}") };
-    resolve(path.strip_prefix(ROOT_IN_BOX).filter(|_| is_within(&path, ROOT_IN_BOX))?, "")
+    resolve(path.strip_prefix(WORKING_DIR).filter(|_| is_within(&path, WORKING_DIR))?, "")
 }

@@ -3,7 +3,7 @@
 //! Whoever sends a project or a commit can write all of `.polity`, and can copy the user's own receipts
 //! from a publication. So nothing in the project shows the user's consent.
 
-use super::{Project, StepSpec, failed_at};
+use super::{Project, StepOptions, StepSpec, failed_at};
 use crate::{Failure, machine, whole_file};
 use data_encoding::HEXLOWER;
 use identity::Digest;
@@ -14,13 +14,14 @@ use std::{
     time::UNIX_EPOCH,
 };
 
-/// Empty files. One goes by the project's path, and one by its inode, which survives a move.
+/// Empty files: one named after the project's path, and one after its inode, which survives a move.
 pub(super) struct Consent(Vec<PathBuf>);
 
 impl Consent {
     pub(super) fn to_step(project: &Project, spec: &StepSpec) -> Result<Self, Failure> {
         let StepSpec { working_dir, command, variables, stdout, options, .. } = spec;
-        let access = (&options.outside, &options.keep, &options.hide, &options.stdin_file);
+        let StepOptions { inputs, outside, keep, hide, stdin_file, .. } = options;
+        let access = (inputs, outside, keep, hide, stdin_file);
         let subject = serde_json::to_vec(&(working_dir, command, variables, stdout, access));
         Self::to(project, &subject.map_err(Failure::internal)?)
     }

@@ -20,8 +20,8 @@ use std::{
 
 /// Git does not track it.
 pub(super) const LOCAL_DIR: &str = ".polity/record";
-pub const FIRST_RUN: &str = "first-run";
-pub const SECOND_RUN: &str = "second-run";
+pub(super) const FIRST_RUN: &str = "first-run";
+pub(super) const SECOND_RUN: &str = "second-run";
 const DRAFT: &str = "draft";
 const PENDING: &str = "pending";
 const JOURNAL: &str = "journal.json";
@@ -260,7 +260,7 @@ impl Draft {
             return Ok(Some("its path leads through a symbolic link"));
         }
         if is_protected(path) {
-            return Ok(Some("that directory cannot have results"));
+            return Ok(Some("it is in a directory of Polity or of version control"));
         }
         match target.metadata() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -295,7 +295,7 @@ impl Draft {
                     fs::set_permissions(&new, found.permissions()).map_err(failed_at(&new))?;
                 }
             }
-            _ => return Ok(Some("a file or directory of another kind is in its way")),
+            _ => return Ok(Some("a directory or another file is in the way")),
         }
         rename(&new, &target).map(|()| None)
     }
@@ -311,7 +311,8 @@ fn refuse_link(project: &Project, path: &Path) -> Result<(), Failure> {
 
 /// Gives a directory the next free number.
 fn keep(dir: &Path) -> Result<u64, Failure> {
-    // The user is sent there, and a shell's prompt would obey a `.git` that the command wrote.
+    // The user will enter this directory, and a shell prompt would run commands from a `.git` that
+    // the recorded command wrote.
     for path in entries_below(dir)?.iter().rev().filter(|path| is_repository(split(path).1)) {
         let path = dir.join(path);
         match path.is_dir() {

@@ -17,7 +17,7 @@ mod steps;
 pub mod task;
 mod view;
 
-pub use draft::{Applied, Draft, FIRST_RUN, SECOND_RUN};
+pub use draft::{Applied, Draft};
 pub use project::Project;
 pub use spec::{StepOptions, StepSpec};
 pub use steps::{Step, StepNotes, Steps};

@@ -1,9 +1,9 @@
 //! The two runs of a step: the request for its trial, the plan of its signed task, and their files.
 
 use super::{
-    Draft, FIRST_RUN, Project, ProjectView, SECOND_RUN, Step, StepNotes, StepSpec,
+    Draft, Project, ProjectView, Step, StepNotes, StepSpec,
     consents::Consent,
-    draft::{copy, link_or_copy, remove, rename},
+    draft::{FIRST_RUN, SECOND_RUN, copy, link_or_copy, remove, rename},
     failed_at,
     hashes::cid_of,
     join, named, names_in, resolve,
@@ -82,7 +82,7 @@ pub fn trial_request(
         limits: spec.limits(),
         root: view.root.clone(),
         outside: view.substitutes.clone(),
-        is_hidden: Arc::new(move |path, _| own_view.is_hidden(path)),
+        is_hidden: Arc::new(move |path| own_view.is_hidden(path)),
         stdin: Some(stdin),
         watcher: None,
     })

@@ -2,6 +2,7 @@
 
 use super::{is_protected, is_repository, is_within, join, split};
 use offline::layout::OWN_DIR;
+use protocol::linux::prefixes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
@@ -109,12 +110,6 @@ impl ProjectView {
     }
 }
 
-/// The directories above a path, and the path itself.
-fn prefixes(path: &str) -> impl Iterator<Item = &str> {
-    path.match_indices('/').map(|(end, _)| &path[..end]).chain([path])
-}
-
-/// On some disks, `.ENV` opens `.env`.
 /// knitr saves a chunk as `LABEL_MD5.rdb` and the like, in whatever directory `cache.path` names.
 fn is_cached_chunk(path: &str) -> bool {
     let ending = path.rsplit_once('_').and_then(|(_, ending)| ending.split_once('.'));
@@ -125,6 +120,7 @@ fn is_cached_chunk(path: &str) -> bool {
     })
 }
 
+/// On some disks, `.ENV` opens `.env`.
 fn has_name(path: &str, patterns: &str) -> bool {
     let name = split(path).1;
     let is = |part: Option<&str>, text| part.is_some_and(|part| part.eq_ignore_ascii_case(text));

@@ -53,7 +53,7 @@ impl Access {
     }
 }
 
-/// Whether `path` is `directory` or lies below it. Both have passed [`check_absolute_path`].
+/// Whether `path` is `directory` or lies below it. Neither may have `..` or end with `/`.
 pub fn is_within(path: &str, directory: &str) -> bool {
     path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

@@ -14,7 +14,7 @@ pub use package::{Package, PackageFormat};
 pub use recording::Recording;
 pub use trial::{IsHidden, ReadFile, Trace, Trial, TrialRequest};
 
-use crate::{Job, Kind, Outcome, TaskSpec, TaskTable};
+use crate::{Job, Kind, Outcome, TaskSpec, TaskTable, fleet::is_within};
 use identity::{Digest, canonical};
 
 /// The first rules of the ledger with Linux tasks.
@@ -22,6 +22,12 @@ pub const LINUX_RULES: u32 = 10;
 
 /// The processor of every Linux task, as nodes name it.
 pub const ARCH: &str = "x86_64";
+
+/// The home directory in the box.
+pub const HOME: &str = "/home/polity";
+
+/// The directory of the box with the inputs and the results.
+pub const WORKING_DIR: &str = "/out";
 
 /// The variable with the number of cores that a task sees. Without it, a task sees one.
 pub const CPUS_VARIABLE: &str = "POLITY_CPUS";
@@ -37,9 +43,12 @@ pub fn linux_engine() -> Digest {
 /// Whether a table names an output as a log.
 pub fn is_log(table: &TaskTable, path: &str) -> bool {
     let lists = table.common().env.iter().filter(|(name, _)| name == LOGS_VARIABLE);
-    let logs = lists.flat_map(|(_, list)| list.split(':'));
-    logs.filter_map(|log| path.strip_prefix(log))
-        .any(|rest| rest.is_empty() || rest.starts_with('/'))
+    lists.flat_map(|(_, list)| list.split(':')).any(|log| is_within(path, log))
+}
+
+/// The directories above a relative path from the top, and then the path.
+pub fn prefixes(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..end]).chain([path])
 }
 
 /// Whether two runs of a Linux task have the same end, stdout and files. Logs and stderr may differ,

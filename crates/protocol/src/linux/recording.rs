@@ -1,11 +1,12 @@
 //! What the box of a recorded step has besides its inputs. It travels in signed variables.
 
-use crate::{Error, InputPlace, TaskTable, limits, printable};
+use super::HOME;
+use crate::{Error, InputPlace, TaskTable, fleet::is_within, limits, printable};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PREFIX: &str = "POLITY_RECORDED_";
 /// It marks a recorded task.
-const WORKING_DIR: &str = "POLITY_RECORDED_IN";
+const RECORDED_IN: &str = "POLITY_RECORDED_IN";
 const DIRS: &str = "POLITY_RECORDED_DIRS";
 const PLACEHOLDERS: &str = "POLITY_RECORDED_PLACEHOLDERS";
 const LINKS: &str = "POLITY_RECORDED_LINKS";
@@ -14,10 +15,11 @@ const STDOUT: &str = "POLITY_RECORDED_STDOUT";
 /// The other variables of a task need room too.
 const MAX_BYTES: usize = limits::PARAMS_BYTES * 3 / 4;
 
-const HOME: &str = "/home/polity";
 /// No alias lies in or above these, so that none changes what the locked programs load.
 const SYSTEM_DIRS: &str = "/bin /dev /etc /in /lib /lib64 /opt/env /out /polity /proc /sbin /sys \
-                           /usr/bin /usr/lib /usr/lib64 /usr/share";
+                           /usr/bin /usr/include /usr/lib /usr/lib64 /usr/share /usr/local/bin \
+                           /usr/local/etc /usr/local/include /usr/local/lib /usr/local/share \
+                           /home/polity/texmf /home/polity/R/x86_64-conda-linux-gnu-library";
 
 /// All paths lead from the project's root, and the empty path is the root itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl Recording {
     }
 
     pub fn is_recorded(table: &TaskTable) -> bool {
-        table.common().env.iter().any(|(name, _)| name == WORKING_DIR)
+        table.common().env.iter().any(|(name, _)| name == RECORDED_IN)
     }
 
     /// `None` if these are not the variables of a recorded task.
@@ -63,7 +65,7 @@ impl Recording {
             pairs.map(|(key, value)| (key.to_owned(), value.to_owned()))
         };
         let recording = Self {
-            working_dir: lines(WORKING_DIR).collect(),
+            working_dir: lines(RECORDED_IN).collect(),
             dirs: lines(DIRS).map(String::from).collect(),
             placeholders: pairs(PLACEHOLDERS)
                 .filter_map(|(path, size)| Some((path, size.parse().ok()?)))
@@ -83,13 +85,13 @@ impl Recording {
         let variables = [
             (ALIASES, lines_of(&self.aliases)),
             (DIRS, Vec::from_iter(self.dirs.iter().map(String::as_str)).join("\n")),
-            (WORKING_DIR, self.working_dir.clone()),
+            (RECORDED_IN, self.working_dir.clone()),
             (LINKS, lines_of(&self.links)),
             (PLACEHOLDERS, lines_of(&self.placeholders)),
             (STDOUT, self.stdout.clone().unwrap_or_default()),
         ];
         let set =
-            variables.into_iter().filter(|(name, value)| *name == WORKING_DIR || !value.is_empty());
+            variables.into_iter().filter(|(name, value)| *name == RECORDED_IN || !value.is_empty());
         set.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
@@ -154,10 +156,6 @@ fn check_path(path: &str) -> Result<(), Error> {
     InputPlace { name: path.into(), path: None }.check()
 }
 
-fn is_within(path: &str, dir: &str) -> bool {
-    path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
 fn overlap(one: &str, other: &str) -> bool {
     is_within(one, other) || is_within(other, one)
 }
@@ -186,7 +184,7 @@ mod tests {
         }
         let wrong = [(DIRS, "b\na"), (DIRS, "../a"), (LINKS, "a\t/etc"), (PLACEHOLDERS, "a\t+1")];
         for (name, value) in wrong {
-            let variables = [(WORKING_DIR.into(), String::new()), (name.into(), value.into())];
+            let variables = [(RECORDED_IN.into(), String::new()), (name.into(), value.into())];
             assert!(Recording::from_variables(&variables).is_err(), "{value}");
         }
     }
@@ -197,5 +195,9 @@ mod tests {
         for alias in ["/", "a", "/opt", "/etc/R", "/home", "~/", "~/.local", "/a/../etc", "//etc"] {
             assert!(Recording::place_of_alias(alias).is_err(), "{alias}");
         }
+        for alias in ["/usr/local/share/jupyter", "~/texmf", "~/R"] {
+            assert!(Recording::place_of_alias(alias).is_err(), "{alias}");
+        }
+        assert_eq!(Recording::place_of_alias("~/R/birds").unwrap(), "/home/polity/R/birds");
     }
 }

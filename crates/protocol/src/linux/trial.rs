@@ -11,8 +11,8 @@ use std::{
     sync::Arc,
 };
 
-/// Gets a path, and whether it is a directory. Nothing below a hidden directory is asked about.
-pub type IsHidden = Arc<dyn Fn(&str, bool) -> bool + Send + Sync>;
+/// Whether a path is hidden. The trial asks about nothing below a hidden directory.
+pub type IsHidden = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 pub struct TrialRequest {
     pub lock: Lock,

@@ -167,8 +167,8 @@ impl Args {
         match command {
             [] => return Err(Failure::usage("a command must follow the variables")),
             [line] if line.contains(' ') && fs::metadata(line).is_err() => {
-                return Err(Failure::usage("the command is one word in quotes").next(format!(
-                    "leave them out, or let a shell read it: polity record -- bash -c {}",
+                return Err(Failure::usage("the whole command is in quotes").next(format!(
+                    "remove the quotes, or let a shell read it: polity record -- bash -c {}",
                     text::shell_quote(line)
                 )));
             }
@@ -201,7 +201,7 @@ impl Args {
     }
 }
 
-/// Both runs need all of stdin, so a terminal cannot serve.
+/// Both runs need all of stdin, so it cannot be a terminal.
 fn read_stdin(context: &Context<'_>) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let kind = rustix::fs::fstat(io::stdin()).map(|found| FileType::from_raw_mode(found.st_mode));

@@ -20,7 +20,7 @@ use client::{
     record::{
         ProjectView, StepNotes, StepSpec, Steps,
         advice::{Advice, Advisor},
-        build_tools::BuildTool,
+        build_tools::{self, BuildTool, Targets},
         named,
         task::{self, FinishedRun},
     },
@@ -28,7 +28,7 @@ use client::{
 };
 use protocol::{
     End,
-    linux::{Lock, Recording, Trace},
+    linux::{Lock, Recording, Trace, TrialRequest, WORKING_DIR},
 };
 use serde_json::{Value, json};
 use std::{
@@ -56,11 +56,13 @@ pub(super) struct Recorder<'a> {
     out: Out,
     /// Whether a build tool has named its targets.
     knows_targets: bool,
+    /// The directories in which make has named its targets.
+    known_dirs: BTreeSet<String>,
     /// The targets that are directories. They stay visible, because they may also hold raw data.
     target_dirs: BTreeSet<String>,
     /// The files that the user has allowed to leave the machine.
     approved: BTreeSet<String>,
-    /// Those of which only the name and the size may leave it.
+    /// The paths whose name and size, but not contents, may leave the machine.
     approved_names: BTreeSet<String>,
 }
 
@@ -77,7 +79,7 @@ impl<'a> Recorder<'a> {
         steps: &'a Steps,
         spec: StepSpec,
     ) -> Result<Self, Failure> {
-        // Polity would write a lock there.
+        // Polity would write a lock through the link.
         if !study.project.is_direct(&spec.working_dir) {
             let dir = text::escape(&spec.working_dir);
             return Err(Failure::usage(format!("the step's directory {dir} is behind a link"))
@@ -95,7 +97,7 @@ impl<'a> Recorder<'a> {
         {
             approved.extend(earlier.signed.inputs.iter().map(|input| input.name.clone()));
             approved.extend(earlier.signed.stdin.map(|_| STDIN.to_owned()));
-            approved_names.extend(earlier.signed.recording.placeholders.keys().cloned());
+            approved_names.extend(names_in(&earlier.signed.recording).cloned());
         }
         Ok(Self {
             study,
@@ -104,6 +106,7 @@ impl<'a> Recorder<'a> {
             view,
             out: study.context.out,
             knows_targets: false,
+            known_dirs: BTreeSet::new(),
             target_dirs: BTreeSet::new(),
             approved,
             approved_names,
@@ -157,12 +160,13 @@ impl<'a> Recorder<'a> {
             wanted.add.push(package);
             lock = match linux_job::prepare(&wanted, false, context) {
                 Err(failure) if first.run.succeeded() && failure.exit == Exit::Usage => {
-                    self.out.print_message(format!("Going on without it: {failure}."));
+                    self.out.print_message(format!("Continuing without it: {failure}."));
                     return Ok((lock, first));
                 }
                 extended => extended?,
             };
             self.knows_targets = false;
+            self.known_dirs.clear();
         }
     }
 
@@ -179,7 +183,17 @@ impl<'a> Recorder<'a> {
         let mut request = task::trial_request(&self.spec, &self.view, lock, draft)?;
         request.watcher = Some(Arc::new(Echo { is_stdout_reserved: self.out.json }));
         let trial = context.launch.trial(request).map_err(environment::internal)?;
-        if self.hide_targets(BuildTool::of_trace(&trial.trace), lock)? {
+        let mut has_hidden = self.hide_targets(BuildTool::of_trace(&trial.trace), lock)?;
+        // A dry run does not follow a recipe such as `cd sub && make`.
+        for dir in build_tools::makefile_dirs(&trial.trace) {
+            if self.known_dirs.insert(dir.into()) {
+                let mut request = task::trial_request(&self.spec, &self.view, lock, draft)?;
+                request.command = ["make", "-C"].map(String::from).into();
+                request.command.push(format!("{WORKING_DIR}/{dir}"));
+                has_hidden |= self.hide_targets_of(BuildTool::Make, request)?;
+            }
+        }
+        if has_hidden {
             return self.run_first(lock);
         }
         let run = FinishedRun::of_trial(&trial, draft)?;
@@ -201,15 +215,20 @@ impl<'a> Recorder<'a> {
     fn hide_targets(&mut self, tool: Option<BuildTool>, lock: &Lock) -> Result<bool, Failure> {
         let Some(tool) = tool.filter(|_| !self.knows_targets) else { return Ok(false) };
         self.knows_targets = true;
-        let Study { project, draft, context, .. } = self.study;
-        let query = tool.query(task::trial_request(&self.spec, &self.view, lock, draft)?);
-        let answer = context.launch.trial(query).map_err(environment::internal)?;
-        let mut targets = tool.targets(&answer, &self.spec.working_dir)?;
+        let request = task::trial_request(&self.spec, &self.view, lock, &self.study.draft)?;
+        self.hide_targets_of(tool, request)
+    }
+
+    fn hide_targets_of(&mut self, tool: BuildTool, request: TrialRequest) -> Result<bool, Failure> {
+        let Study { project, context, .. } = self.study;
+        let answer = context.launch.trial(tool.query(request)).map_err(environment::internal)?;
+        let Targets { paths: mut targets, dirs } = tool.targets(&answer, &self.spec.working_dir)?;
+        self.known_dirs.extend(dirs);
         targets.retain(|path| {
             !self.view.is_hidden(path) && !self.steps.is_made_by_another(&self.spec, path)
         });
-        self.target_dirs =
-            targets.iter().filter(|path| project.root.join(path).is_dir()).cloned().collect();
+        let dirs = targets.iter().filter(|path| project.root.join(path).is_dir());
+        self.target_dirs.extend(dirs.cloned());
         targets.retain(|path| project.root.join(path).is_file());
         self.view.earlier_results.extend(targets.clone());
         targets.retain(|path| self.view.is_hidden(path));
@@ -393,7 +412,7 @@ impl<'a> Recorder<'a> {
                 lines += &format!("\n  {} ({})", text::escape(path), text::format_size(size_bytes));
             }
         }
-        for path in recording.placeholders.keys() {
+        for path in names_in(recording) {
             if self.approved_names.insert(path.clone()) {
                 lines += &format!("\n  {} (only its name and size)", text::escape(path));
             }
@@ -500,4 +519,9 @@ impl<'a> Recorder<'a> {
     fn announce(&self, text: &str) {
         self.out.print_message(self.out.paint(Tone::Dim, text));
     }
+}
+
+/// The paths that an order names besides its inputs.
+fn names_in(recording: &Recording) -> impl Iterator<Item = &String> {
+    recording.placeholders.keys().chain(recording.links.keys()).chain(&recording.dirs)
 }

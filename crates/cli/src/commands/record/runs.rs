@@ -70,8 +70,8 @@ fn echo(mut stream: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
     stream.flush()
 }
 
-/// The job that Ctrl-C cancels before it ends the process. A draft survives that at any moment, and
-/// a trial ends with the process.
+/// The job that Ctrl-C cancels before the process exits. A draft survives the exit, and a
+/// trial ends with the process.
 pub(super) struct RunningJob(watch::Sender<Option<(DataDir, JobId)>>);
 
 impl RunningJob {

@@ -70,6 +70,13 @@ impl<'a> Study<'a> {
             if self.args.as_of.is_some() {
                 linux_job::prepare(&self.wanted(&spec), false, self.context)?;
             }
+            let kept = &earlier.spec.options.keep;
+            if !kept.is_empty() && !earlier.has_consent {
+                out.print_message(format!(
+                    "This step came with --keep for {}. Undo that with: --hide PATH",
+                    named(kept)
+                ));
+            }
             let reason = staleness(&steps, earlier, &spec, &self.project)?;
             if let Some(reason) = reason {
                 out.print_message(format!("Recording again, because {reason}."));
@@ -80,6 +87,7 @@ impl<'a> Study<'a> {
                     out.paint(Tone::Good, "Up to date:"),
                     named(earlier.results.keys())
                 ));
+                self.warn_if_foreign([earlier])?;
                 return self.finish(&[]);
             }
         }
@@ -135,10 +143,29 @@ impl<'a> Study<'a> {
             count => format!("repeated {count} of {all}"),
         };
         out.print_message(format!("{} {work}.", out.paint(Tone::Good, "Up to date:")));
+        self.warn_if_foreign(&steps.all)?;
         if runs.is_empty() && *given != StepOptions::default() {
-            out.print_advice("No step got your options. Give them together with its command.");
+            out.print_advice("Your options affect no step. Repeat the step's command with them.");
         }
         self.finish(&recorded)
+    }
+
+    /// Files that match a stranger's receipt show nothing until the step has run here.
+    fn warn_if_foreign<'s>(
+        &self,
+        steps: impl IntoIterator<Item = &'s Step>,
+    ) -> Result<(), Failure> {
+        for step in steps {
+            if !self.has_own_key(step)? {
+                self.context.out.print_advice(format!(
+                    "This rests on somebody else's receipt. To check it, run:\n  \
+                     polity verify {} --rerun --allow-linux",
+                    self.project.typed("")
+                ));
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn first_stale<'s>(

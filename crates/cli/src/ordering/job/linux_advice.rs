@@ -6,17 +6,18 @@ use client::text;
 use protocol::linux::Lock;
 use std::path::Path;
 
+const NETWORK_ERRORS: &[&str] = &[
+    "Temporary failure in name resolution",
+    "Name or service not known",
+    "Network is unreachable",
+    "t resolve host",
+    "cannot open URL",
+    "cannot open the connection to 'http",
+];
 /// Error messages of glibc, curl, R and bash, and the advice for each group.
 const KNOWN_ERRORS: [(&[&str], &str); 6] = [
     (
-        &[
-            "Temporary failure in name resolution",
-            "Name or service not known",
-            "Network is unreachable",
-            "t resolve host",
-            "cannot open URL",
-            "cannot open the connection to 'http",
-        ],
+        NETWORK_ERRORS,
         "The script needs the network, but a task has none. Download its files first, let it read \
          those, and add: --input FILE",
     ),
@@ -45,8 +46,7 @@ const LAYOUT_ERRORS: [&str; 3] =
     ["RStudio not running", "cannot change working directory", "Cannot find directory '"];
 const RECORD: &str = "Or leave the project as it is, and record the command that you type by hand:\n  \
                       polity record -- COMMAND";
-const ADD_PACKAGE: &str =
-    "and repeat your 'polity run' command:\n  polity install environment --add";
+const ADD_PACKAGE: &str = "and repeat your command:\n  polity install environment --add";
 /// The text before the quoted name of a file that R, its `readRDS` or Python could not open.
 const BEFORE_FILE: [&str; 3] =
     ["not open file '", "not open compressed file '", "No such file or directory: '"];
@@ -91,7 +91,7 @@ pub(crate) fn for_recording(printed: &str) -> Option<String> {
         );
     }
     let known = known_error_advice(printed).filter(|_| !has_layout_error(printed));
-    known.or_else(|| Some(command_advice(printed)?.replace("'polity run' ", "")))
+    known.or_else(|| command_advice(printed))
 }
 
 fn has_layout_error(printed: &str) -> bool {
@@ -99,7 +99,7 @@ fn has_layout_error(printed: &str) -> bool {
 }
 
 fn needs_network(printed: &str) -> bool {
-    KNOWN_ERRORS[0].0.iter().any(|error| printed.contains(error))
+    NETWORK_ERRORS.iter().any(|error| printed.contains(error))
 }
 
 fn cause(printed: &str, lock: &Lock, script_dir: &Path) -> Option<String> {

@@ -12,6 +12,7 @@ use nix::{
     mount::{MsFlags, mount},
     sys::personality::{self, Persona},
 };
+use protocol::linux::WORKING_DIR;
 use rustix::{
     fs::{Mode, OFlags, XattrFlags},
     process::{Resource, Rlimit, getrlimit, setrlimit},
@@ -27,7 +28,6 @@ use std::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-pub(crate) const WORKING_DIR: &str = "/out";
 pub(crate) const SHARED_MEMORY: &str = "/dev/shm/shared";
 /// In [`LinuxRoot::layers`]: the inputs at their places, and what the task makes of them.
 pub(crate) const LOWER: &str = "lower";

@@ -15,7 +15,7 @@ mod runsc_limits;
 mod seccomp;
 mod supervisor;
 
-pub(crate) use linux_root::{LOWER, LinuxRoot, Mount, SHARED_MEMORY, UPPER, WORKING_DIR};
+pub(crate) use linux_root::{LOWER, LinuxRoot, Mount, SHARED_MEMORY, UPPER};
 pub(crate) use loopback::{CALLER_V4, CALLER_V6};
 pub(crate) use root::{OUTPUTS, open_within, path_of};
 

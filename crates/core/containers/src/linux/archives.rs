@@ -54,7 +54,7 @@ pub(super) fn fetch_missing(
             file.write_all(&bytes)?;
         }
         if HEXLOWER.encode(&hash.finalize()) != package.sha256 {
-            return Err(problem(package, "arrived with another hash than its lock has"));
+            return Err(problem(package, "does not have the hash that its lock names"));
         }
         file.set_permissions(permissions_of(package))?;
         file.sync_all()?;

@@ -7,7 +7,7 @@ use concurrency::lock;
 use disk::{Disk, RealDisk};
 use futures::{StreamExt, stream};
 use objects::{CHUNK_BYTES, Cid};
-use protocol::{Input, InputPlace, NoResult, port::StoredInputs};
+use protocol::{Input, InputPlace, NoResult, linux::prefixes, port::StoredInputs};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs, io,
@@ -171,11 +171,6 @@ pub(super) fn write_tree<T>(
     dirs.iter().try_for_each(|dir| fs::create_dir(top.join(dir)))?;
     files.iter().try_for_each(|(path, file)| put(file, &top.join(path)))?;
     dirs.iter().try_for_each(|dir| user.give(&top.join(dir), 0o755))
-}
-
-/// The directories above a path from the top, and then the path.
-pub(super) fn prefixes(path: &str) -> impl Iterator<Item = &str> {
-    path.match_indices('/').map(|(at, _)| &path[..at]).chain([path])
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use super::{
     LinuxError, LinuxMachine, archives,
     environment_files::{FileVersions, normalize, overlapping, stem},
     environments::{HOME_DIR, Manifest, PREFIX_DIR},
-    linux_box::{BoxUser, HOME, LinuxBox, STDERR, STDOUT},
+    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT},
     repeat::{Conditions, PREFIX, package_variables},
     usage::Bounds,
 };
@@ -15,7 +15,7 @@ use crate::{helper::Mount, state::remove_tree};
 use identity::Digest;
 use protocol::{
     DAY_MS, Limits,
-    linux::{Lock, Package, PackageFormat},
+    linux::{HOME, Lock, Package, PackageFormat},
 };
 use std::{
     cell::Cell,

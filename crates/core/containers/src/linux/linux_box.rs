@@ -13,7 +13,7 @@ use crate::{
 };
 use concurrency::blocking;
 use futures::future;
-use protocol::{NoResult, port::RunWatcher};
+use protocol::{NoResult, linux::HOME, port::RunWatcher};
 use rustix::fs::Timespec;
 use std::{
     collections::BTreeMap,
@@ -29,7 +29,6 @@ use tokio::{
     net::unix::pipe,
 };
 
-pub(super) const HOME: &str = "/home/polity";
 /// The files to which [`LinuxBox::run`] writes the two streams.
 pub(super) const STDOUT: &str = "stdout";
 pub(super) const STDERR: &str = "stderr";

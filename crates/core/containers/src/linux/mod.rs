@@ -272,7 +272,7 @@ fn run_result(result: Result<RunOutput, LinuxError>) -> RunResult {
     result.map_err(no_result).map_or_else(RunResult::NoResult, RunResult::Done)
 }
 
-/// Logs the details, for which the reason has no room.
+/// Logs the details, because [`NoResult`] cannot carry them.
 fn no_result(error: LinuxError) -> NoResult {
     tracing::warn!(%error, "a Linux task has no outcome");
     match error {

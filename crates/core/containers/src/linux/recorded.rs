@@ -1,14 +1,8 @@
 //! Gives a box the paths that a [`Recording`] names.
 
-use super::{
-    inputs::prefixes,
-    linux_box::{BoxUser, LinuxBox},
-};
-use crate::{
-    IoContext,
-    helper::{Mount, WORKING_DIR},
-};
-use protocol::linux::Recording;
+use super::linux_box::{BoxUser, LinuxBox};
+use crate::{IoContext, helper::Mount};
+use protocol::linux::{Recording, WORKING_DIR, prefixes};
 use std::{
     collections::BTreeSet,
     fs::{self, File},

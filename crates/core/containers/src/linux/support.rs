@@ -10,8 +10,8 @@ const ABSENT_COMMAND: &str = "/absent-command";
 pub(super) async fn check() -> Result<(), LinuxError> {
     if !has_processor_level() {
         return Err(LinuxError::Unsupported(
-            "Linux tasks need an x86-64 processor with AVX2 (level x86-64-v3), and this one is \
-             not; use another machine, or give a virtual machine the processor type of its host"
+            "Linux tasks need an x86-64 processor with AVX2 (level x86-64-v3), which this \
+             machine lacks; use another machine, or give a virtual machine the processor type of its host"
                 .into(),
         ));
     }

@@ -5,21 +5,21 @@ use super::{
     LinuxError, LinuxTasks,
     environments::Environment,
     inputs::{CachedInput, InputLayout, InputSource, write_tree},
-    linux_box::{BoxUser, HOME, LinuxBox},
+    linux_box::{BoxUser, LinuxBox},
     on_thread, outputs, recorded,
     repeat::Conditions,
     scratch_dir::ScratchDir,
     usage::Bounds,
 };
 use crate::{
-    helper::{LOWER, Mount, WORKING_DIR},
+    helper::{LOWER, Mount},
     state,
 };
 use futures::channel::mpsc;
 use identity::Digest;
 use protocol::{
     Input, InputPlace, NoResult,
-    linux::{CPUS_VARIABLE, Lock, Recording},
+    linux::{CPUS_VARIABLE, HOME, Lock, Recording, WORKING_DIR},
     port::{RunOutput, RunRequest},
 };
 use std::{collections::BTreeMap, fs, io, path::Path, str::FromStr, sync::Arc};

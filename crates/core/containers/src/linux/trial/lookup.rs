@@ -4,12 +4,8 @@ use super::{
     calls::{Access, Operand},
     mirror::Mirror,
 };
-use crate::{
-    helper::WORKING_DIR,
-    linux::{inputs::prefixes, linux_box::HOME},
-};
 use nix::unistd::Pid;
-use protocol::linux::{Recording, Trace};
+use protocol::linux::{HOME, Recording, Trace, WORKING_DIR, prefixes};
 use std::{
     collections::BTreeMap,
     ffi::OsString,

@@ -140,7 +140,7 @@ impl Mirror {
     /// Whether the command has put the file at this path, and not into a cache.
     pub(super) fn is_made_by_command(&self, path: &Path) -> bool {
         self.entries.get(path).is_none_or(|entry| entry.is_replaced)
-            && !(self.is_hidden)(&path.to_string_lossy(), false)
+            && !(self.is_hidden)(&path.to_string_lossy())
     }
 
     /// Gives a file its name, kind and size, if the project has it.
@@ -254,13 +254,12 @@ impl Mirror {
             return Ok(Some(Content::Dir));
         }
         let Some(kind) = kind else { return Ok(None) };
-        let is_dir = kind.is_dir() || (kind.is_symlink() && self.source_of(path).is_dir());
-        if (self.is_hidden)(&path.to_string_lossy(), is_dir) {
+        if (self.is_hidden)(&path.to_string_lossy()) {
             self.hidden.insert(path.into());
             return Ok(None);
         }
         if !kind.is_symlink() {
-            return Ok(if is_dir {
+            return Ok(if kind.is_dir() {
                 Some(Content::Dir)
             } else {
                 kind.is_file().then_some(Content::Blank)

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     IoContext,
-    helper::{Mount, UPPER, WORKING_DIR},
+    helper::{Mount, UPPER},
     state,
 };
 use futures::channel::mpsc;
@@ -29,7 +29,7 @@ use lookup::Lookup;
 use mirror::Mirror;
 use protocol::{
     NoResult,
-    linux::{Trial, TrialRequest},
+    linux::{Trial, TrialRequest, WORKING_DIR},
     printable,
 };
 use std::{
