@@ -183,6 +183,7 @@ fn whatever_can_replace_the_script_is_doubted() {
         "RHOME",
         "LD",
         "POLITY_CPUS",
+        "POLITY_RECORDED_IN",
         "SOURCE_DATE_EPOCH",
     ] {
         let project = LinuxStep { variables: &[(name, "a")], ..step() }.run();

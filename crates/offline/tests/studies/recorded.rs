@@ -246,6 +246,32 @@ fn whatever_can_replace_the_analysis_is_doubted() {
 }
 
 #[test]
+fn a_module_beside_a_script_can_replace_a_library_even_in_a_package() {
+    for module in ["src/statistics.py", "src/cv2.py"] {
+        let files =
+            [("src/a.py", "import statistics, cv2"), ("src/__init__.py", "1"), (module, "2")];
+        command("python src/a.py", &files).record().expect(0, &["libraries may be replaced"]);
+    }
+    let files = [("a.py", "import lab.random"), ("lab/__init__.py", "1"), ("lab/random.py", "2")];
+    command("python a.py", &files).record().expect_no_doubt();
+}
+
+#[test]
+fn a_notebook_that_is_only_converted_may_not_have_run() {
+    let notebook = r#"{"nbformat": 4, "cells": [{"cell_type": "code", "source": "1 # --execute",
+        "outputs": [{"output_type": "stream", "text": "2"}]}]}"#;
+    for (words, is_doubted) in [
+        ("jupyter nbconvert --to html a.ipynb", true),
+        ("quarto render a.ipynb --no-execute", true),
+        ("jupyter nbconvert --to html --execute a.ipynb", false),
+    ] {
+        let study = command(words, &[("a.ipynb", notebook)]).record().repeated(None);
+        let headline = study.overview(false).headline;
+        assert_eq!(headline.contains("the notebook may not have run"), is_doubted, "{headline}");
+    }
+}
+
+#[test]
 fn a_file_that_the_command_saw_with_other_contents_is_doubted() {
     let versions = "which differ from the project's files: .polity/steps/";
     let script = Command { output: ["a.R", "honest"], ..command("Rscript a.R", &[("a.R", "1")]) };

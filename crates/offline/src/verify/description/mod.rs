@@ -5,7 +5,7 @@
 
 mod rendering;
 
-use super::{Checked, Environment, summary::parts_of};
+use super::{Checked, Environment, ValidReceipt, summary::parts_of};
 use identity::Digest;
 use objects::Cid;
 use protocol::{
@@ -37,6 +37,9 @@ pub(super) struct Batch<'a> {
     pub(super) files: Vec<PlacedFile>,
     /// Sorted by name.
     pub(super) places: &'a [InputPlace],
+    /// Whether the receipt lies among recorded steps, and has their form.
+    #[serde(skip)]
+    pub(super) is_recorded: bool,
     #[serde(skip)]
     table: &'a TaskTable,
     /// The index of each task in its job, and in the table.
@@ -86,11 +89,7 @@ impl Checked {
                     Some(batch) if std::ptr::eq(batch.table, table) => {
                         batch.indexes.push((task, in_table));
                     }
-                    _ => {
-                        let order = &body.order.payload;
-                        let environment = part.valid.environment();
-                        batches.push(Batch::new(order, environment, table, vec![(task, in_table)]));
-                    }
+                    _ => batches.push(Batch::new(part.valid, table, vec![(task, in_table)])),
                 }
             }
         }
@@ -100,11 +99,11 @@ impl Checked {
 
 impl<'a> Batch<'a> {
     fn new(
-        order: &Job,
-        environment: Option<&'a Environment>,
+        valid: &'a ValidReceipt,
         table: &'a TaskTable,
         indexes: Vec<(TaskIndex, TaskIndex)>,
     ) -> Self {
+        let order = &valid.receipt.body.order.payload;
         let Job {
             program,
             engine,
@@ -145,7 +144,8 @@ impl<'a> Batch<'a> {
             job: order.id(),
             kind: *kind,
             program: *program,
-            environment,
+            environment: valid.environment(),
+            is_recorded: valid.recording.is_some(),
             engine: *engine,
             seed: *seed,
             limits: *limits,

@@ -65,6 +65,8 @@ impl Batch<'_> {
             files,
             // Each file shows its place.
             places: _,
+            // The variables show the recording.
+            is_recorded: _,
             table,
             indexes,
         } = self;

@@ -91,7 +91,7 @@ impl Computation {
             computation.add_batch(batch, &mut census);
         }
         if let [batch] = description.batches.as_slice()
-            && batch.environment.is_some()
+            && batch.is_recorded
             && let Ok(Some(recording)) = Recording::from_variables(batch.variables)
         {
             computation.add_recording(batch, recording);

@@ -87,6 +87,9 @@ impl Summary {
         if !self.sources.disguised.is_empty() || !computation.code_links().is_empty() {
             found.push("code may be hidden");
         }
+        if self.sources.may_copy_outputs {
+            found.push("the notebook may not have run");
+        }
         found.extend(self.roles().into_iter().filter_map(|role| role.doubt()?.1));
         found.extend(self.linux_replacements());
         found
@@ -317,6 +320,13 @@ impl Wording<'_> {
             _ => None,
         };
         let mut doubts = Vec::from_iter(program.map(String::from));
+        if sources.may_copy_outputs {
+            doubts.push(
+                "The command may have copied the stored outputs of a notebook without running it. \
+                 Ask for a run with --execute."
+                    .into(),
+            );
+        }
         if computation.is_mixed() {
             doubts
                 .push("The tasks did not all have the same arguments, variables and seed.".into());

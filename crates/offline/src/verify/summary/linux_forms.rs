@@ -166,9 +166,12 @@ impl Computation {
             has_word(RENAMED_MODULES, name)
                 || libraries.iter().any(|package| *package == lower || module_of(package) == lower)
         };
+        // A recorded command can start a script in any directory, which Python then searches first.
+        let is_recorded = self.recording.is_some();
         self.reassign(Role::Shadow, |input| match input.role {
             Role::Module => python_module(&input.name).is_some_and(|(directory, name)| {
-                libraries.contains(name) || (directory.is_empty() && is_library(name))
+                libraries.contains(name)
+                    || ((is_recorded || directory.is_empty()) && is_library(name))
             }),
             // Python also imports `numpy.abi3.so`, whichever step has built it.
             Role::Executable if input.name.ends_with(".so") => {

@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// These run the file that follows them, whatever it is called.
 const INTERPRETERS: &str = "Rscript R python python3 bash sh julia perl octave node";
+/// Options and commands with which a notebook runs, and Snakemake's keyword for that.
+const NOTEBOOK_RUNNERS: &str = "--execute execute papermill nbexec notebook:";
 /// Programs, with the files that they run unless an option names another.
 const DRIVERS: [(&str, &str); 2] =
     [("make", "GNUmakefile makefile Makefile"), ("snakemake", "Snakefile workflow/Snakefile")];
@@ -51,14 +53,6 @@ impl Computation {
             Role::Data => started.contains(&input.name),
             _ => false,
         });
-        // Python searches the directory of each script that the command starts.
-        let names: BTreeSet<_> = self.inputs.iter().map(|input| input.name.clone()).collect();
-        self.reassign(Role::Shadow, |input| {
-            input.role == Role::Module
-                && python_module(&input.name).is_some_and(|(dir, name)| {
-                    is_standard(name) && !names.contains(&format!("{dir}/__init__.py"))
-                })
-        });
         self.lacks_script =
             batch.arguments.iter().any(|word| word.is_template) || misleads_r(&command);
         self.variables.retain(|name, _| !Recording::is_variable(name) && name != LOGS_VARIABLE);
@@ -70,6 +64,34 @@ impl Computation {
         let text: String =
             self.arguments.iter().flatten().flat_map(|word| [word.text.as_str(), "\n"]).collect();
         (Cid::of(Codec::Raw, text.as_bytes()), text)
+    }
+
+    /// Python searches the directory of each script that it starts, even if that is a package.
+    pub(super) fn find_standard_namesakes(&mut self, sources: &BTreeMap<Cid, String>) {
+        let names: BTreeSet<_> = self.inputs.iter().map(|input| input.name.clone()).collect();
+        let working_dir = self.recording.as_ref().map(|recording| recording.working_dir.clone());
+        let may_be_searched = |dir: &str| {
+            let name = split_last(dir).1;
+            let paths = [format!("{name}/"), format!("cd {name}"), format!("-C {name}")];
+            !names.contains(&format!("{dir}/__init__.py"))
+                || working_dir.as_deref() == Some(dir)
+                || sources.values().any(|text| paths.iter().any(|path| text.contains(path)))
+        };
+        self.reassign(Role::Shadow, |input| {
+            input.role == Role::Module
+                && python_module(&input.name)
+                    .is_some_and(|(dir, name)| is_standard(name) && may_be_searched(dir))
+        });
+    }
+
+    /// Whether the command or a script asks for a notebook to run. Without such a word, nbconvert and
+    /// Quarto copy its stored outputs.
+    pub(super) fn runs_notebooks(&self, sources: &BTreeMap<Cid, String>) -> bool {
+        let notebooks = self.inputs.iter().filter(|input| input.name.ends_with(".ipynb"));
+        let notebooks: BTreeSet<_> = notebooks.map(|input| input.cid).collect();
+        let others = sources.iter().filter(|(cid, _)| !notebooks.contains(cid));
+        let mut words = others.flat_map(|(_, text)| text.split_whitespace());
+        words.any(|word| has_word(NOTEBOOK_RUNNERS, word))
     }
 
     /// The modules of Python that no other source names. A library could have imported them.

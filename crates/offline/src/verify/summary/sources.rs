@@ -32,6 +32,8 @@ pub(super) struct Sources {
     pub(super) unimported: BTreeSet<String>,
     /// Notebooks that show outputs which nobody has signed.
     pub(super) with_outputs: BTreeSet<PathBuf>,
+    /// Whether a recorded command may have copied those outputs instead of computing them.
+    pub(super) may_copy_outputs: bool,
     /// The numbers of the notebook's code cells that did not run.
     pub(super) skipped_cells: BTreeSet<usize>,
     pub(super) unexplained_variables: BTreeSet<String>,
@@ -60,6 +62,9 @@ impl Sources {
         if computation.recording.is_some() {
             texts.extend([computation.command_source()]);
             sources.named_placeholders = computation.named_placeholders(&texts);
+            sources.may_copy_outputs =
+                !sources.with_outputs.is_empty() && !computation.runs_notebooks(&texts);
+            computation.find_standard_namesakes(&texts);
         }
         let inputs = computation.inputs.clone();
         let imports: BTreeMap<_, _> = inputs
