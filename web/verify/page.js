@@ -9,6 +9,8 @@ import { unzipped } from "./zip.js";
 
 /** The path of the genesis file among the chosen files, which errors name. */
 const GENESIS = "genesis file of the network that you named";
+/** The hidden directory with keys and confirmations, which no search for inputs enters. */
+const GIVEN = ".given";
 const NETWORK_HASH = /^[a-z2-7]{52}$/;
 const MISSING_HINT =
   'If a missing file is on your disk, use "Choose a folder": browsers leave out some names when a folder is dropped.';
@@ -91,7 +93,11 @@ async function verifyChosen(program) {
     namedBy: "your entry on this page",
   });
   args.push(...(byId("owners").value.match(/[^\s,]+/g) ?? []));
-  args.push(`epoch=${byId("epoch").value.trim() || 0}`);
+  args.push(`epoch=${byId("epoch").value.trim() || 0}`, `now=${Date.now()}`);
+  for (const [option, path, content] of confirmationFiles()) {
+    files.push([path, content]);
+    args.push(`${option}=${path}`);
+  }
   const request = { program: await program, files, args };
   worker = new Worker(workerUrl);
   /** @type {import("./types").Report | import("./types").Study} */
@@ -106,6 +112,20 @@ async function verifyChosen(program) {
   const headline = verdict(answer, others, hasDecoys(chosen, others, answer.comparedDirectory));
   if (answer.hasMissingFiles) headline.append(element("p", "", MISSING_HINT));
   return [headline, details(answer)];
+}
+
+/**
+ * The keys and the confirmations that the reader gave.
+ * @returns {[option: string, path: string, content: Blob][]}
+ */
+function confirmationFiles() {
+  const pasted = byId("signers").value;
+  const keys = [...(byId("signer-files").files ?? [])];
+  if (pasted.trim()) keys.push(new File([pasted], "the pasted key"));
+  /** @type {(option: string) => (file: File) => [string, string, Blob]} */
+  const given = (option) => (file) => [option, `${GIVEN}/${option}/${file.name}`, file];
+  const confirmations = [...(byId("confirmations").files ?? [])];
+  return [...keys.map(given("signers")), ...confirmations.map(given("confirmation"))];
 }
 
 /**
@@ -175,8 +195,10 @@ function listen(program) {
     byId("genesis").value = "";
     void update(program);
   });
-  for (const field of [byId("owners"), byId("epoch")])
-    field.addEventListener("input", () => void update(program));
+  for (const id of ["owners", "epoch", "signers"])
+    byId(id).addEventListener("input", () => void update(program));
+  for (const id of ["signer-files", "confirmations"])
+    byId(id).addEventListener("change", () => void update(program));
   document.addEventListener("dragover", (event) => {
     event.preventDefault();
     byId("drop").classList.add("over");
@@ -184,7 +206,10 @@ function listen(program) {
   document.addEventListener("dragleave", () => byId("drop").classList.remove("over"));
   document.addEventListener("drop", (event) => {
     byId("drop").classList.remove("over");
-    if (!event.dataTransfer?.types.includes("Files") || event.target === byId("genesis")) return;
+    const hasOwnFiles = ["genesis", "signer-files", "confirmations"].some(
+      (id) => event.target === byId(id),
+    );
+    if (!event.dataTransfer?.types.includes("Files") || hasOwnFiles) return;
     event.preventDefault();
     void update(program, droppedFiles(event.dataTransfer));
   });

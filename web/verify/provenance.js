@@ -16,6 +16,7 @@ const MEANINGS = {
   failed: "A check failed on the way to this file. Do not rely on it.",
   author_only: "At least one step on the way to this file rests on the author's word.",
   agreed: "Others computed every step to this file, but the author could choose them.",
+  confirmed: "People whose keys you gave, or witnesses, repeated every step to this file.",
   witnessed: "A majority of those who run the network computed every step to this file.",
   repeated: "This machine repeated every step to this file.",
 };
@@ -150,13 +151,17 @@ function environmentView({ environment, overview }) {
 }
 
 /** @param {import("./types").Step} step */
-function signerLine({ signers, overview }) {
+function signerLine({ signers, confirmed_by, overview }) {
   if (overview.verdict === "failed")
     return growingList("", overview.doubts, (failure) => [failure], 3);
   const computed = signers.filter((signer) => signer.has_computed);
-  return growingList("chips names", computed, ({ name, is_author }) => [
+  const people = [
+    ...computed.map(({ name, is_author }) => ({ name, role: is_author ? "the author" : "" })),
+    ...confirmed_by.map((name) => ({ name, role: "confirmed it" })),
+  ];
+  return growingList("chips names", people, ({ name, role }) => [
     authorName(name),
-    is_author ? element("em", "", " (the author)") : "",
+    role ? element("em", "", ` (${role})`) : "",
   ]);
 }
 

@@ -26,6 +26,7 @@ export const TONES = {
   failed: "bad",
   author_only: "warning",
   agreed: "fair",
+  confirmed: "good",
   witnessed: "good",
   repeated: "good",
 };

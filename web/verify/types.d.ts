@@ -13,7 +13,7 @@ export interface Listing {
 
 /** The short report of a job. */
 export interface Overview {
-  verdict: "failed" | "author_only" | "agreed" | "witnessed" | "repeated";
+  verdict: "failed" | "author_only" | "agreed" | "confirmed" | "witnessed" | "repeated";
   headline: string;
   doubts: string[];
   /** The first says whom the reader has to trust. */
@@ -63,6 +63,8 @@ export interface Step {
   /** The first tasks. */
   task_rows: [name: string, parameters: string, files: string][];
   signers: Signer[];
+  /** The people who have confirmed all its tasks. */
+  confirmed_by: string[];
   scripts: number[];
   other_code: number[];
   /** The inputs that no step made. */

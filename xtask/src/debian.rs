@@ -57,6 +57,7 @@ pub(crate) const SERVERS: &[Package] = &[
 ];
 pub(crate) const VENV: &[Package] = &[("python3-venv", "python3 -c 'import ensurepip, venv'")];
 pub(crate) const MAKE: &[Package] = &[("make", "type make")];
+pub(crate) const SSH: &[Package] = &[("openssh-client", "type ssh-keygen")];
 pub(crate) const NODE: &[Package] = &[("nodejs", "type node"), ("npm", "type npm")];
 pub(crate) const CHROMIUM: &[Package] = &[("chromium", "type chromium")];
 

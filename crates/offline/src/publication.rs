@@ -12,6 +12,8 @@ pub const STUDY_DIR: &str = "study";
 /// The directory below [`STUDY_DIR`] with the archives of Linux environments, if they are included.
 /// It is hidden, so no check reads it.
 pub const PACKAGES_DIR: &str = ".polity/packages";
+/// The directory below [`STUDY_DIR`] with confirmations and their signatures.
+pub const CONFIRMATIONS_DIR: &str = ".polity/confirmations";
 pub const README: &str = "README.md";
 pub const GENESIS: &str = "genesis.polity";
 pub const RO_CRATE: &str = "ro-crate-metadata.json";

@@ -7,6 +7,7 @@ use std::{
     io::{self, Read},
     path::Path,
 };
+use tables::encoding::from_utf_16;
 
 /// Reads a file of at most `limit_bytes`.
 pub fn read_bounded(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
@@ -41,4 +42,15 @@ pub fn genesis(path: &Path) -> Result<Genesis, Failure> {
 pub fn plain(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or_default().to_string()
+}
+
+/// Decodes a text as any system saves it: with any line ends, a byte order mark, or in UTF-16.
+pub(crate) fn text_of(bytes: &[u8]) -> String {
+    let utf16 = match bytes {
+        [0xff, 0xfe, rest @ ..] => from_utf_16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => from_utf_16(rest, u16::from_be_bytes),
+        _ => None,
+    };
+    let text = utf16.unwrap_or_else(|| String::from_utf8_lossy(bytes).into());
+    text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n")
 }

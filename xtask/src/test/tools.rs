@@ -59,9 +59,10 @@ impl Tool {
             Self::Servers => &[debian::SERVERS],
             Self::S3Server | Self::Grpcio | Self::PythonTools => &[debian::VENV],
             Self::Guests | Self::Helia | Self::FilecoinSdk => &[debian::NODE],
-            Self::Browser => &[debian::NODE, debian::CHROMIUM],
+            Self::Browser => &[debian::NODE, debian::CHROMIUM, debian::SSH],
             Self::UsersInterpreter => &[debian::MAKE],
-            Self::SmallInterpreters | Self::Grpcurl | Self::Models | Self::LinuxEnvironment => &[],
+            Self::SmallInterpreters | Self::Grpcurl | Self::Models => &[],
+            Self::LinuxEnvironment => &[debian::SSH],
         }
     }
 

@@ -2,14 +2,12 @@
 //! network.
 
 use crate::{
-    content::bar::Bar,
     context::Context,
-    local_node::launch::rerun,
-    terminal::{out::Out, step_display::StepDisplay},
+    terminal::out::Out,
     verifying::{
-        linux_reruns, proofs,
+        confirming, linux_reruns, proofs,
         report::{print_headline, write_page},
-        rerun_files, source_paths,
+        rerun_files, reruns, source_paths,
         trusted_networks::{data_dirs, load_pins},
         zip_files,
     },
@@ -21,21 +19,25 @@ use client::{
     job::{interpreter, manifest::Manifest},
     text,
     verify::{
-        self, Checked, Environment, Expectation, NetworkPins, OnProgress, Overview, ProofCheck,
-        QuestionCheck, RerunInputs, RerunOrder, Review, RunTask, Sample, Summary, Verdict,
+        self, Checked, Environment, Expectation, NetworkPins, Overview, ProofCheck, QuestionCheck,
+        RerunInputs, Review, Sample, SignedConfirmation, SignerKeys, Summary, Verdict,
         statement::StatementCheck,
         study::{Step, Study, project_of},
     },
 };
 use identity::{NetworkId, PublicKey};
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::{
+    num::NonZeroUsize,
+    path::{Path, PathBuf},
+};
 use tempfile::TempDir;
 
 const AFTER: &str = "\
 The report of a job begins with a verdict, which says whom you have to trust:
   ONLY ITS AUTHOR  nobody else computed the results
   AGREED           other owners did, but the author could choose them
+  CONFIRMED        people whose SSH keys you gave with --signers repeated them
   WITNESSED        the owners of most validators did; see 'polity witness'
   REPEATED         this machine did, with --rerun
   FAILED           a file or a signature is wrong
@@ -86,11 +88,15 @@ node for the files that you do not name.
 
 Linux tasks run again only with --allow-linux, because nothing but the kernel
 confines them. The command then fetches their packages, and looks them up in
-your own channels. A task that does not repeat refutes nobody.
+your own channels. A task that does not repeat refutes nobody. An interrupted
+rerun resumes when you repeat the command.
+
+--write-confirmation saves what repeated, for you to sign with an SSH key. A
+reader gives that key with --signers. Neither of you needs the network's hash.
 
 Exit codes:
   0    every check succeeded, however weak the verdict is; see --require
-  1    the checks succeeded, but no network was named or known
+  1    the checks succeeded, but the network is needed, and is not known
   2    the checks succeeded, but --rerun could not compare the results, because
        this machine has a different version of Polity's engine; or a Linux task
        did not repeat
@@ -104,6 +110,8 @@ Examples:
   polity verify paper.zip --genesis HASH --require witnessed
   polity verify . --rerun --sample 20
   polity verify fits --rerun --allow-linux
+  polity verify paper.zip --rerun --allow-linux --write-confirmation rerun.json
+  polity verify paper.zip --confirmation rerun.json --signers editor.pub
   polity verify receipt.polity --outputs results/ --details
   polity verify out/ --genesis HASH --inputs .
   polity verify out/ --rerun --program sweep.wasm --inputs data/ --task 17.csv
@@ -132,6 +140,12 @@ pub(super) struct Args {
     /// Count only witnesses of this epoch or a later one, which 'polity validator list' shows
     #[arg(long, value_name = "N")]
     epoch: Option<u64>,
+    /// A colleague's confirmation, beside its signature FILE.sig; repeat it for each
+    #[arg(long = "confirmation", value_name = "FILE", requires = "signers")]
+    confirmations: Vec<PathBuf>,
+    /// The public SSH keys whose confirmations you trust, or a file of allowed signers
+    #[arg(long, value_name = "FILE")]
+    signers: Vec<PathBuf>,
     /// Fail if the verdict is weaker than this, or if any line is marked BUT
     #[arg(long, value_name = "VERDICT", ignore_case = true)]
     require: Option<RequiredVerdict>,
@@ -155,7 +169,13 @@ pub(super) struct Args {
     tasks: Vec<String>,
     /// For --rerun: run only N random tasks, or segments of tasks with checkpoints
     #[arg(long, value_name = "N", requires = "rerun", conflicts_with = "tasks")]
-    sample: Option<std::num::NonZeroUsize>,
+    sample: Option<NonZeroUsize>,
+    /// For --rerun: the number of tasks at once. Default: one for each core, if memory allows
+    #[arg(long, value_name = "N", requires = "rerun")]
+    parallel: Option<NonZeroUsize>,
+    /// For --rerun: save what repeated in this new file, for you to sign
+    #[arg(long, value_name = "FILE", requires = "rerun")]
+    write_confirmation: Option<PathBuf>,
     /// Also write verify.html beside the receipt: a page that does these checks in a browser
     #[arg(long)]
     with_page: bool,
@@ -176,6 +196,7 @@ pub(super) struct Args {
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum RequiredVerdict {
     Agreed,
+    Confirmed,
     Witnessed,
     Repeated,
 }
@@ -185,6 +206,7 @@ impl Args {
     fn shortfall(&self, overview: &Overview) -> Option<String> {
         let required = match self.require? {
             RequiredVerdict::Agreed => Verdict::Agreed,
+            RequiredVerdict::Confirmed => Verdict::Confirmed,
             RequiredVerdict::Witnessed => Verdict::Witnessed,
             RequiredVerdict::Repeated => Verdict::Repeated,
         };
@@ -202,8 +224,13 @@ impl Args {
     }
 
     fn review(&self) -> Result<Review, Failure> {
-        for path in &self.inputs {
-            path.metadata().map_err(|error| Failure::file(path, &error))?;
+        let confirmations = self.confirmations.iter().map(|path| SignedConfirmation::paths(path));
+        for path in confirmations.map(|[path, _]| path).chain(self.inputs.clone()) {
+            path.metadata().map_err(|error| Failure::file(&path, &error))?;
+        }
+        let mut signers = SignerKeys::default();
+        for path in &self.signers {
+            signers.read(path, client::machine::now())?;
         }
         let is_file = |named: &str| named.parse::<NetworkId>().is_err();
         Ok(Review {
@@ -214,7 +241,14 @@ impl Args {
             min_epoch: self.epoch.unwrap_or(0),
             page: Some(client::page::html),
             base: self.unpacked_in.clone(),
+            confirmations: self.confirmations.clone(),
+            signers,
+            is_network_optional: self.allow_linux || self.has_confirmation_options(),
         })
+    }
+
+    fn has_confirmation_options(&self) -> bool {
+        !self.signers.is_empty() || self.write_confirmation.is_some()
     }
 
     fn rerun_options(&self) -> Result<RerunInputs, Failure> {
@@ -222,6 +256,7 @@ impl Args {
         Ok(RerunInputs {
             sample: self.sample.map(|size| Sample { size: size.get(), seed }),
             interpreters: interpreter::all_installed(),
+            journal_dir: reruns::journal_dir(),
             ..RerunInputs::default()
         })
     }
@@ -247,6 +282,10 @@ impl Args {
             )
             .next("leave out the option"));
         }
+        if self.has_confirmation_options() {
+            return Err(Failure::usage("only studies and the results of jobs can be confirmed")
+                .next("leave out --signers and --write-confirmation"));
+        }
         if self.owners.is_empty() && (self.inputs.is_empty() || self.rerun) {
             return Ok(());
         }
@@ -261,6 +300,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
         return Err(Failure::usage("--with-page cannot write into a zip file")
             .next("unpack it, and name the folder"));
     }
+    args.write_confirmation.as_deref().map_or(Ok(()), confirming::check_path)?;
     let unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
     args.unpacked_in = unpacked.first().map(|dir| dir.path().into()).unwrap_or_default();
     verify_place(&args, &pins, context).map_err(|failure| zip_files::hide_dirs(failure, &unpacked))
@@ -306,6 +346,9 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
             Vec::new()
         });
     }
+    if args.write_confirmation.is_some() {
+        confirming::refuse_author([&checked], context)?;
+    }
     if args.rerun {
         let mut inputs = RerunInputs {
             program: args.program.clone(),
@@ -316,8 +359,8 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         let _temporary = rerun_files::prepare(&checked, results, &mut inputs, context)?;
         let _outputs = args.prepare_linux(checked.environments_mut(), results, context)?;
         let unit = if inputs.state_dir.is_some() { "segment" } else { "task" };
-        with_engine(unit, context, |run_task, on_progress| {
-            checked.rerun(&inputs, run_task, on_progress)
+        reruns::with_engine(unit, args.parallel, context, |runner, on_progress| {
+            checked.rerun_with(&inputs, runner, on_progress)
         })?;
     }
     let out = context.out;
@@ -340,6 +383,7 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         report.value["sample"] = json!(summary.sample);
         report.value["verdict"] = json!(summary.verdict);
         report.value["summary"] = json!(overview);
+        report.value["confirmations"] = summary.confirmations_json();
         out.lazy_data(report, || match args.details {
             true => {
                 format!("{}{}\n{}", overview.text(), checked.description().text(), checked.text())
@@ -358,6 +402,12 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
     }
     if args.file.is_dir() && checked.compared_files().is_empty() {
         caveats.push("the receipt covers no file in this directory".into());
+    }
+    if let Some(path) = &args.write_confirmation {
+        let name = results.file_name().unwrap_or_default().to_string_lossy();
+        confirming::write(path, args.sample.is_some(), context, |confirmation| {
+            confirmation.add_step(&name, &checked);
+        })?;
     }
     print_last_line(exit, summary.as_ref().is_some_and(Summary::has_diverged), &caveats, out);
     Ok(exit)
@@ -395,6 +445,9 @@ fn verify_study(
         return Err(Failure::usage(format!("no step made {}", text::path(&args.file)))
             .next(format!("check the whole project with: polity verify {root}")));
     }
+    if args.write_confirmation.is_some() {
+        confirming::refuse_author(study.steps.iter().filter_map(Step::checked), context)?;
+    }
     if args.rerun && study.exit != Exit::Unverified {
         let root = study.root.clone();
         let _outputs = args.prepare_linux(study.environments_mut(), &root, context)?;
@@ -405,8 +458,8 @@ fn verify_study(
                 .map(|checked| rerun_files::prepare(checked, &step.dir, inputs, context))
                 .transpose()
         };
-        with_engine("task", context, |run_task, on_progress| {
-            study.rerun(&options, prepare, run_task, on_progress)
+        reruns::with_engine("task", args.parallel, context, |runner, on_progress| {
+            study.rerun_with(&options, prepare, runner, on_progress)
         })?;
     }
     let overview = study.overview(false);
@@ -421,6 +474,11 @@ fn verify_study(
     if let Some(shortfall) = shortfall {
         out.print_message(shortfall);
     }
+    if let Some(path) = &args.write_confirmation {
+        confirming::write(path, args.sample.is_some(), context, |confirmation| {
+            confirmation.add_study(&study);
+        })?;
+    }
     let mut caveats = Vec::new();
     add_caveat(&overview, &mut caveats);
     print_last_line(exit, study.has_diverged(), &caveats, out);
@@ -433,34 +491,6 @@ fn print_last_line(exit: Exit, has_diverged: bool, caveats: &[String], out: Out)
     } else {
         print_headline(exit, caveats, out);
     }
-}
-
-/// Lets `repeat` run tasks on this machine, with a progress bar.
-fn with_engine(
-    unit: &str,
-    context: &Context<'_>,
-    repeat: impl FnOnce(RunTask<'_>, OnProgress<'_>) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let bar = Bar::of_tasks(context.out);
-    let on_progress = |done: usize, all: usize| {
-        if done == 0 {
-            let tasks = text::plural(all, unit);
-            context.out.print_message(format!("running {tasks} again on this machine"));
-        }
-        bar.set(done as u64, Some(all as u64));
-    };
-    let run_task = |order: RerunOrder| {
-        let compiled = bar.hide_during(|| {
-            let display = StepDisplay::new(context.out);
-            let on_progress = |permille| display.show("compiling the program", Some(permille));
-            context.launch.compile_for_rerun(&order, &on_progress)
-        });
-        compiled.map_err(|error| format!("{error:#}"))?;
-        rerun(context.launch, order)
-    };
-    let result = repeat(&run_task, &on_progress);
-    bar.close();
-    result.map_err(interpreter::with_install_advice)
 }
 
 /// Adds what the last line has to say about a verdict.

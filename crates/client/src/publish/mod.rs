@@ -2,6 +2,7 @@
 //!
 //! A [`PublishPlan`] lists every file before any is copied, and [`write()`] copies only those.
 
+mod confirmations;
 mod description;
 mod destination;
 mod disclosure;
@@ -13,6 +14,7 @@ mod stored_outputs;
 mod tro;
 mod writer;
 
+pub use confirmations::PlannedConfirmation;
 pub use destination::Destination;
 pub use packages::packages_above;
 pub use plan::{FileRole, PlannedFile, PlannedStep, PublishPlan};
@@ -30,6 +32,8 @@ pub struct PublishOptions {
     /// Other places with scripts and data.
     pub inputs: Vec<PathBuf>,
     pub attach: Vec<PathBuf>,
+    /// Each lies beside its signature.
+    pub confirmations: Vec<PathBuf>,
     pub withhold: Vec<PathBuf>,
     /// Files to include although they are private or too large.
     pub disclose: Vec<PathBuf>,

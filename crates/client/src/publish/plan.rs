@@ -1,6 +1,6 @@
 //! Finds the steps and files that a publication needs, and gives each file its path.
 
-use super::{PublishOptions, disclosure, stored_outputs};
+use super::{PlannedConfirmation, PublishOptions, disclosure, stored_outputs};
 use crate::{
     Exit, Failure,
     job::{
@@ -31,7 +31,7 @@ use std::{
 
 const MAX_LISTED_FAILURES: usize = 10;
 const LINUX_STEPS: &str = "Linux steps have no witnesses, so results that depend on them rest on \
-    your word until a reviewer reruns them. Their stderr and logs stay out.";
+    your word until somebody reruns them. Their stderr and logs stay out.";
 
 /// Paths in strings are relative to the publication's directory `study`.
 #[derive(Debug, Serialize)]
@@ -40,6 +40,7 @@ pub struct PublishPlan {
     /// Sources first.
     pub steps: Vec<PlannedStep>,
     pub files: BTreeMap<String, PlannedFile>,
+    pub confirmations: Vec<PlannedConfirmation>,
     /// What the author should know before agreeing.
     pub notes: Vec<String>,
     /// What the verifier doubts before any witness is asked, each with its steps.
@@ -134,6 +135,7 @@ impl PublishPlan {
             results: Vec::new(),
             steps: Vec::new(),
             files: BTreeMap::new(),
+            confirmations: Vec::new(),
             notes: Vec::new(),
             doubts: BTreeMap::new(),
             genesis: genesis.expect("a step that verifies has a receipt").clone(),
@@ -168,6 +170,9 @@ impl PublishPlan {
             plan.add_interpreters(steps.iter().filter_map(|at| interpreter_of(&study.steps[*at])))?;
         }
         options.attach.iter().try_for_each(|path| plan.attach(path))?;
+        let ordered = study.order.iter().filter(|at| steps.contains(at));
+        let ordered: Vec<_> = ordered.map(|at| &study.steps[*at]).collect();
+        options.confirmations.iter().try_for_each(|path| plan.add_confirmation(path, &ordered))?;
         plan.strip_notebooks(&study, &steps)?;
         disclosure::decide(&mut plan, &study, &steps, options)?;
         Ok(plan)
@@ -361,7 +366,7 @@ impl PublishPlan {
         Ok(())
     }
 
-    fn path_of(&self, source: &Path) -> Result<String, Failure> {
+    pub(super) fn path_of(&self, source: &Path) -> Result<String, Failure> {
         let below = source.strip_prefix(&self.root).ok().and_then(Path::to_str);
         let below = below.filter(|path| path.split('/').all(|part| part != ".."));
         below.map(String::from).ok_or_else(|| {

@@ -1,6 +1,7 @@
 //! The README of a publication, for a reviewer who has never heard of Polity.
 
 use super::{
+    PlannedConfirmation,
     description::{Description, VERSION, task_counts},
     plan::{interpreter_of, program_path},
 };
@@ -38,6 +39,7 @@ pub(super) fn text(description: &Description<'_>) -> String {
         ("Results", results(description)),
         ("Steps", bullets(description.steps().map(|(_, step)| step_line(description, step)))),
         ("Withheld files", withheld(description)),
+        ("Confirmations", confirmations(description)),
         ("Check it", checking(description)),
         ("Run it again", rerunning(description)),
         ("For the paper's methods", methods(description)),
@@ -71,6 +73,9 @@ fn results(description: &Description<'_>) -> String {
             "these results follow from totals that other owners signed, whom the author could choose"
         }
         Verdict::Agreed => "other owners confirmed these results, but the author could choose them",
+        _ if !description.plan.confirmations.is_empty() => {
+            "the receipts alone rest on the author's word; see the confirmations below"
+        }
         _ => "nobody else vouches for at least one step, so run it again yourself",
     };
     let doubts =
@@ -122,6 +127,35 @@ fn withheld(description: &Description<'_>) -> String {
     )
 }
 
+fn confirmations(description: &Description<'_>) -> String {
+    let all = &description.plan.confirmations;
+    let Some(first) = all.first() else { return String::new() };
+    let lines = bullets(all.iter().map(|confirmation| {
+        let PlannedConfirmation { path, fingerprint, confirmed, unconfirmed } = confirmation;
+        let [confirmed, others] =
+            [confirmed, unconfirmed].map(|steps| listed(steps.iter().map(|step| code(step))));
+        format!(
+            "{}, signed with the key `{fingerprint}`.\n  - Wholly repeated: {confirmed}\n  - Other steps: {others}",
+            code(path)
+        )
+    }));
+    format!(
+        "These files say that somebody ran steps again, and got the same results.\n\n{lines}\n\n\
+         Anybody can make a key, so get each signer's public SSH key from that person or their \
+         institution, and not from the author. Paste it into `verify.html`, or run this here. The \
+         steps that it confirms are then CONFIRMED, and need no network's hash:\n\n    \
+         polity verify . --signers KEY.pub\n\n\
+         OpenSSH alone can check a signature and show its key:\n\n    \
+         ssh-keygen -Y check-novalidate -n polity -s study/{0}.sig < study/{0}",
+        first.path
+    )
+}
+
+/// The verdict of a Linux step does not rest on the network.
+fn needs_network(description: &Description<'_>) -> bool {
+    description.study.steps.iter().any(|step| step.environment().is_none())
+}
+
 fn checking(description: &Description<'_>) -> String {
     let network = description.plan.genesis.network();
     let others = other_owners(description);
@@ -134,15 +168,24 @@ fn checking(description: &Description<'_>) -> String {
             owners(others)
         ),
     };
+    let steps = match needs_network(description) {
+        true => format!(
+            "2. Get the network's hash. The author says that it is `{network}`. {ask}. \
+             Also ask for the network's current epoch, which you can give with `--epoch`.\n\
+             3. Open `verify.html` in a browser, drop this folder or its zip file on it, and enter \
+             the hash. Or run this here; neither needs a network connection:\n\n       polity \
+             verify . --genesis HASH"
+        ),
+        false => {
+            "2. Open `verify.html` in a browser, and drop this folder or its zip file on it. Or \
+                  run this here; neither needs a network connection:\n\n       polity verify ."
+                .into()
+        }
+    };
     format!(
         "1. Get a verifier that did not come from the author, because a changed one can say \
          anything. Build Polity {VERSION} or later from its source, or ask anybody who has \
-         such a version for their `verify.html`, which is the same for all studies.\n\
-         2. Get the network's hash. The author says that it is `{network}`. {ask}. \
-         Also ask for the network's current epoch, which you can give with `--epoch`.\n\
-         3. Open `verify.html` in a browser, drop this folder or its zip file on it, and enter \
-         the hash. Or run this here; neither needs a network connection:\n\n       polity \
-         verify . --genesis HASH\n\n\
+         such a version for their `verify.html`, which is the same for all studies.\n{steps}\n\n\
          Pass the folder on as a zip file. A copy without the hidden `.polity` folders, or with \
          converted line ends, fails the check."
     )
@@ -170,13 +213,16 @@ fn rerunning(description: &Description<'_>) -> String {
         format!("You need {}. {source}.", name.unwrap_or("the author's own interpreter"))
     }));
     let (option, linux) = match description.plan.locks.is_empty() {
-        true => ("", String::new()),
-        false => (" --allow-linux", linux_steps(description)),
+        true => ("--genesis HASH --rerun", String::new()),
+        false => ("--rerun --allow-linux", linux_steps(description)),
     };
+    let details = (linux + &programs).trim_end().to_owned();
     format!(
         "This repeats the jobs on your machine, so that you need not trust those who ran them. \
-         Add `--sample 10` to repeat only ten random tasks.\n\n    polity verify . --genesis \
-         HASH --rerun{option}\n\n{linux}{programs}"
+         Add `--sample 10` to repeat only ten random tasks.\n\n    polity verify . \
+         {option}\n\n{details}\n\n\
+         To vouch for the results to other readers, add `--write-confirmation ../rerun.json`. The \
+         command then says how to sign that file with your SSH key."
     )
 }
 
@@ -240,6 +286,11 @@ fn methods(description: &Description<'_>) -> String {
             "Other members of the network, whom we were able to choose, confirmed the reported \
              results; {others} took part."
         ),
+        _ if !plan.confirmations.is_empty() => {
+            "The supplementary material has signed confirmations of reruns, and names the steps \
+             that they cover."
+                .into()
+        }
         _ => "At least one step was not confirmed by an independent party.".into(),
     });
     if study.steps.iter().any(|step| matches!(step.kind, StepKind::Question | StepKind::Command)) {

@@ -4,6 +4,7 @@ mod agreed_steps;
 mod breaks;
 mod caveats;
 mod command;
+mod confirmations;
 mod description;
 mod evidence;
 mod file_index;
@@ -18,10 +19,12 @@ pub mod query_text;
 mod question;
 mod receipt_groups;
 mod receipt_report;
+mod receipt_rerun;
 mod receipt_set;
 mod rerun;
 mod rerun_report;
 mod run_tasks;
+mod runner;
 mod sample;
 pub mod single_owner;
 mod skips;
@@ -31,6 +34,7 @@ mod summary;
 mod unsuccessful_tasks;
 
 pub use command::{CommandCheck, ValidCommand};
+pub use confirmations::{Confirmation, SignedConfirmation, SignerKeys, TaskCounts};
 pub use description::Description;
 pub use evidence::{EvidenceCheck, ValidEvidence, verify_evidence};
 pub use files::{Difference, Files};
@@ -42,6 +46,7 @@ pub use question::{CheckSum, QuestionCheck, RecomputedAnswer};
 pub use receipt_set::ReceiptSet;
 pub use rerun::{OnProgress, RerunInputs, RerunOrder, RunTask};
 pub use rerun_report::Rerun;
+pub use runner::Runner;
 pub use sample::{Sample, SampleReport};
 pub use summary::{Overview, Review, Summary, Verdict};
 
@@ -241,6 +246,16 @@ impl Checked {
         run_task: RunTask<'_>,
         on_progress: OnProgress<'_>,
     ) -> Result<(), Failure> {
+        self.rerun_with(inputs, Runner::Sequential(run_task), on_progress)
+    }
+
+    /// As [`Self::rerun`], also on several threads.
+    pub fn rerun_with(
+        &mut self,
+        inputs: &RerunInputs,
+        runner: Runner<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Failure> {
         match self {
             Self::Command(_) => {
                 return Err(Failure::usage(
@@ -250,16 +265,17 @@ impl Checked {
             }
             Self::Evidence(check) => {
                 if let Ok(valid) = &mut check.result {
+                    let run_task = runner.run_task();
                     valid.rerun = Some(rerun::evidence(valid, inputs, run_task, on_progress)?);
                 }
             }
             Self::Receipt(check) => {
                 if let Ok(valid) = &mut check.result {
                     let tasks = rerun::selected(valid, &inputs.tasks)?;
-                    rerun::receipts(vec![(valid, tasks)], inputs, run_task, on_progress)?;
+                    rerun::receipts(vec![(valid, tasks)], inputs, runner, on_progress)?;
                 }
             }
-            Self::ReceiptSet(receipt_set) => receipt_set.rerun(inputs, run_task, on_progress)?,
+            Self::ReceiptSet(receipt_set) => receipt_set.rerun(inputs, runner, on_progress)?,
         }
         Ok(())
     }

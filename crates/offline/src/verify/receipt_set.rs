@@ -2,9 +2,10 @@
 //! the run's own job.
 
 use super::{
-    Environment, Files, NetworkPins, ReceiptCheck, RerunInputs, ValidReceipt, Verify, files, linux,
+    Environment, Files, NetworkPins, ReceiptCheck, RerunInputs, Runner, ValidReceipt, Verify,
+    files, linux,
     receipt_groups::{self, ReceiptGroup},
-    rerun::{self, OnProgress, RunTask},
+    rerun::{self, OnProgress},
     rerun_report::Rerun,
     row,
     summary::quoted,
@@ -227,7 +228,7 @@ impl ReceiptSet {
     pub(super) fn rerun(
         &mut self,
         inputs: &RerunInputs,
-        run_task: RunTask<'_>,
+        runner: Runner<'_>,
         on_progress: OnProgress<'_>,
     ) -> Result<(), Failure> {
         let covered = || self.parts.iter().flat_map(|part| &part.covered);
@@ -251,7 +252,7 @@ impl ReceiptSet {
                 selected.push((result, tasks));
             }
         }
-        rerun::receipts(selected, inputs, run_task, on_progress)
+        rerun::receipts(selected, inputs, runner, on_progress)
     }
 
     pub(super) fn segment_files(&self, all_states: bool) -> Vec<ResultFile> {

@@ -1,9 +1,9 @@
 //! Runs tasks of a receipt or evidence file again on this machine, to compare the outcomes.
 
 use super::{
-    Sample, ValidEvidence, ValidReceipt,
+    Runner, Sample, ValidEvidence, ValidReceipt,
     file_index::{CommonFiles, FileIndex, NeededFile},
-    linux::{self, Divergence},
+    receipt_rerun::ReceiptRerun,
     rerun_report::{Comparison, LISTED, Rerun, RerunTask},
 };
 use crate::{exit::Exit, failure::Failure, text};
@@ -15,7 +15,7 @@ use protocol::{
     StatementIds, TaskIndex, TaskSpec, TaskTable,
     port::{SpillDir, StoredInputs},
 };
-use std::{borrow::Cow, collections::BTreeMap, fs, mem, path::PathBuf, ptr, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, mem, path::PathBuf, ptr, sync::Arc};
 
 /// How much of its inputs a task gets in memory with [`RerunInputs::spill_dir`].
 const MEMORY_BYTES: u64 = 64 << 20;
@@ -41,6 +41,9 @@ pub struct RerunInputs {
     /// An empty directory in which each segment leaves its state for the next one. Without it, and
     /// for a sample, the states must be among the inputs.
     pub state_dir: Option<PathBuf>,
+    /// A directory in which an unfinished rerun notes the tasks that have repeated, so that the next
+    /// one can skip them.
+    pub journal_dir: Option<PathBuf>,
 }
 
 impl RerunInputs {
@@ -86,29 +89,40 @@ pub struct RerunOrder {
 /// machine's engine, or why there is none that can be compared.
 pub type RunTask<'a> = &'a dyn Fn(RerunOrder) -> Result<Outcome, String>;
 
-/// Called before each task with the number of finished tasks and of all tasks.
+/// Called at the start and after each task with the number of finished tasks and of all tasks.
 pub type OnProgress<'a> = &'a dyn Fn(usize, usize);
 
 /// What is needed to run tasks of one job again.
-struct RerunContext<'a> {
-    run_task: RunTask<'a>,
-    files: FileIndex,
-    spill_dir: Option<PathBuf>,
-    job: &'a Job,
+pub(super) struct RerunContext<'a> {
+    pub(super) files: FileIndex,
+    pub(super) spill_dir: Option<PathBuf>,
+    job: Job,
     tables: JobTables<'a>,
     /// The ids in the outcomes of the tasks.
     ids: StatementIds,
     common: Option<CommonFiles<'a>>,
+}
+
+/// What one thread keeps from task to task.
+pub(super) struct Worker<'a> {
+    pub(super) run_task: RunTask<'a>,
+    /// It names this thread's directories.
+    pub(super) number: usize,
     /// The previous task's program and in-memory inputs, which the next task often reuses.
-    loaded: BTreeMap<Cid, Bytes>,
+    pub(super) loaded: BTreeMap<Cid, Bytes>,
+}
+
+impl<'a> Worker<'a> {
+    pub(super) fn new(run_task: RunTask<'a>, number: usize) -> Self {
+        Self { run_task, number, loaded: BTreeMap::new() }
+    }
 }
 
 impl<'a> RerunContext<'a> {
     /// Indexes the local files. Fails with a list of missing files.
-    fn prepare(
-        run_task: RunTask<'a>,
+    pub(super) fn prepare(
         inputs: &RerunInputs,
-        job: &'a Job,
+        job: Job,
         tables: JobTables<'a>,
         ids: Option<StatementIds>,
         tasks: &[TaskIndex],
@@ -139,14 +153,12 @@ impl<'a> RerunContext<'a> {
             };
             let common = tables.tables().find(has_many).map(|table| CommonFiles::of(table, &files));
             return Ok(Self {
-                run_task,
                 common,
                 files,
                 spill_dir: inputs.spill_dir.clone(),
                 job,
                 tables,
                 ids,
-                loaded: BTreeMap::new(),
             });
         }
         if let Some(program) = &inputs.program
@@ -183,20 +195,27 @@ impl<'a> RerunContext<'a> {
         ))
     }
 
-    fn spec(&self, task: TaskIndex) -> Result<Cow<'a, TaskSpec>, Failure> {
+    pub(super) fn spec(&self, task: TaskIndex) -> Result<Cow<'a, TaskSpec>, Failure> {
         self.tables.row(task).ok_or_else(|| no_task(task))
     }
 
     /// If the outcome of this machine's engine cannot be compared with the job's: both engines.
-    fn compare(&self, here: &Outcome) -> Option<Comparison> {
+    pub(super) fn compare(&self, here: &Outcome) -> Option<Comparison> {
         let (theirs, ours) = (self.job.engine, here.fingerprint);
         (theirs != ours).then_some(Comparison::OtherEngine { theirs, ours })
     }
 
-    fn run(&mut self, task: TaskIndex, outputs_dir: Option<PathBuf>) -> Result<Outcome, Failure> {
+    /// `files` are those of this context, with any state from which the task goes on.
+    pub(super) fn run(
+        &self,
+        task: TaskIndex,
+        files: &FileIndex,
+        outputs_dir: Option<PathBuf>,
+        worker: &mut Worker<'_>,
+    ) -> Result<Outcome, Failure> {
         let spec = self.spec(task)?;
         let (table, _) = self.tables.find(task).ok_or_else(|| no_task(task))?;
-        let reader = &self.files.reader;
+        let reader = &files.reader;
         let caps = SizeCaps::IN_MEMORY;
         let mut room_bytes = if self.spill_dir.is_some() { MEMORY_BYTES } else { caps.input_bytes };
         let mut size_if_stored = |cid: &Cid| {
@@ -219,10 +238,10 @@ impl<'a> RerunContext<'a> {
             stdin: spec.stdin.and_then(|cid| Some((cid, size_if_stored(&cid)?))),
             spill_dir: SpillDir { path, reserve_bytes: RESERVE_BYTES },
         };
-        let earlier = mem::take(&mut self.loaded);
+        let earlier = mem::take(&mut worker.loaded);
         let mut load = |cid: Cid, read: fn(&FileIndex, &Cid) -> Result<Bytes, Failure>| {
-            let bytes = earlier.get(&cid).cloned().map_or_else(|| read(&self.files, &cid), Ok)?;
-            self.loaded.insert(cid, bytes.clone());
+            let bytes = earlier.get(&cid).cloned().map_or_else(|| read(files, &cid), Ok)?;
+            worker.loaded.insert(cid, bytes.clone());
             Ok::<_, Failure>(bytes)
         };
         let mut inputs = Vec::new();
@@ -255,7 +274,7 @@ impl<'a> RerunContext<'a> {
         };
         // Frees unused inputs before the task runs.
         drop(earlier);
-        (self.run_task)(order).map_err(|error| {
+        (worker.run_task)(order).map_err(|error| {
             if let Some(cause) = reader.failure.get() {
                 return Failure::usage(cause.clone()).next("try again when nothing writes to it");
             }
@@ -290,154 +309,22 @@ pub(super) fn selected(valid: &ValidReceipt, names: &[String]) -> Result<Vec<Tas
 pub(super) fn receipts(
     parts: Vec<(&mut ValidReceipt, Vec<TaskIndex>)>,
     inputs: &RerunInputs,
-    run_task: RunTask<'_>,
+    runner: Runner<'_>,
     on_progress: OnProgress<'_>,
 ) -> Result<(), Failure> {
     let all = parts.iter().enumerate();
     let all = all.flat_map(|(at, (_, tasks))| tasks.iter().map(move |task| (at, *task)));
     let drawn = inputs.sample.map(|sample| sample.draw(all.collect()));
-    for (at, (valid, tasks)) in parts.into_iter().enumerate() {
+    let mut planned = Vec::new();
+    for (at, (valid, tasks)) in parts.iter().enumerate() {
         let is_drawn = |task| drawn.as_ref().is_none_or(|drawn| drawn.contains(&(at, task)));
-        let rerun = receipt(valid, tasks, is_drawn, inputs, run_task, on_progress)?;
+        planned.push(ReceiptRerun::prepare(valid, tasks, is_drawn, inputs)?);
+    }
+    let reruns = runner.run(planned, inputs, on_progress)?;
+    for ((valid, _), rerun) in parts.into_iter().zip(reruns) {
         valid.rerun = Some(rerun);
     }
     Ok(())
-}
-
-/// Runs tasks of a receipt again. If this machine has another engine, only the first task.
-pub(super) fn receipt(
-    valid: &ValidReceipt,
-    mut tasks: Vec<TaskIndex>,
-    is_drawn: impl Fn(TaskIndex) -> bool,
-    inputs: &RerunInputs,
-    run_task: RunTask<'_>,
-    on_progress: OnProgress<'_>,
-) -> Result<Rerun, Failure> {
-    let body = &valid.receipt.body;
-    let segments = &valid.report.segments;
-    let by_task: BTreeMap<_, _> = body.all_outcomes().map(|ran| (ran.task, ran)).collect();
-    let drawn = tasks.iter().filter(|task| is_drawn(**task));
-    let outcomes: Vec<_> = drawn.filter_map(|task| by_task.get(task).copied()).collect();
-    if valid.environment.is_some() {
-        return linux_receipt(valid, &tasks, &outcomes, inputs, run_task, on_progress);
-    }
-    // A sample needs the files of all tasks, or an author could withhold those of a false one.
-    let state_dir = inputs.state_dir.as_ref().filter(|_| inputs.sample.is_none());
-    tasks.retain(|task| state_dir.is_none() || segments.task_of(*task) == *task);
-    let order = &body.order.payload;
-    let (program, seed) = (order.program_for(&body.table), order.seed_for(&body.table));
-    let job = &Job { program, seed, ..order.clone() };
-    let (tables, ids) = (body.tables(), body.statement_ids());
-    let mut context = RerunContext::prepare(run_task, inputs, job, tables, ids, &tasks)?;
-    let given = context.files.clone();
-    let mut all = Vec::new();
-    for (done, outcome) in outcomes.iter().enumerate() {
-        on_progress(done, outcomes.len());
-        let task = outcome.task;
-        let others = valid.report.refuted.get(&task).into_iter().flatten();
-        // One directory has the state that this segment reads, and the other gets the next one.
-        let next_state = state_dir.filter(|_| body.is_checkpoint(outcome));
-        let next_state = next_state.map(|dir| dir.join((done % 2).to_string()));
-        if let Some(dir) = next_state.as_ref().filter(|dir| dir.exists()) {
-            fs::remove_dir_all(dir).map_err(|error| Failure::file(dir, &error))?;
-        }
-        let mut here = context.run(task, next_state.clone())?;
-        match &next_state {
-            Some(dir) if outcomes.get(done + 1).is_some_and(|next| job.is_added(next.task)) => {
-                context.files = given.with_dir(dir)?
-            }
-            _ if order.has_checkpoints() => context.files = given.clone(),
-            _ => {}
-        }
-        let other_engine = context.compare(&here);
-        if other_engine.is_none() {
-            here.fingerprint = order.fingerprint_for(&body.table);
-        }
-        let found = other_engine.unwrap_or_else(|| match differences(outcome, &here) {
-            differs if differs.is_empty() => Comparison::Same,
-            differs => Comparison::Other { differs },
-        });
-        // With another engine the remaining tasks could not be compared either.
-        let is_other = matches!(found, Comparison::OtherEngine { .. });
-        let lacks_state = next_state.is_some() && found != Comparison::Same;
-        let mut name = context.spec(task)?.name.clone();
-        if order.has_checkpoints() {
-            name = format!("{name}, segment {}", segments.number(task));
-        }
-        all.push(RerunTask {
-            task,
-            name,
-            expected: outcome.digest(),
-            here: here.digest(),
-            found,
-            others: others.map(|(node, _)| *node).collect(),
-        });
-        if is_other || lacks_state {
-            break;
-        }
-    }
-    Ok(Rerun(all))
-}
-
-/// Runs the Linux tasks with these `outcomes` again, if the reviewer has allowed it.
-fn linux_receipt(
-    valid: &ValidReceipt,
-    tasks: &[TaskIndex],
-    outcomes: &[&Outcome],
-    inputs: &RerunInputs,
-    run_task: RunTask<'_>,
-    on_progress: OnProgress<'_>,
-) -> Result<Rerun, Failure> {
-    let environment = valid.environment().expect("the caller found an environment");
-    let dir = environment.rerun_dir.as_ref().ok_or_else(linux::needs_consent)?.join("outputs");
-    let lock = environment.lock().ok_or_else(|| {
-        Failure::usage("the lock of these tasks, .polity/environment.lock, is missing or changed")
-            .next("ask the author for it, or name the polity.lock that ran with --program FILE")
-    })?;
-    let body = &valid.receipt.body;
-    let job = &body.order.payload;
-    let mut context =
-        RerunContext::prepare(run_task, inputs, job, body.tables(), body.statement_ids(), tasks)?;
-    context.loaded.insert(job.program, lock.to_string().into());
-    let mut all = Vec::new();
-    let mut explained = 0;
-    for (done, signed) in outcomes.iter().enumerate() {
-        on_progress(done, outcomes.len());
-        let outputs_dir = (explained < LISTED).then_some(&dir);
-        let here = context.run(signed.task, outputs_dir.cloned())?;
-        let found = match context.compare(&here) {
-            Some(other_engine) => other_engine,
-            None if protocol::linux::repeats(&body.table, signed, &here) => Comparison::Same,
-            None => {
-                explained += 1;
-                Comparison::NotRepeated(Divergence::of(valid, signed, &here, outputs_dir)?.into())
-            }
-        };
-        if dir.exists() {
-            fs::remove_dir_all(&dir).map_err(|error| Failure::file(&dir, &error))?;
-        }
-        all.push(RerunTask {
-            task: signed.task,
-            name: context.spec(signed.task)?.name.clone(),
-            expected: signed.digest(),
-            here: here.digest(),
-            found,
-            others: Vec::new(),
-        });
-    }
-    Ok(Rerun(all))
-}
-
-/// The parts in which two outcomes of the same task and engine differ.
-fn differences(expected: &Outcome, here: &Outcome) -> Vec<&'static str> {
-    let parts = [
-        ("its end", expected.end != here.end),
-        ("fuel", expected.fuel != here.fuel),
-        ("its files", expected.outputs != here.outputs),
-        ("stdout", expected.stdout != here.stdout),
-        ("stderr", expected.stderr != here.stderr),
-    ];
-    parts.into_iter().filter(|(_, differs)| *differs).map(|(part, _)| part).collect()
 }
 
 /// Runs the disputed task of an evidence file again.
@@ -475,9 +362,9 @@ pub(super) fn evidence(
             .next("run the command without --task"));
     }
     let ids = StatementIds::new(job, &job.id(), addition);
-    let mut context = RerunContext::prepare(run_task, inputs, job, tables, ids, &[task])?;
+    let context = RerunContext::prepare(inputs, job.clone(), tables, ids, &[task])?;
     on_progress(0, 1);
-    let outcome = context.run(task, None)?;
+    let outcome = context.run(task, &context.files, None, &mut Worker::new(run_task, 0))?;
     let here = outcome.digest();
     let accused = &valid.report.accused;
     let claimant = accused.iter().find(|accused| accused.claimed == Some(here));

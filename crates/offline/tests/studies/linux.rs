@@ -75,14 +75,14 @@ impl LinuxStep<'_> {
     }
 }
 
-fn look_up(environment: &mut Environment, listing: PackageListing) {
+pub(super) fn look_up(environment: &mut Environment, listing: PackageListing) {
     let packages = environment.lock().unwrap().packages.iter();
     environment.listings = Some(packages.map(|package| (package.clone(), listing)).collect());
 }
 
 impl Project {
     /// Linux tasks get another stderr here, and write `content` if it is given.
-    fn rerun_linux(
+    pub(super) fn rerun_linux(
         &self,
         content: Option<&str>,
         sample: Option<Sample>,
@@ -107,7 +107,7 @@ impl Project {
         study.rerun(&options, |_, _| Ok(()), &run_task, &|_, _| {}).map(|()| study)
     }
 
-    fn allow(&self, environment: &mut Environment) {
+    pub(super) fn allow(&self, environment: &mut Environment) {
         environment.allow_rerun(self.dir.path());
         look_up(environment, PackageListing::Listed);
     }
@@ -321,7 +321,7 @@ fn a_difference_is_explained_and_refutes_nobody() {
 }
 
 /// A witnessed step in WebAssembly reads the result of a Linux step.
-fn mixed() -> Project {
+pub(super) fn mixed() -> Project {
     let mut project = Project {
         nodes: WITNESSES,
         order: Project::new().order,

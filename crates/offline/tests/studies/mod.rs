@@ -1,9 +1,11 @@
 //! Studies of honest authors, and of those who want to fool a reviewer.
 
+mod confirmations;
 mod forms;
 mod linux;
 mod project;
 mod recorded;
+mod runner;
 
 use crate::fixture;
 use identity::Digest;

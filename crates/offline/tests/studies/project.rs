@@ -31,6 +31,8 @@ pub(super) struct Project {
     pub(super) order: Job,
     pub(super) stderr: &'static str,
     pub(super) review: Review,
+    /// Whether the reviewer knows the network.
+    pub(super) is_pinned: bool,
     pub(super) outcomes: Vec<Outcome>,
 }
 
@@ -48,6 +50,7 @@ impl Project {
             order: Job { seed: api::defaults::seed(None), ..fixture::order().payload },
             stderr: "",
             review: Review::default(),
+            is_pinned: true,
             outcomes: Vec::new(),
         }
     }
@@ -198,7 +201,8 @@ impl Project {
     pub(super) fn check(&self) -> Study {
         let root = self.path(if self.path("../publication.json").exists() { ".." } else { "." });
         assert!(Study::is_at(&root));
-        let pins = NetworkPins { refuse_others: false, ..NetworkPins::one(network(), "the test") };
+        let known = self.is_pinned.then(|| (network(), "the test".into()));
+        let pins = NetworkPins { pins: known.into_iter().collect(), refuse_others: false };
         // The sums belong to `statistics`, whose tests have studies with them.
         let skip_sum: CheckSum = |receipt, _| {
             Ok(RecomputedAnswer {

@@ -79,15 +79,21 @@ impl Command<'_> {
     }
 }
 
-fn two_steps() -> (Project, [String; 2]) {
+pub(super) fn two_steps() -> (Project, [String; 2]) {
+    two_steps_with("2")
+}
+
+/// `plot` is the text of the second script.
+pub(super) fn two_steps_with(plot: &str) -> (Project, [String; 2]) {
     let mut project = Project::new();
     let clean = Command {
         output: ["data/clean.rds", "clean"],
         ..command("Rscript code/clean.R", &[("code/clean.R", "1"), ("data/raw.csv", "raw")])
     };
+    let files = [("code/plot.R", plot), ("data/clean.rds", "")];
     let plot = Command {
         recording: Recording { working_dir: "code".into(), ..Recording::default() },
-        ..command("Rscript plot.R", &[("code/plot.R", "2"), ("data/clean.rds", "")])
+        ..command("Rscript plot.R", &files)
     };
     let dirs = [clean, plot].map(|step| step.record_in(&mut project));
     (project, dirs)

@@ -32,7 +32,8 @@ The data and results of private jobs stay out, and so do files that are too
 large. The publication names them by their hashes.
 
 Linux steps have no witnesses. Their locks are included, and --with-packages
-adds the packages themselves.
+adds the packages themselves. --confirmation includes a colleague's signed
+rerun, which counts for every step that has not changed since.
 
 Exit codes:
   0    the publication is complete and verifies; otherwise nothing is written
@@ -44,6 +45,7 @@ Exit codes:
 Examples:
   polity publish figure -o paper --dry-run
   polity publish figure table.csv -o paper.zip --attach Makefile
+  polity publish . -o paper.zip --confirmation rerun.json
   polity publish figure -o paper --withhold raw cleaned --no-witness";
 
 /// `polity publish`
@@ -65,6 +67,9 @@ pub(super) struct Args {
     /// Add files that no step used, such as a Makefile
     #[arg(long, value_name = "FILE", num_args = 1..)]
     attach: Vec<PathBuf>,
+    /// Include a colleague's confirmation, with its signature FILE.sig; repeat it for each
+    #[arg(long = "confirmation", value_name = "FILE")]
+    confirmations: Vec<PathBuf>,
     /// Leave out these inputs or results, and name them by their hashes
     #[arg(long, value_name = "PATH", num_args = 1..)]
     withhold: Vec<PathBuf>,
@@ -110,6 +115,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         root: args.from,
         inputs: args.inputs,
         attach: args.attach,
+        confirmations: args.confirmations,
         withhold: args.withhold,
         disclose: args.disclose,
         max_file_bytes: args.max_file_size,
@@ -176,6 +182,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     ));
     if (plan.locks().next().is_some() || plan.steps.iter().any(|step| !step.unwitnessed.is_empty()))
         && overview.verdict < Verdict::Witnessed
+        && !plan.confirmations.iter().any(|confirmation| confirmation.unconfirmed.is_empty())
     {
         out.print_advice(rerun_advice(&plan, &options, &destination));
     }
@@ -187,7 +194,7 @@ fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Dest
     let mut command = format!("polity verify{} --rerun", quoted(&destination.path));
     let mut place = "";
     if plan.locks().next().is_some() {
-        command += &format!(" --allow-linux --genesis {}", plan.genesis.network());
+        command += " --allow-linux";
         place = ", on a machine that has not joined a network";
     }
     if plan.files.values().any(|file| file.withheld.is_some()) {
@@ -195,6 +202,7 @@ fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Dest
         command.extend([&options.root].into_iter().chain(&options.inputs).map(quoted));
     }
     format!(
-        "Without witnesses, reviewers have to repeat the tasks. Try that yourself{place}:\n  {command}"
+        "Without witnesses, reviewers have to repeat the tasks. Try that yourself{place}:\n  {command}\n\
+         A colleague who adds --write-confirmation rerun.json can vouch for them to all readers."
     )
 }

@@ -49,6 +49,10 @@ struct DifferingFile {
 }
 
 impl Divergence {
+    pub(in crate::verify) fn has_other_end(&self) -> bool {
+        self.ends.is_some()
+    }
+
     /// `outputs_dir` has the files of this machine's outcome, under any names.
     pub(in crate::verify) fn of(
         valid: &ValidReceipt,

@@ -10,7 +10,7 @@ use protocol::{
     Body, Kind,
     linux::{Lock, Package, PackageFormat},
 };
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,12 +27,14 @@ pub struct Environment {
     pub(in crate::verify) fault: Option<String>,
     /// What the reviewer's own channels say. `None` without a look-up.
     pub listings: Option<BTreeMap<Package, PackageListing>>,
+    /// The signers of confirmations whose channels stand in for the reviewer's.
+    pub(in crate::verify) looked_up_by: BTreeSet<String>,
     /// The file names of the packages that overwrite others' files, once it is built here.
     pub overwriting: BTreeSet<String>,
     pub(in crate::verify) rerun_dir: Option<PathBuf>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PackageListing {
     Unchecked,
@@ -56,6 +58,7 @@ impl Environment {
             lock: None,
             fault: None,
             listings: None,
+            looked_up_by: BTreeSet::new(),
             overwriting: BTreeSet::new(),
             rerun_dir: None,
         };

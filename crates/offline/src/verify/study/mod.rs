@@ -25,7 +25,9 @@ pub use model::{
 };
 
 use super::{
-    CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict, files,
+    CheckSum, NetworkPins, Review, SampleReport, Summary, Verdict,
+    confirmations::Confirmations,
+    files,
     statement::StatementCheck,
     summary::{MAX_CHARS, listed, quoted},
 };
@@ -44,6 +46,7 @@ use protocol::{Checkpoints, Witnesses};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 #[derive(Debug)]
@@ -77,6 +80,7 @@ pub struct Study {
     unjoined: BTreeSet<Cid>,
     claims: Claims,
     review: Review,
+    confirmations: Arc<Confirmations>,
 }
 
 /// What the unsigned indexes of publications say.
@@ -131,6 +135,8 @@ impl Study {
     ) -> Result<Self, Failure> {
         let mut study = Self::new(review);
         let mut folder = study.search(roots)?;
+        let included = study.root.join(publication::CONFIRMATIONS_DIR);
+        study.confirmations = Confirmations::read(review, Some(&included)).into();
         let mut tables = Vec::new();
         for dir in &folder.step_dirs | &study.claims.steps {
             // A task may have written a file with the name of a receipt.
@@ -199,6 +205,7 @@ impl Study {
             unjoined: BTreeSet::new(),
             claims: Claims::default(),
             review: review.clone(),
+            confirmations: Arc::default(),
         }
     }
 
@@ -440,7 +447,7 @@ impl Study {
             true => has_proven_states && Checkpoints::state_path(name).is_some(),
             false => !raw.contains(cid),
         };
-        Summary::of_step(step.checked()?, &review, found, is_computed)
+        Summary::of_step(step.checked()?, &review, self.confirmations.clone(), found, is_computed)
     }
 
     /// A file on this machine with the content of an input.
@@ -455,7 +462,7 @@ impl Study {
     }
 
     /// Files beside a publication's `study` begin with `..`.
-    fn below_root(&self, path: &Path) -> PathBuf {
+    pub(super) fn below_root(&self, path: &Path) -> PathBuf {
         let bases = self.root.ancestors().take_while(|base| base.starts_with(&self.top));
         let below = bases.enumerate().find_map(|(levels, base)| {
             Some(Path::new(&"../".repeat(levels)).join(path.strip_prefix(base).ok()?))

@@ -1,12 +1,13 @@
 //! Puts a study into words, for a reviewer who knows nothing of Polity.
 
-use super::{FileKind, FileState, FinalFiles, Signer, Step, StepInput, StepKind, Study};
+use super::{FileKind, FileState, FinalFiles, Step, StepInput, StepKind, Study};
 use crate::{
     exit::Exit,
     lazy_json::LazyJson,
     text::{self, plural},
     verify::{
-        Overview, Verdict,
+        Overview, Summary, Verdict,
+        confirmations::Coverage,
         files::LINE_ENDS,
         summary::{MAX_CHARS, OTHER_PAGE, STORED_OUTPUTS, abridged, listed, quoted},
     },
@@ -88,6 +89,7 @@ impl Study {
         let steps = self.steps.iter().map(|step| {
             let mut value = json!(step);
             value["summary"] = json!(step.overview(true));
+            value["confirmed_by"] = json!(step.confirmed_by());
             step.description().add_to(value.into())
         });
         let copies = self.copies.iter().map(|(path, file)| (path.to_string_lossy(), file));
@@ -105,6 +107,7 @@ impl Study {
             "copies": copies.collect::<Vec<_>>(),
             "unrelated": self.unrelated.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>(),
             "sample": self.sample,
+            "confirmations": self.confirmations.json(&coverage_of(&self.steps)),
         });
         LazyJson::with_list(value, "steps", steps)
     }
@@ -121,7 +124,7 @@ impl Step {
             Some(summary) if verdict != Verdict::Failed => summary.overview(is_detailed),
             _ => Overview {
                 verdict,
-                headline: vouched(verdict, &self.signers, is_detailed),
+                headline: vouched(verdict, &[self], is_detailed),
                 doubts: abridged(self.failures.iter().cloned(), is_detailed),
                 facts: Vec::new(),
                 is_detailed,
@@ -133,6 +136,11 @@ impl Step {
             overview.facts.extend(self.own_facts(is_detailed));
         }
         overview
+    }
+
+    /// The signers who confirmed all its tasks.
+    pub fn confirmed_by(&self) -> Vec<&String> {
+        self.check.summary.iter().flat_map(|summary| summary.coverage().whole_signers()).collect()
     }
 
     fn own_facts(&self, is_detailed: bool) -> impl Iterator<Item = Fact> {
@@ -186,8 +194,11 @@ impl StudyWording<'_> {
         let study = self.study;
         let traced: BTreeSet<_> =
             study.finals.iter().flat_map(|group| &group.trace.steps).collect();
-        let signers = traced.iter().flat_map(|at| &study.steps[**at].signers);
-        vouched(study.verdict, signers, self.is_detailed)
+        let steps: Vec<_> = match traced.is_empty() && study.verdict == Verdict::Confirmed {
+            true => study.steps.iter().collect(),
+            false => traced.iter().map(|at| &study.steps[**at]).collect(),
+        };
+        vouched(study.verdict, &steps, self.is_detailed)
     }
 
     fn failures(&self) -> Vec<String> {
@@ -219,7 +230,8 @@ impl StudyWording<'_> {
 
     fn doubts(&self) -> Vec<String> {
         let study = self.study;
-        let mut doubts = self.doubts_about_files();
+        let mut doubts = study.confirmations.doubts(&coverage_of(&study.steps));
+        doubts.extend(self.doubts_about_files());
         // A doubt about many steps appears once.
         let mut shared = BTreeMap::<String, Vec<&PathBuf>>::new();
         for step in study.ordered_steps() {
@@ -306,6 +318,7 @@ impl StudyWording<'_> {
         let study = self.study;
         let shown = |limit| if self.is_detailed { usize::MAX } else { limit };
         let mut facts = vec![("You trust", self.trust())];
+        facts.extend(study.confirmations.facts(&coverage_of(&study.steps)));
         facts.extend(
             study.finals.iter().take(shown(MAX_RESULTS)).flat_map(|group| self.result(group)),
         );
@@ -375,8 +388,9 @@ impl StudyWording<'_> {
     fn trust(&self) -> String {
         let Study { steps, verdict, .. } = self.study;
         let summaries = steps.iter().filter_map(|step| step.check.summary.as_ref());
+        let has_witnesses = summaries.clone().any(Summary::has_witnessed_tasks);
         match summaries.min_by_key(|summary| summary.strength(*verdict)) {
-            Some(weakest) => weakest.trust(*verdict),
+            Some(weakest) => weakest.trust(*verdict, has_witnesses),
             None => "the owners of the data, and those who added it up.".into(),
         }
     }
@@ -437,7 +451,7 @@ impl StudyWording<'_> {
             }
             None => format!("{}, ", step.title),
         };
-        let mut verdict = vouched(step.verdict, &step.signers, self.is_detailed);
+        let mut verdict = vouched(step.verdict, &[step], self.is_detailed);
         if step.check.summary.is_some() && verdict == self.verdict_with_owners() {
             verdict = step.verdict.label().into();
         }
@@ -539,6 +553,10 @@ impl StudyWording<'_> {
     }
 }
 
+fn coverage_of<'s>(steps: impl IntoIterator<Item = &'s Step>) -> Coverage {
+    Coverage::sum(steps.into_iter().flat_map(|step| &step.check.summary).map(Summary::coverage))
+}
+
 fn is_below(path: &Path, dirs: &BTreeSet<&Path>) -> bool {
     path.ancestors().any(|above| dirs.contains(above))
 }
@@ -561,6 +579,7 @@ impl Verdict {
             Self::Failed => "FAILED",
             Self::AuthorOnly => "ONLY ITS AUTHOR",
             Self::Agreed => "AGREED",
+            Self::Confirmed => "CONFIRMED",
             Self::Witnessed => "WITNESSED",
             Self::Repeated => "REPEATED on this machine",
         }
@@ -568,13 +587,12 @@ impl Verdict {
 }
 
 /// A verdict with the owners behind it.
-fn vouched<'s>(
-    verdict: Verdict,
-    signers: impl IntoIterator<Item = &'s Signer>,
-    is_detailed: bool,
-) -> String {
+fn vouched(verdict: Verdict, steps: &[&Step], is_detailed: bool) -> String {
+    if verdict == Verdict::Confirmed {
+        return coverage_of(steps.iter().copied()).headline(is_detailed);
+    }
     let mut owners = BTreeMap::<_, bool>::new();
-    for signer in signers {
+    for signer in steps.iter().flat_map(|step| &step.signers) {
         if (verdict == Verdict::Agreed && signer.has_computed)
             || (verdict == Verdict::Witnessed && signer.is_witness)
         {

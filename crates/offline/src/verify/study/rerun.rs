@@ -7,8 +7,8 @@ use crate::{
     failure::Failure,
     text,
     verify::{
-        Environment, OnProgress, RerunInputs, RunTask, SampleReport, Summary, linux, rerun,
-        rerun_report::Comparison,
+        Checked, Environment, OnProgress, RerunInputs, RunTask, Runner, SampleReport, Summary,
+        linux, receipt_rerun::ReceiptRerun, rerun, rerun_report::Comparison,
     },
 };
 use protocol::{JobId, TaskIndex};
@@ -31,12 +31,24 @@ impl Study {
 
     /// Repeats all tasks whose inputs are not withheld, or one sample of them all. A study that has
     /// failed runs nothing. `prepare` completes the inputs of a step, and may return temporary
-    /// files, which live until that step has run.
+    /// files, which live until the rerun ends.
     pub fn rerun<T>(
         &mut self,
         options: &RerunInputs,
         prepare: impl Fn(&Step, &mut RerunInputs) -> Result<T, Failure>,
         run_task: RunTask<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Failure> {
+        self.rerun_with(options, prepare, Runner::Sequential(run_task), on_progress)
+    }
+
+    /// As [`Self::rerun`], also on several threads. Steps need not wait for each other, because
+    /// each reads the signed results of the earlier ones.
+    pub fn rerun_with<T>(
+        &mut self,
+        options: &RerunInputs,
+        prepare: impl Fn(&Step, &mut RerunInputs) -> Result<T, Failure>,
+        runner: Runner<'_>,
         on_progress: OnProgress<'_>,
     ) -> Result<(), Failure> {
         if self.exit == Exit::Unverified {
@@ -58,14 +70,13 @@ impl Study {
         if let Some(sample) = options.sample {
             drawn = sample.draw(drawn.into_iter().collect());
         }
-        let mut repeated = BTreeSet::new();
+        let mut temporary = Vec::new();
+        let mut planned = Vec::new();
+        let mut places = Vec::new();
         for at in self.ordered_ids().into_iter().filter(|at| !runnable[at].is_empty()) {
             let step = &self.steps[at];
             let name = self.name(&step.dir);
-            let in_step = |failure: Failure| Failure {
-                message: format!("{name}: {}", failure.message),
-                ..failure
-            };
+            let in_step = |failure: Failure| failure.in_step(&name);
             let mut inputs = options.clone();
             inputs
                 .inputs
@@ -73,24 +84,28 @@ impl Study {
             inputs
                 .interpreters
                 .extend(step.program.and_then(|cid| self.programs.get(&cid)).cloned());
-            let _temporary = prepare(step, &mut inputs).map_err(in_step)?;
-            let Some(checked) = &mut self.steps[at].check.checked else { continue };
-            for valid in checked.valid_receipts_mut() {
+            temporary.push(prepare(step, &mut inputs).map_err(in_step)?);
+            let receipts = step.checked().map(Checked::valid_receipts).unwrap_or_default();
+            for (position, valid) in receipts.into_iter().enumerate() {
                 let Some(wanted) = runnable[&at].get(&valid.report.job) else { continue };
                 let number = numbers[&valid.report.job];
                 let mut tasks = rerun::selected(valid, &[])?;
                 tasks.retain(|task| wanted.contains(task));
-                let before = repeated.len();
-                let progress = |done: usize, _: usize| {
-                    on_progress(drawn.len().min(before + done), drawn.len())
-                };
                 let is_drawn = |task| drawn.contains(&(number, task));
-                let ran = rerun::receipt(valid, tasks, is_drawn, &inputs, run_task, &progress)
-                    .map_err(in_step)?;
-                let same = ran.0.iter().filter(|task| task.found == Comparison::Same);
-                repeated.extend(same.map(|task| (number, task.task)));
-                valid.rerun = Some(ran);
+                let mut receipt =
+                    ReceiptRerun::prepare(valid, &tasks, is_drawn, &inputs).map_err(in_step)?;
+                receipt.step = Some(name.clone());
+                planned.push(receipt);
+                places.push((at, position, number));
             }
+        }
+        let mut repeated = BTreeSet::new();
+        let reruns = runner.run(planned, options, on_progress)?;
+        for ((at, position, number), ran) in places.into_iter().zip(reruns) {
+            let same = ran.0.iter().filter(|task| task.found == Comparison::Same);
+            repeated.extend(same.map(|task| (number, task.task)));
+            let checked = self.steps[at].check.checked.as_mut().expect("its tasks have run");
+            checked.valid_receipts_mut()[position].rerun = Some(ran);
         }
         self.sample = Some(SampleReport::new(repeated.len(), candidates));
         self.conclude();

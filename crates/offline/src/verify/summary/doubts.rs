@@ -61,7 +61,7 @@ impl Summary {
     /// The doubts that belong in a headline.
     pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
         let mut limits = Vec::new();
-        if !self.divergences.is_empty() {
+        if !self.divergences.is_empty() || self.coverage().has_differences() {
             limits.push("tasks did not repeat");
         }
         if !self.inputs.differing.is_empty() {
@@ -110,14 +110,17 @@ impl Summary {
         (!self.rests_on_author(verdict), self.verdict, self.signers.majority)
     }
 
-    /// Whom a reader has to trust for results with this verdict.
-    pub(in crate::verify) fn trust(&self, verdict: Verdict) -> String {
+    /// Whom a reader has to trust for results with this verdict, some of whose tasks may be witnessed.
+    pub(in crate::verify) fn trust(&self, verdict: Verdict, has_witnesses: bool) -> String {
         let signers = &self.signers;
         let mut whom: String = match verdict {
             Verdict::Failed | Verdict::AuthorOnly => {
                 return "the author alone, who could have made these results up.".into();
             }
             Verdict::Repeated => "this machine, and the author for the data.".into(),
+            Verdict::Confirmed => "that the signers really repeated this, and the author for the \
+                data. Their keys must not come from the author."
+                .into(),
             _ if signers.is_vouched_for() => {
                 "the owners whose keys you gave: most of them computed each result.".into()
             }
@@ -146,7 +149,14 @@ impl Summary {
         if verdict == Verdict::Agreed {
             whom.push_str(" The author can block the network's random audits.");
         }
-        if verdict < Verdict::Repeated && !signers.is_network_unpinned {
+        let relies_on_network = match verdict {
+            Verdict::Confirmed if has_witnesses => {
+                whom.push_str(" Some tasks rest on the network's witnesses instead.");
+                true
+            }
+            _ => ![Verdict::Confirmed, Verdict::Repeated].contains(&verdict),
+        };
+        if relies_on_network && !signers.is_network_unpinned {
             whom.push_str(" The network's hash must not come from the author.");
         }
         match self.rests_on_author(verdict) {
@@ -159,8 +169,8 @@ impl Summary {
 
     fn rests_on_author(&self, verdict: Verdict) -> bool {
         let Self { signers, computation, .. } = self;
-        let has_doubtful_owners =
-            self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for());
+        let has_doubtful_owners = !signers.needs_no_network
+            && (self.may_be_invented() || (signers.doubt.is_some() && !signers.is_vouched_for()));
         matches!(computation.known, Some((Runtime::Model, _)))
             || !self.replacements().is_empty()
             || self.dominant_owner(verdict).is_some()
@@ -168,7 +178,8 @@ impl Summary {
     }
 
     fn may_be_invented(&self) -> bool {
-        self.signers.is_network_unpinned && !self.signers.is_vouched_for()
+        let signers = &self.signers;
+        signers.is_network_unpinned && !signers.is_vouched_for() && !signers.needs_no_network
     }
 }
 
@@ -176,6 +187,11 @@ impl Wording<'_> {
     pub(super) fn doubts(&self) -> Vec<String> {
         let Summary { computation, inputs, results, unsigned, caveats, .. } = self.summary;
         let mut doubts = self.doubts_about_reruns();
+        let (confirmations, coverage) = (&self.summary.confirmations, self.summary.coverage());
+        doubts.extend(confirmations.doubts_about_tasks(coverage, self.is_detailed));
+        if !inputs.is_of_study {
+            doubts.extend(confirmations.doubts(coverage));
+        }
         doubts.extend(self.doubts_about_owners());
         doubts.extend(self.doubts_about_code());
         doubts.extend(self.doubts_about_environment());
@@ -230,13 +246,16 @@ impl Wording<'_> {
         if signers.has_open_dissent {
             doubts.push(format!("{} got different results.", self.owners(&signers.dissenters)));
         }
-        if !signers.colocated.is_empty() && *verdict < Verdict::Repeated {
+        if !signers.colocated.is_empty()
+            && *verdict < Verdict::Repeated
+            && !signers.needs_no_network
+        {
             doubts.push(format!(
                 "Machines of {} shared an address or subnet, so one person might control them.",
                 self.owners(&signers.colocated)
             ));
         }
-        if signers.has_unused_witnesses && *verdict < Verdict::Witnessed {
+        if signers.has_unused_witnesses && *verdict < Verdict::Confirmed {
             doubts.push("witnesses.polity adds no confirmation. It may be another run's.".into());
         }
         if self.summary.may_be_invented() {

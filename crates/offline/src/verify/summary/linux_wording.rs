@@ -23,12 +23,12 @@ const LISTINGS: [(PackageListing, &str, &str); 3] = [
     (
         PackageListing::OtherHash,
         "packages differ from their channel's",
-        "Your channels have other contents under the names of these packages",
+        "{channels} have other contents under the names of these packages",
     ),
     (
         PackageListing::Withdrawn,
         "packages are withdrawn",
-        "Your channels have withdrawn these packages, or never had them",
+        "{channels} have withdrawn these packages, or never had them",
     ),
     (
         PackageListing::AddedCode,
@@ -102,10 +102,15 @@ impl Wording<'_> {
                     .into(),
             );
         }
-        for (wanted, _, introduction) in LISTINGS {
+        let channels = match self.names(&environment.looked_up_by) {
+            signers if signers.is_empty() => "Your channels".into(),
+            signers => format!("The channels of {signers}"),
+        };
+        for (wanted, _, doubt) in LISTINGS {
+            let introduction = doubt.replace("{channels}", &channels);
             let packages = environment.packages().filter(|(_, listing)| *listing == wanted);
             let names = self.names(packages.map(|(package, _)| &package.file_name));
-            doubts.extend(introduced((introduction, names)));
+            doubts.extend(introduced((&introduction, names)));
         }
         let lists = [
             ("These packages overwrite files of others", self.names(&environment.overwriting)),
@@ -137,8 +142,11 @@ impl Wording<'_> {
         let main = main
             .iter()
             .map(|(name, version)| format!("{} {}", self.quote(name), self.quote(version)));
-        let state =
-            if environment.listings.is_some() { "looked up in your channels" } else { "unchecked" };
+        let state = match self.names(&environment.looked_up_by) {
+            _ if environment.listings.is_none() => "unchecked".into(),
+            signers if signers.is_empty() => "looked up in your channels".into(),
+            signers => format!("looked up by {signers}"),
+        };
         match self.list(main) {
             main if main.is_empty() => format!("{}: {state}", lock.packages.len()),
             main => format!("{}, including {main}: {state}", lock.packages.len()),

@@ -25,7 +25,9 @@ pub(super) use stderr_notes::StderrNotes;
 pub(super) use wording::{MAX_CHARS, abridged, listed, seed_text};
 
 use super::{
-    Checked, JoinedTable, ReceiptCheck, SampleReport, ValidReceipt, linux::Divergence,
+    Checked, JoinedTable, ReceiptCheck, SampleReport, SignerKeys, ValidReceipt,
+    confirmations::{Confirmations, Coverage},
+    linux::Divergence,
     rerun_report::Comparison,
 };
 use crate::{
@@ -38,13 +40,14 @@ use crate::{
 use computation::Computation;
 use identity::PublicKey;
 use local_inputs::LocalInputs;
-use protocol::{Receipt, TaskIndex, Witnesses, Witnessing};
+use protocol::{Outcome, Receipt, TaskIndex, Witnesses, Witnessing};
 use serde::Serialize;
 use signers::Signers;
 use sources::Sources;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 /// Files that a desktop adds to folders.
@@ -63,6 +66,7 @@ pub enum Verdict {
     Failed,
     AuthorOnly,
     Agreed,
+    Confirmed,
     Witnessed,
     Repeated,
 }
@@ -84,6 +88,12 @@ pub struct Review {
     pub page: Option<fn() -> String>,
     /// Reports show the paths below this directory without it.
     pub base: PathBuf,
+    /// Files with confirmations, each beside its signature.
+    pub confirmations: Vec<PathBuf>,
+    pub signers: SignerKeys,
+    /// Whether results need no known network if their verdict does not rest on one. That always
+    /// holds for Linux tasks.
+    pub is_network_optional: bool,
 }
 
 impl Review {
@@ -111,6 +121,7 @@ pub struct Summary {
     pub sample: Option<SampleReport>,
     likely_causes: BTreeSet<&'static str>,
     signers: Signers,
+    confirmations: Arc<Confirmations>,
     computation: Computation,
     /// Without the first one of each task.
     later_segments: usize,
@@ -137,9 +148,15 @@ pub(super) struct RunPart<'a> {
     tasks: BTreeSet<TaskIndex>,
 }
 
-impl RunPart<'_> {
+impl<'a> RunPart<'a> {
     pub(super) fn first_segments(&self) -> impl Iterator<Item = TaskIndex> {
         self.tasks.iter().copied().filter(|task| self.valid.report.segments.task_of(*task) == *task)
+    }
+
+    /// The outcomes of those tasks that have one.
+    pub(super) fn outcomes(&self) -> impl Iterator<Item = &'a Outcome> {
+        let all = self.valid.receipt.body.all_outcomes();
+        all.filter(|outcome| self.tasks.contains(&outcome.task))
     }
 
     /// The same receipt with a few of its tasks at a time; at least once.
@@ -155,12 +172,14 @@ impl RunPart<'_> {
 impl Summary {
     /// Also checks the witnesses and the inputs. `None` for evidence and for commands to devices.
     pub fn of(checked: &Checked, review: &Review) -> Option<Self> {
-        Self::with_tables(checked, review, checked.joined_tables())
+        let confirmations = Confirmations::read(review, None).into();
+        Self::with_tables(checked, review, confirmations, checked.joined_tables())
     }
 
     fn with_tables(
         checked: &Checked,
         review: &Review,
+        confirmations: Arc<Confirmations>,
         tables: Result<Vec<JoinedTable>, Failure>,
     ) -> Option<Self> {
         let (checks, receipts_dir): (Vec<&ReceiptCheck>, &Path) = match checked {
@@ -213,6 +232,9 @@ impl Summary {
         }
 
         let mut computation = Computation::of(&checked.description());
+        if let Some(environment) = &mut computation.environment {
+            confirmations.lend_look_ups(environment);
+        }
         let parts = parts_of(checked);
         let later_segments =
             parts.iter().map(|part| part.tasks.len() - part.first_segments().count()).sum();
@@ -230,13 +252,14 @@ impl Summary {
         let witnesses = places
             .map(|dir| dir.join(Witnesses::FILE_NAME))
             .find(|path| path.is_file() && !results.contains(path));
-        let signers = Signers::of(&parts, witnesses.as_deref(), review).unwrap_or_else(|error| {
+        let signers = Signers::of(&parts, witnesses.as_deref(), review, &confirmations);
+        let signers = signers.unwrap_or_else(|error| {
             failures.push(format!("{}: {}", Witnesses::FILE_NAME, text::escape(&error.message)));
             Signers::default()
         });
         let exit = match checked.exit() {
             _ if !failures.is_empty() => Exit::Unverified,
-            Exit::Unpinned if signers.is_vouched_for() => Exit::Success,
+            Exit::Unpinned if signers.is_vouched_for() || signers.needs_no_network => Exit::Success,
             exit => exit,
         };
         let divergences = divergences_of(&parts);
@@ -266,6 +289,7 @@ impl Summary {
             sample: None,
             likely_causes: causes.chain(inputs.likely_cause).collect(),
             signers,
+            confirmations,
             computation,
             later_segments,
             inputs,
@@ -292,6 +316,15 @@ impl Summary {
     /// Whether a Linux task ran again, and did not repeat.
     pub fn has_diverged(&self) -> bool {
         !self.divergences.is_empty()
+    }
+
+    /// One entry for each confirmation that was read.
+    pub fn confirmations_json(&self) -> serde_json::Value {
+        self.confirmations.json(self.coverage())
+    }
+
+    pub(super) fn coverage(&self) -> &Coverage {
+        &self.signers.coverage
     }
 
     /// The local files that are signed inputs.

@@ -5,7 +5,11 @@ use crate::{
     exit::Exit,
     failure::Failure,
     thread_pool::ThreadPool,
-    verify::{read, rerun_report::Comparison},
+    verify::{
+        confirmations::{Confirmations, Coverage},
+        read,
+        rerun_report::Comparison,
+    },
 };
 use identity::PublicKey;
 use protocol::{
@@ -57,6 +61,9 @@ pub(super) struct Signers {
     pub(super) dominant_owner: Option<DominantOwner>,
     /// The epoch that the reviewer asked for, if the files end before it.
     pub(super) missing_epoch: Option<u64>,
+    pub(super) coverage: Coverage,
+    /// Whether no task's verdict rests on the network, so that it need not be known.
+    pub(super) needs_no_network: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +88,7 @@ impl Signers {
         parts: &[RunPart<'_>],
         witness_file: Option<&Path>,
         review: &Review,
+        confirmations: &Confirmations,
     ) -> Result<Self, Failure> {
         let invalid = |error: ReceiptError| Failure::new(Exit::Unverified, error.to_string());
         let witnesses = match witness_file.zip(parts.first()) {
@@ -98,6 +106,11 @@ impl Signers {
             has_unused_witnesses: witness_file.is_some(),
             ..Self::default()
         };
+        let mut confirmed = BTreeMap::<JobId, BTreeSet<TaskIndex>>::new();
+        for part in parts {
+            let tasks = confirmations.check(part, &mut signers.coverage);
+            confirmed.entry(part.valid.report.job).or_default().extend(tasks);
+        }
         for part in parts.iter().flat_map(RunPart::pieces) {
             let span = part.tasks.first().copied()..=part.tasks.last().copied();
             let is_selected = |task| span.contains(&Some(task)) && part.tasks.contains(&task);
@@ -110,14 +123,23 @@ impl Signers {
                 return Err(Failure::new(Exit::Unverified, "the witnesses got different results"));
             }
             signers.add_receipt(&part, &witnessing, review);
-            signers.add_tasks(&part, &witnessing, review);
+            let confirmed = confirmations.has_trusted().then(|| &confirmed[&part.valid.report.job]);
+            signers.add_tasks(&part, &witnessing, review, confirmed);
         }
+        let is_linux = parts.iter().all(|part| part.valid.environment.is_some());
+        signers.needs_no_network = (review.is_network_optional || is_linux)
+            && [Verdict::Agreed, Verdict::Witnessed].iter().all(|verdict| !signers.has(*verdict));
         signers.verdicts.values_mut().for_each(|verdicts| verdicts.sort_unstable());
         Ok(signers)
     }
 
     pub(super) fn verdict(&self) -> Verdict {
         self.tasks.keys().next().copied().unwrap_or(Verdict::AuthorOnly)
+    }
+
+    /// Whether any task has this verdict.
+    pub(super) fn has(&self, verdict: Verdict) -> bool {
+        self.tasks.contains_key(&verdict)
     }
 
     /// Whether most of the pinned keys computed each task.
@@ -154,7 +176,14 @@ impl Signers {
         }
     }
 
-    fn add_tasks(&mut self, part: &RunPart<'_>, witnessing: &Witnessing, review: &Review) {
+    /// `confirmed` is `None` unless the reviewer trusts a confirmation.
+    fn add_tasks(
+        &mut self,
+        part: &RunPart<'_>,
+        witnessing: &Witnessing,
+        review: &Review,
+        confirmed: Option<&BTreeSet<TaskIndex>>,
+    ) {
         let pins = &review.owners;
         let report = &part.valid.report;
         let body = &part.valid.receipt.body;
@@ -179,6 +208,11 @@ impl Signers {
             nodes.iter().filter_map(pin_of).collect::<BTreeSet<_>>().len() > pins.len() / 2
         };
         let needs_pins = witnessing.doubt.is_some() || (!trusts_ledger && !pins.is_empty());
+        // Witnesses whom the author could invent or pick must not hide that a task lacks a
+        // confirmation, nor take the place of one.
+        let doubts_witnesses = confirmed.is_some()
+            && pins.is_empty()
+            && (self.is_network_unpinned || self.dominant_owner.is_some());
         for (task, witnesses) in &witnessing.tasks {
             let settled = report.settled.get(task);
             let executors = || settled.into_iter().flat_map(|settled| &settled.executors);
@@ -211,6 +245,7 @@ impl Signers {
                 Verdict::AuthorOnly
             } else if witnessing.validators.is_majority(counts)
                 && witnessing.epoch >= review.min_epoch
+                && !doubts_witnesses
             {
                 let majority = Majority {
                     epoch: witnessing.epoch,
@@ -221,6 +256,10 @@ impl Signers {
                 Verdict::Witnessed
             } else {
                 Verdict::Agreed
+            };
+            let verdict = match confirmed.is_some_and(|confirmed| confirmed.contains(task)) {
+                true => verdict.max(Verdict::Confirmed),
+                false => verdict,
             };
             *self.tasks.entry(verdict).or_default() += 1;
             self.verdicts.entry(report.job).or_default().push((*task, verdict));

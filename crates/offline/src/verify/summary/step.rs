@@ -6,12 +6,13 @@ use super::{
 };
 use crate::verify::{
     Checked, Description,
+    confirmations::Confirmations,
     study::{FileKind, Signer, Step, StepKind},
 };
 use identity::PublicKey;
 use objects::Cid;
 use protocol::{JobId, TaskIndex};
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 impl Step {
     /// Notes which program ran. Returns the kind of each input by its name.
@@ -61,10 +62,11 @@ impl Summary {
     pub(in crate::verify) fn of_step(
         checked: &Checked,
         review: &Review,
+        confirmations: Arc<Confirmations>,
         found: BTreeMap<Cid, PathBuf>,
         is_computed: impl Fn(&str, &Cid) -> bool,
     ) -> Option<Self> {
-        let mut summary = Self::with_tables(checked, review, Ok(Vec::new()))?;
+        let mut summary = Self::with_tables(checked, review, confirmations, Ok(Vec::new()))?;
         summary.computation.inspect_linux_inputs(&found);
         summary.computation.reassign(Role::Data, |input| {
             matches!(input.role, Role::State | Role::Pickle | Role::Executable)
@@ -88,6 +90,10 @@ impl Summary {
 
     pub(in crate::verify) fn notebooks_with_outputs(&self) -> impl Iterator<Item = &PathBuf> {
         self.sources.with_outputs.iter()
+    }
+
+    pub(in crate::verify) fn has_witnessed_tasks(&self) -> bool {
+        self.signers.has(Verdict::Witnessed)
     }
 
     pub(in crate::verify) fn verdict_of(&self, job: &JobId, segment: TaskIndex) -> Option<Verdict> {

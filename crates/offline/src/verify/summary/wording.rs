@@ -83,6 +83,7 @@ impl Wording<'_> {
             Verdict::Agreed => {
                 format!("AGREED by {}, whom the author could choose", self.owners(&signers.owners))
             }
+            Verdict::Confirmed => signers.coverage.headline(self.is_detailed),
             Verdict::Witnessed => format!("WITNESSED by {}", self.owners(&signers.witnesses)),
             Verdict::Repeated => "REPEATED on this machine".into(),
         };
@@ -115,7 +116,10 @@ impl Wording<'_> {
             script.push_str("; this covers the cells that ran, but no stored output");
         }
         let mut facts = vec![
-            ("You trust", self.summary.trust(self.summary.verdict)),
+            (
+                "You trust",
+                self.summary.trust(self.summary.verdict, signers.has(Verdict::Witnessed)),
+            ),
             ("Author", format!("{authors} ran {tasks} on {}", date(signers.recorded))),
             ("Script", script),
             ("Modules", self.inputs(Role::Module)),
@@ -127,6 +131,10 @@ impl Wording<'_> {
             ("Paths", self.list(computation.places.iter().map(|place| self.place(place)))),
             (self.arguments_label(), self.arguments()),
         ];
+        // A study names its confirmations once.
+        if !inputs.is_of_study {
+            facts.splice(1..1, self.summary.confirmations.facts(&signers.coverage));
+        }
         facts.extend(self.recording());
         facts.extend([
             ("Variables", self.variables()),
@@ -338,7 +346,7 @@ impl Wording<'_> {
             ("Caught lying, and overruled", self.owners(&signers.refuted)),
         ];
         let mut checks = Vec::new();
-        if signers.tasks.contains_key(&Verdict::Repeated) {
+        if signers.has(Verdict::Repeated) {
             checks.push(format!(
                 "{} gave the same result on this machine.",
                 self.share(Verdict::Repeated)
@@ -351,7 +359,7 @@ impl Wording<'_> {
         checks.extend(lists.into_iter().filter_map(introduced));
         if *verdict == Verdict::Witnessed {
             checks.push(format!("The last block in these files is from {}.", date(signers.as_of)));
-        } else if *verdict < Verdict::Witnessed && !signers.missing.is_subset(&signers.authors) {
+        } else if *verdict < Verdict::Confirmed && !signers.missing.is_subset(&signers.authors) {
             let missing = self.owners(&signers.missing);
             checks.push(format!("The author can ask {missing} with 'polity witness'."));
         }

@@ -1,6 +1,7 @@
-//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY [epoch=N] [OWNER…]`
+//! The program inside `verify.html`: `verifier PLACE OUTPUTS NETWORK NAMED_BY [OPTION…]`
 //! does the checks of `polity verify --inputs .` and prints one JSON object. `OUTPUTS` and `NETWORK` may be
-//! empty, and `PLACE` may be a study. `web/verify/types.d.ts` describes the answers.
+//! empty, and `PLACE` may be a study. An option is an owner's key, `epoch=N`, `confirmation=FILE`, or
+//! `signers=FILE` after `now=MILLISECONDS`. `web/verify/types.d.ts` describes the answers.
 //! `verifier RECEIPT` prints its job, and the path and CID of each result file, so that a page can
 //! fetch them.
 
@@ -12,6 +13,7 @@ use offline::{
         study::{FileKind, Step, Study, StudyFile},
     },
 };
+use protocol::Time;
 use serde_json::{Value, json};
 use statistics::check_sum;
 use std::{
@@ -53,10 +55,18 @@ fn check(place: &str, outputs: &str, network: &str, named_by: &str) -> Result<Va
         has_genesis_file: !network.is_empty() && network.parse::<NetworkId>().is_err(),
         ..Review::default()
     };
+    let mut now = Time(0);
     for word in env::args().skip(5) {
         if let Some(epoch) = word.strip_prefix("epoch=") {
             review.min_epoch =
                 epoch.parse().map_err(|_| Failure::usage("The epoch must be a whole number."))?;
+        } else if let Some(time) = word.strip_prefix("now=") {
+            now = Time(time.parse().map_err(Failure::internal)?);
+        } else if let Some(path) = word.strip_prefix("confirmation=") {
+            review.confirmations.push(path.into());
+        } else if let Some(path) = word.strip_prefix("signers=") {
+            review.signers.read(Path::new(path), now)?;
+            review.is_network_optional = true;
         } else {
             let key = word.parse::<PublicKey>().map_err(|error| Failure::usage(error.to_string()));
             review.owners.insert(key?);
@@ -136,6 +146,7 @@ fn study_view(study: &Study) -> Result<Value, Failure> {
             "task_count": step.tasks.len(),
             "task_rows": step.description().table().take(TABLE_ROWS).collect::<Vec<_>>(),
             "signers": step.signers,
+            "confirmed_by": step.confirmed_by(),
             "scripts": inputs(&[FileKind::Script]),
             "other_code": inputs(&[FileKind::Code, FileKind::Program]),
             "data": data,

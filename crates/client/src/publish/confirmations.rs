@@ -1,0 +1,78 @@
+//! Adds colleagues' confirmations to a publication. It says whose keys signed them, but not whose
+//! keys those are: a reader must get that from elsewhere.
+
+use super::{FileRole, PlannedFile, PublishPlan};
+use crate::{
+    Failure, text,
+    verify::{SignedConfirmation, study::Step},
+};
+use offline::publication::CONFIRMATIONS_DIR;
+use serde::Serialize;
+use std::path::Path;
+
+#[derive(Debug, Serialize)]
+pub struct PlannedConfirmation {
+    pub path: String,
+    pub fingerprint: String,
+    /// The steps of which it confirms every task, and the others.
+    pub confirmed: Vec<String>,
+    pub unconfirmed: Vec<String>,
+}
+
+impl PublishPlan {
+    pub(super) fn add_confirmation(
+        &mut self,
+        given: &Path,
+        steps: &[&Step],
+    ) -> Result<(), Failure> {
+        let refused =
+            |why: &str| Failure::usage(format!("{} confirms nothing: {why}", text::path(given)));
+        let [source, signature] = SignedConfirmation::paths(given);
+        let signed = SignedConfirmation::read(&source).map_err(|why| refused(&why))?;
+        let mut planned = PlannedConfirmation {
+            path: self.free_path(&source),
+            fingerprint: signed.fingerprint(),
+            confirmed: Vec::new(),
+            unconfirmed: Vec::new(),
+        };
+        let jobs: Vec<_> = steps.iter().filter_map(|step| Some((step, step.checked()?))).collect();
+        let counts = signed.counts_in(jobs.iter().map(|(_, checked)| *checked));
+        if counts.iter().all(|counts| counts.repeated + counts.not_repeated == 0) {
+            return Err(refused("it confirms none of these tasks")
+                .next("leave it out, or ask for a rerun of this version"));
+        }
+        for ((step, _), counts) in jobs.into_iter().zip(counts) {
+            let name = match step.recording() {
+                Some(_) => step.title.clone(),
+                None => self.path_of(&step.dir)?,
+            };
+            match counts.repeated > 0 && counts.not_repeated + counts.not_run == 0 {
+                true => planned.confirmed.push(name),
+                false => planned.unconfirmed.push(name),
+            }
+        }
+        let name = text::path(&source);
+        self.notes.push(
+            match text::short_list(planned.unconfirmed.iter().map(|step| text::escape(step)), 5) {
+                steps if steps.is_empty() => format!("{name} confirms all steps."),
+                steps => {
+                    format!("{name} does not confirm these steps, or not all their tasks: {steps}.")
+                }
+            },
+        );
+        for (path, source) in
+            [(planned.path.clone(), source), (planned.path.clone() + ".sig", signature)]
+        {
+            self.files.insert(path, PlannedFile::new(FileRole::Receipt, None, Some(&source))?);
+        }
+        self.confirmations.push(planned);
+        Ok(())
+    }
+
+    /// Colleagues choose the same names, and any name must suit a zip file.
+    fn free_path(&self, source: &Path) -> String {
+        let stem = source.file_stem().unwrap_or_default().to_string_lossy();
+        let stem = stem.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        format!("{CONFIRMATIONS_DIR}/{}-{stem}.json", self.confirmations.len() + 1)
+    }
+}
