@@ -12,11 +12,12 @@ from pathlib import Path
 
 from tools.second_verifier.encoding import cid_text
 from tools.second_verifier.publication import verify
+from tools.second_verifier.reader import Reader
 from tools.second_verifier.verdict import RefusalError
 
 ROOT = Path(__file__).parents[2]
 NETWORK = "lpvgabmrop6jeuwng2hxgbzxtcafwjieoseqrxdwmc4du5r5hk3a"
-VERDICTS = ("witnessed", "agreed", "author_only")
+VERDICTS = ("witnessed", "confirmed", "agreed", "author_only")
 DELETE = object()
 
 
@@ -51,31 +52,47 @@ def write_zip(paper, files):
             archive.writestr(f"paper/{path}", content)
 
 
-def second_answer(paper, network):
+def second_answer(paper, network, signers=(), confirmations=()):
     try:
-        return verify(paper, network).name.lower()
+        return verify(paper, Reader(network, signers, confirmations)).name.lower()
     except RefusalError as refusal:
         return f"{refusal.answer}: {refusal}"
 
 
-def compare_zip(paper, network, expected):
+def compare_zip(paper, network, expected, signers=(), confirmations=()):
     """`expected` is a verdict, or part of a refusal, which shows how deep the damage has gone."""
-    answer = second_answer(paper, network)
+    answer = second_answer(paper, network, signers, confirmations)
     assert answer == expected if expected in VERDICTS else expected in answer, answer
-    command = [os.environ["POLITY"], "verify", paper, "--genesis", network, "--json"]
+    command = [os.environ["POLITY"], "verify", paper, "--json"]
+    command += ["--genesis", network] if network else []
+    command += [f"--signers={path}" for path in signers]
+    command += [f"--confirmation={path}" for path in confirmations]
     environment = {"HOME": paper.parent, "TMPDIR": paper.parent}
     polity = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=300)
     report = f"{answer}\n{polity.stdout}{polity.stderr}"
     if answer in VERDICTS:
         assert polity.returncode == 0, report
         assert json.loads(polity.stdout)["verdict"] == answer, report
+    elif answer.startswith("unpinned"):
+        assert polity.returncode == 1, report
     else:
         assert polity.returncode in (123, 125), report
 
 
-def compare(paper, files, network, expected):
+def compare(paper, files, network, expected, signers=(), confirmations=()):
     write_zip(paper, files)
-    compare_zip(paper, network, expected)
+    compare_zip(paper, network, expected, signers, confirmations)
+
+
+def create_key(path, kind="ed25519"):
+    """Returns the path of the public key."""
+    subprocess.run(["ssh-keygen", "-q", "-N", "", "-t", *kind.split(), "-f", path], check=True)
+    return path.with_suffix(".pub")
+
+
+def ssh_signature(content, public_key, *options, namespace="polity"):
+    command = ["ssh-keygen", "-q", "-Y", "sign", "-n", namespace, *options]
+    return subprocess.check_output([*command, "-f", public_key.with_suffix("")], input=content)
 
 
 def edit_index(files, **fields):

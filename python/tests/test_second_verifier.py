@@ -16,6 +16,7 @@ from both_verifiers import (
     ROOT,
     compare,
     compare_zip,
+    create_key,
     edit,
     edit_index,
     edit_item,
@@ -31,6 +32,7 @@ from forged_study import MEMBERS, NODES, OWNERS, STRANGER, ForgedStudy, replace
 
 from tools.second_verifier.archive import read_files
 from tools.second_verifier.encoding import base32, cbor, cid_text, file_cid, sha256, tagged_hash
+from tools.second_verifier.tasks import LINUX_ENGINE
 from tools.second_verifier.verdict import RefusalError
 
 STEPS = ("cleaned", "fits", "figure", "segments")
@@ -71,6 +73,10 @@ def reverse(items, _):
 
 def repeat_last(items, _):
     return [*items, items[-1]]
+
+
+def as_linux(job, _):
+    return job | {"kind": "linux", "engine": LINUX_ENGINE}
 
 
 def lengthen_cbor(data, _):
@@ -174,6 +180,9 @@ RECEIPT_DAMAGE = [
     ("", "order.payload.placement", "sealed", "order", "sealed job has a first"),
     ("fits/receipt", "order.payload.verification.k", 3, "order", "too few attempts"),
     ("fits/receipt", "order.payload.tasks", increase, "checksum", "number of tasks"),
+    ("fits/receipt", "order.payload.kind", "linux", "order", "several replicas"),
+    ("figure/witnesses", "order.payload.kind", "linux", "order", "another engine"),
+    ("figure/witnesses", "order.payload", as_linux, "order", "cannot be a witness"),
     ("", "args", repeat_last, "seal", "not the one in the order"),
     ("fits", "common.inputs.*.cid", OTHER_CID, "seal", "not the one in the order"),
     ("fits/receipt", "tasks.1.0", "degree=1", "table", "tasks share a name"),
@@ -310,7 +319,7 @@ VOTES = [
 
 
 @pytest.mark.parametrize(("executors", "witnesses", "expected"), VOTES)
-def test_owners_confirm_and_dissent(paper, forged, executors, witnesses, expected):
+def test_owners_support_and_dissent(paper, forged, executors, witnesses, expected):
     forged.keep_only("figure")
     twice, once = forged.receipts()
     del once["order"]["payload"]["terms"]
@@ -493,11 +502,17 @@ def test_other_released_receipts(paper, archive, directory, expected):
     compare(paper, *released_step(archive, directory), expected)
 
 
+def test_without_keys_only_linux_steps_need_no_network(paper):
+    files, _ = released_step("v7dd813f/background", "out")
+    compare(paper, files, None, "unpinned")
+    compare(paper, files, None, "author_only", [create_key(paper.with_name("key"))])
+
+
 @pytest.mark.parametrize(
     ("archive", "directory", "kind"),
     [
         ("v7dd813f/owners", "answer", "POLITYQ1"),
-        ("v7dd813f/owners", "private", "'kind'"),
+        ("v7dd813f/owners", "private", "kind"),
         ("f90a517/background", "out", "vouchers"),
     ],
 )

@@ -3,12 +3,15 @@
 import argparse
 import sys
 from pathlib import Path
+from typing import Any
 
 from .publication import verify
-from .verdict import RefusalError, Verdict
+from .reader import Reader
+from .verdict import RefusalError, UnreadableError, Verdict
 
 MEANINGS = {
     Verdict.WITNESSED: "the owners of most validators computed every task behind the results",
+    Verdict.CONFIRMED: "every task behind the results repeated for your signers, or was witnessed",
     Verdict.AGREED: "somebody other than the author computed every task behind the results",
     Verdict.AUTHOR_ONLY: "some result rests on the author's word",
 }
@@ -18,19 +21,22 @@ def main() -> int:
     """Returns the exit code."""
     parser = argparse.ArgumentParser(prog="second_verifier", description=__doc__)
     parser.add_argument("zip", type=Path, help="the file that `polity publish` wrote")
-    parser.add_argument(
-        "--genesis",
-        required=True,
-        metavar="HASH",
-        help="the network's hash, from somebody other than the author",
-    )
+    add = parser.add_argument
+    add("--genesis", metavar="HASH", help="the network's hash, from somebody other than the author")
+    files: dict[str, Any] = {"type": Path, "action": "append", "default": [], "metavar": "FILE"}
+    add("--signers", **files, help="public SSH keys whose confirmations you trust")
+    add("--confirmation", **files, help="a confirmation, whose signature is FILE.sig")
     arguments = parser.parse_args()
     try:
-        verdict = verify(arguments.zip, arguments.genesis)
+        reader = Reader(arguments.genesis, arguments.signers, arguments.confirmation)
+        verdict = verify(arguments.zip, reader)
+    except OSError as error:
+        print(f"{UnreadableError.answer}: {error}")
+        return UnreadableError.exit_code
     except RefusalError as refusal:
         print(f"{refusal.answer}: {refusal}")
         return refusal.exit_code
-    print(f"{verdict.name.lower()}: {MEANINGS[verdict]}")
+    print(f"{verdict.name.lower()}: {MEANINGS[verdict]}", *reader.notes, sep="\n")
     return 0
 
 

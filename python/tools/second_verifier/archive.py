@@ -10,7 +10,7 @@ from unicodedata import normalize
 from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile, ZipInfo
 
 from .encoding import cid_text, decode_json, file_cid
-from .paths import directories_above, is_within
+from .paths import directories_above, is_within, project_root
 from .shapes import INDEX, WITHHELD, check_json_shape
 from .verdict import RefusalError, UnknownKindError, UnreadableError, require, unknown_if
 from .zip_layout import check_layout
@@ -20,6 +20,7 @@ MAX_DECLARATION_BYTES = 2**28
 MAX_PATH_BYTES = 4096
 UTF8_FLAG = 0x800
 STEP_FILES = ("receipt.polity", "witnesses.polity", ".polity/run")
+RECORDED_STEP_FILES = ("receipt.polity", "environment.lock")
 INVISIBLE_NAMES = (
     "venv",
     "lib64",
@@ -50,6 +51,10 @@ class Archive:
         """Whether any file is below this path."""
         return any(path.startswith(directory + "/") for path in self.files)
 
+    def exists(self, path: str) -> bool:
+        """Whether a file or directory is at this path."""
+        return path in self.files or self.has_directory(path)
+
     def differs(self, path: str, cid: str) -> bool:
         """Whether a file with other content is at this path."""
         return path in self.cids and self.cids[path] != cid
@@ -66,7 +71,7 @@ class Archive:
             if name.startswith("."):
                 return False
             if name in INVISIBLE_NAMES:
-                in_step = any(is_within(parent, step) for step in self.steps)
+                in_step = any(is_within(parent, above) for above in self.steps | self._roots)
                 if prefix in self.files or not in_step:
                     return False
         return True
@@ -95,10 +100,17 @@ class Archive:
         directories = set()
         for path in self.files:
             directories.update(directories_above(path))
+        self._roots = set()
+        for directory in directories:
+            if f"/{directory}".endswith("/.polity/steps"):
+                self._roots.add(directory.removesuffix(".polity/steps").removesuffix("/"))
         # Outer directories come first, because a step makes more directories visible.
         for directory in sorted(directories):
-            marked = any(posixpath.join(directory, name) in self.files for name in STEP_FILES)
-            if marked and self.is_visible(directory):
+            root = project_root(directory)
+            markers = STEP_FILES if root is None else RECORDED_STEP_FILES
+            marked = any(posixpath.join(directory, name) in self.files for name in markers)
+            hidden = posixpath.basename(directory).startswith(".")
+            if marked and not hidden and self.is_visible(directory if root is None else root):
                 self.steps.add(directory)
         require(self.steps, "the publication has no step")
 

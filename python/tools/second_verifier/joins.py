@@ -39,9 +39,11 @@ class Joins:
             check_json_shape(record, COLLECTED, "a record of .polity/collected")
         records = records[-MAX_RECORDS:]
         unjoined = {record["content"] for record in records if record.get("content")}
+        present = {file.path for file in step.made if file.path in files}
         for record in records:
             sources = _sources(step, record)
-            if any(path not in files for paths in sources.values() for path in paths):
+            is_complete = all(present.issuperset(paths) for paths in sources.values())
+            if step.root is not None or not is_complete:
                 continue
             pieces = [b"".join(files[path] for path in paths) for paths in sources.values()]
             cid = cid_text(file_cid(_join(pieces, record["header"])))

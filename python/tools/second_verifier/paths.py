@@ -1,5 +1,6 @@
 """Relative paths with `/` between their components. The empty path is the top."""
 
+import re
 import unicodedata
 
 
@@ -18,6 +19,12 @@ def is_plain_path(path: str) -> bool:
 def is_within(path: str, directory: str) -> bool:
     """Whether a path is at or below a directory."""
     return directory in ("", path) or path.startswith(directory + "/")
+
+
+def project_root(directory: str) -> str | None:
+    """The root of a recorded step's project, or None if no recorded step can have this path."""
+    match = re.fullmatch(r"(.*/)?\.polity/steps/[^/]+", directory, re.S)
+    return (match[1] or "").removesuffix("/") if match else None
 
 
 def directories_above(path: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""Section "Checks of a publication": from a zip file and a network's hash to the verdict."""
+"""Section "Checks of a publication": from a zip file and what the reader trusts to the verdict."""
 
 from collections import defaultdict
 from pathlib import Path
@@ -7,29 +7,43 @@ from .archive import Archive
 from .joins import Joins
 from .links import Links
 from .paths import is_within
-from .step import EMPTY_CID, File, Step
-from .verdict import Verdict, checking, require
+from .reader import Reader
+from .step import EMPTY_CID, File, Step, assign_shared_paths
+from .tasks import is_linux
+from .verdict import UnpinnedError, Verdict, checking, require
 
 
-def verify(zip_path: Path, trusted_hash: str) -> Verdict:
+def verify(zip_path: Path, reader: Reader) -> Verdict:
     """Returns the weakest verdict behind the results, or raises a `RefusalError`."""
     archive = Archive(zip_path)
+    reader.add_included(archive.files)
     steps = []
     for directory in sorted(archive.steps):
         with checking(directory):
-            steps.append(Step(archive, directory, trusted_hash))
+            steps.append(Step(archive, directory, reader))
+    assign_shared_paths(steps)
+    for step in steps:
+        with checking(step.directory):
+            step.check()
     joins = Joins(archive, steps)
     links = Links(archive, steps, joins.made)
     tasks = _tasks_behind(_final_files(archive, links), links)
     if not tasks:
         tasks = {(step, task) for step in steps for task in step.verdicts}
     require(tasks, "no task has a result")
+    if not reader.is_pinned and any(_needs_network(step, reader) for step in steps):
+        raise UnpinnedError("ask somebody other than the author for the hash, and add --genesis")
     for need in links.needs:
         linked = need.origin and need.origin.step
         counts = any((need.step, task) in tasks for task in need.tasks)
         if counts and need.cid in joins.unjoined and not linked:
             return Verdict.AUTHOR_ONLY
     return min(step.verdicts[task] for step, task in tasks)
+
+
+def _needs_network(step: Step, reader: Reader) -> bool:
+    linux = all(is_linux(receipt.job) for receipt in step.run.receipts.values())
+    return step.rests_on_network or not (linux or reader.keys)
 
 
 def _final_files(archive: Archive, links: Links) -> list[File]:

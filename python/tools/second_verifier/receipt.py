@@ -7,7 +7,7 @@ from .body import Commits, Unpacker, commitment, set_digest
 from .encoding import Map, ascending, cbor, check_signed, cid_of, distinct, is_included, tagged_hash
 from .ledger import Ledger, check_key_changes
 from .paths import is_plain_path
-from .tasks import CHECKPOINT, check_segments, check_tables
+from .tasks import CHECKPOINT, LINUX_ENGINE, check_segments, check_tables, is_linux
 from .verdict import require
 
 MAX_REPLICAS = 64
@@ -54,6 +54,10 @@ class Receipt:
         require(self.job["network"] == network, "the order is for another network")
         replicas = self.job["verification"]
         require(1 <= replicas["k"] <= replicas["n"] <= MAX_REPLICAS, "k or n is out of range")
+        if is_linux(self.job):
+            require(replicas["n"] == 1, "a Linux job has several replicas")
+            require(self.job["engine"] == LINUX_ENGINE, "a Linux job has another engine")
+            require("checkpoints" not in self.job.get("terms", {}), "a Linux job has checkpoints")
         require(self.job["issued"] < self.job["expires"], "the order expires before it is issued")
         require(self.job.get("owner") != order["by"], "the order repeats its signer as owner")
         keys = check_key_changes(key_changes, network).get(self.author, [self.author])

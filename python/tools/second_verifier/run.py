@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 from .archive import Archive
 from .encoding import Cid, Map, cid_of, cid_text, decode_file, decode_json
+from .paths import project_root
+from .reader import Reader
 from .receipt import Receipt
 from .shapes import KNOWN, PACKED, RUN, check_json_shape, check_shape
 from .tasks import Task
@@ -31,14 +33,15 @@ class RunTask:
 class Run:
     """A step's valid receipts by their paths, and its tasks by their names in the step."""
 
-    def __init__(self, archive: Archive, directory: str, trusted_hash: str) -> None:
+    def __init__(self, archive: Archive, directory: str, reader: Reader) -> None:
         self._archive = archive
         self._directory = directory
-        self._trusted_hash = trusted_hash
+        self._reader = reader
         self.receipts: dict[str, Receipt] = {}
         self.tasks: dict[str, RunTask] = {}
 
-        record = _decode_record(self._file(".polity/run"))
+        is_recorded = project_root(directory) is not None
+        record = {} if is_recorded else _decode_record(self._file(".polity/run"))
         if record.get("known"):
             self.task_count: int = record["tasks"]
             self._take_known_tasks(record["known"])
@@ -60,7 +63,7 @@ class Run:
             with checking(path):
                 packed = decode_file(data, b"POLITYR2")
                 check_shape(packed, PACKED, "receipt")
-                self.receipts[path] = Receipt(packed, self._trusted_hash)
+                self.receipts[path] = Receipt(packed, self._reader.network_of(packed["genesis"]))
         return self.receipts[path]
 
     def _take_own_tasks(self) -> None:

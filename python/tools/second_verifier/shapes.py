@@ -73,6 +73,18 @@ def _at_least_one(shape: Any) -> Callable[[Any], bool]:
     return lambda value: value != [] and _matches(value, [shape])
 
 
+def _object(**fields: Any) -> Callable[[Any], bool]:
+    """A JSON object, in which other fields are ignored."""
+    return lambda value: (
+        type(value) is dict and all(_matches(value.get(name), fields[name]) for name in fields)
+    )
+
+
+def _is_listing(value: Any) -> bool:
+    findings = ("unchecked", "listed", "withdrawn", "other_hash", "added_code")
+    return type(value) is dict and all(finding in findings for finding in value.values())
+
+
 def _bytes(size: int) -> Callable[[Any], bool]:
     return lambda value: type(value) is bytes and len(value) == size
 
@@ -148,6 +160,7 @@ JOB = {
     "expires": UINT,
     "nonce": DIGEST,
     "?owner": KEY,
+    "?kind": "linux",
     "?terms": {
         "?checkpoints": {"segments": UINT, "state_bytes": UINT},
         "?priority": object,
@@ -253,7 +266,7 @@ COLLECTED = {
     "content": _one_of(CID_TEXT, None),
 }
 INDEX = {
-    "format": 1,
+    "format": _one_of(1, 2),
     "title": str,
     "results": [str],
     "steps": [str],
@@ -266,4 +279,24 @@ WITHHELD = {
     "size_bytes": _one_of(UINT, None),
     "sha256": _one_of(str, None),
     "reason": _one_of("private", "too_large", "by_author"),
+}
+CONFIRMATION = {
+    "format": "polity confirmation 1",
+    "meaning": [str],
+    "date": str,
+    "polity": str,
+    "processor": str,
+    "sample": bool,
+    "steps": [
+        _object(
+            step=str,
+            wrote=[str],
+            repeated=[_object(task=str, key=DIGEST_TEXT, result=DIGEST_TEXT)],
+            not_repeated=[_object(task=str, key=DIGEST_TEXT)],
+            not_run=UINT,
+        )
+    ],
+    "environments": [
+        _object(lock=CID_TEXT, looked_up=bool, listed=UINT, unlisted=_is_listing, overwriting=[str])
+    ],
 }

@@ -11,6 +11,7 @@ from .verdict import require
 SUCCESS = {"exit": 0}
 CHECKPOINT = {"exit": 85}
 STATE = "_polity_state/"
+LINUX_ENGINE = tagged_hash("polity linux task", b"1")
 
 
 @dataclass
@@ -50,6 +51,20 @@ class Task:
             for index, argument in enumerate(self.table["args"])
         ]
 
+    @property
+    def is_recorded(self) -> bool:
+        """Whether a Linux task has the variable of `polity record`."""
+        return "POLITY_RECORDED_IN" in dict(self.common.get("env", []))
+
+    def is_log(self, job: Map, output: str) -> bool:
+        """Whether an output need not repeat."""
+        logs = dict(self.common.get("env", [])).get("POLITY_LOGS", "").split(":")
+        return is_linux(job) and any(log and is_within(output, log) for log in logs)
+
+    def is_log_stream(self, job: Map, stream: str) -> bool:
+        """Whether `stdout` or `stderr` need not repeat."""
+        return is_linux(job) and (stream == "stderr" or self.is_recorded)
+
     def substitute(self, template: str, name: str) -> str:
         """Replaces `{}` by the name, and `{x}` by the task's parameter `x`."""
         values: dict[str, str] = {"": name, **dict(self.row.get("params", []))}
@@ -68,11 +83,21 @@ class Task:
         inputs = [[file["name"], file["cid"]] for file in self.inputs]
         given = [self.arguments, self.variables, inputs, self.row["stdin"]]
         seed = tagged_hash("polity task seed", job["seed"], cbor(given))
+        if is_linux(job):
+            output_bytes = job["limits"]["output_bytes"]
+            places = self.common.get("places", [])
+            linux = [job["program"], seed, job["engine"], output_bytes, places]
+            return tagged_hash("polity linux task key", cbor(linux))
         limits = [job["limits"][name] for name in ("fuel", "memory_bytes", "output_bytes")]
         computation = [job["program"], seed, job["engine"], *limits]
         if "places" in self.common:
             computation = [computation, self.common["places"]]
         return tagged_hash("polity task key", cbor(computation))
+
+
+def is_linux(job: Map) -> bool:
+    """Whether the job's tasks are Linux programs."""
+    return job.get("kind") == "linux"
 
 
 def list_tasks(job: Map, table: Map, added: list[Map]) -> list[Task]:

@@ -10,7 +10,8 @@ class Verdict(IntEnum):
 
     AUTHOR_ONLY = 1
     AGREED = 2
-    WITNESSED = 3
+    CONFIRMED = 3
+    WITNESSED = 4
 
 
 class RefusalError(Exception):
@@ -31,6 +32,13 @@ class UnknownKindError(RefusalError):
 
     answer = "unknown"
     exit_code = 125
+
+
+class UnpinnedError(RefusalError):
+    """The publication is intact, but the verdict needs the network's hash."""
+
+    answer = "unpinned"
+    exit_code = 1
 
 
 def require(condition: object, problem: str) -> None:

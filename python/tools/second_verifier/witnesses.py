@@ -1,4 +1,4 @@
-"""Section "Witnesses": a task's verdict, from the owners that confirm it or dissent."""
+"""Section "Witnesses": a task's verdict, from the owners that support it or dissent."""
 
 from collections import Counter, defaultdict
 
@@ -6,6 +6,7 @@ from .encoding import Map, cbor, decode_file
 from .ledger import Ledger, max_faulty
 from .receipt import Receipt
 from .shapes import WITNESSES, check_shape
+from .tasks import is_linux
 from .verdict import Verdict, require
 
 
@@ -27,6 +28,7 @@ class Witnesses:
         self.ledgers.append(ledger)
         for packed in receipts:
             receipt = Receipt(packed, trusted_hash)
+            require(not is_linux(receipt.job), "a Linux job cannot be a witness")
             self.ledgers.append(receipt.ledger)
             for index, outcome in receipt.outcomes.items():
                 key = receipt.tasks[index].key(receipt.job)
@@ -45,10 +47,13 @@ class Judge:
         self._owners = _combine_owners(ledgers)
         self._validators = epochs[-1]
         self._doubtful = any(self._is_doubtful(validators) for validators in epochs)
+        self.has_dominant_owner = any(self._is_dominated(validators) for validators in epochs)
 
     def verdict(self, index: int) -> Verdict:
         """Judges one index that has an outcome."""
         judged = self._judged
+        if is_linux(judged.job):
+            return Verdict.AUTHOR_ONLY
         task = judged.tasks[index]
         executors = judged.executors[index]
         claimed = _comparable(judged.outcomes[index])
@@ -58,26 +63,30 @@ class Judge:
         for node, outcome in outcomes:
             if node in self._owners:
                 owners_by_outcome[outcome].add(self._owners[node])
-        confirming = owners_by_outcome.pop(claimed, set())
+        supporting = owners_by_outcome.pop(claimed, set())
 
-        if not self._doubtful and not self._have_majority(confirming):
+        if not self._doubtful and not self._have_majority(supporting):
             remaining = set(self._owners.values())
             for dissenting in owners_by_outcome.values():
                 may_all_lie = self._seats(dissenting) <= max_faulty(len(self._validators))
                 require(may_all_lie, f"witnesses agree on another outcome of {task.name!r}")
-                remaining -= dissenting - confirming
+                remaining -= dissenting - supporting
             require(self._have_majority(remaining), f"too many witnesses contradict {task.name!r}")
 
         by_author = all(judged.ledger.owners[node] == judged.author for node in executors)
-        if by_author and self._seats(confirming - {judged.author}) == 0:
+        if by_author and self._seats(supporting - {judged.author}) == 0:
             return Verdict.AUTHOR_ONLY
-        if not self._doubtful and self._have_majority(confirming):
+        if not self._doubtful and self._have_majority(supporting):
             return Verdict.WITNESSED
         return Verdict.AGREED
 
     def _is_doubtful(self, validators: list[bytes]) -> bool:
         seats = Counter(self._owners.get(node) for node in validators)
         return None in seats or 2 * max(seats.values()) > len(validators)
+
+    def _is_dominated(self, validators: list[bytes]) -> bool:
+        seats = Counter(self._owners[node] for node in validators if node in self._owners)
+        return any(count > max_faulty(len(validators)) for count in seats.values())
 
     def _seats(self, owners: set[bytes]) -> int:
         return sum(self._owners.get(node) in owners for node in self._validators)

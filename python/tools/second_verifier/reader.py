@@ -1,0 +1,99 @@
+"""Section "Confirmations": the network, keys and confirmations that the reader trusts."""
+
+import codecs
+import posixpath
+from collections.abc import Iterable
+from pathlib import Path
+
+from .encoding import Map, base32, cbor, cid_text, decode_json, tagged_hash
+from .receipt import Receipt
+from .shapes import CONFIRMATION, check_json_shape
+from .ssh import check_signature, read_keys
+from .tasks import Task, is_linux
+from .verdict import RefusalError, Verdict
+from .witnesses import Judge
+
+INCLUDED = "study/.polity/confirmations"
+
+
+class Confirmation:
+    """The statement of a file whose signature the caller has checked."""
+
+    def __init__(self, content: bytes) -> None:
+        statement = decode_json(content.removeprefix(codecs.BOM_UTF8))
+        check_json_shape(statement, CONFIRMATION, "the confirmation")
+        # All results of each task key, with None for a run that did not repeat.
+        self._results: dict[str, set[str | None]] = {}
+        for step in statement["steps"]:
+            for task in step["repeated"]:
+                self._results.setdefault(task["key"].lower(), set()).add(task["result"].lower())
+            for task in step["not_repeated"]:
+                self._results.setdefault(task["key"].lower(), set()).add(None)
+        self._is_altered: dict[str, bool] = {}
+        for look_up in statement["environments"]:
+            is_altered = "other_hash" in look_up["unlisted"].values()
+            self._is_altered.setdefault(look_up["lock"], is_altered)
+
+    def confirms(self, receipt: Receipt, index: int) -> bool:
+        """Whether this index repeated with the receipt's result."""
+        job = receipt.job
+        if is_linux(job) and self._is_altered.get(cid_text(job["program"])):
+            return False
+        task = receipt.tasks[index]
+        result = result_digest(job, task, receipt.outcomes[index])
+        return self._results.get(base32(task.key(job))) == {base32(result)}
+
+
+class Reader:
+    """Serves one verification. `notes` names the confirmations that do not count."""
+
+    def __init__(
+        self, network: str | None, signers: Iterable[Path] = (), given: Iterable[Path] = ()
+    ) -> None:
+        self.is_pinned = network is not None
+        self.network = network or ""
+        self.keys = {key for path in signers for key in read_keys(path.read_bytes())}
+        self.notes: list[str] = []
+        self._confirmations: list[Confirmation] = []
+        for path in given:
+            signature_path = Path(f"{path}.sig")
+            signature = signature_path.read_bytes() if signature_path.is_file() else b""
+            self._add(path.name, path.read_bytes(), signature)
+
+    def add_included(self, files: dict[str, bytes]) -> None:
+        """Reads the confirmations that came with a publication."""
+        for path, content in files.items():
+            directory, name = posixpath.split(path)
+            if directory == INCLUDED and not name.startswith(".") and not name.endswith(".sig"):
+                self._add(name, content, files.get(f"{path}.sig", b""))
+
+    def network_of(self, genesis: Map) -> str:
+        """The hash that a receipt must have: the reader's, or else that of the first receipt."""
+        if not self.is_pinned and not self.network:
+            self.network = base32(tagged_hash("polity genesis", cbor(genesis)))
+        return self.network
+
+    def verdict(self, judge: Judge, receipt: Receipt, index: int) -> Verdict:
+        """Combines the witnesses and the confirmations of one index."""
+        verdict = judge.verdict(index)
+        if self._confirmations and (not self.is_pinned or judge.has_dominant_owner):
+            verdict = min(verdict, Verdict.AGREED)
+        if any(confirmation.confirms(receipt, index) for confirmation in self._confirmations):
+            verdict = max(verdict, Verdict.CONFIRMED)
+        return verdict
+
+    def _add(self, name: str, content: bytes, signature: bytes) -> None:
+        try:
+            check_signature(content, signature, self.keys)
+            self._confirmations.append(Confirmation(content))
+        except RefusalError as refusal:
+            self.notes.append(f"{name!r} confirms nothing: {refusal}")
+
+
+def result_digest(job: Map, task: Task, outcome: Map) -> bytes:
+    """The digest of what a rerun compares."""
+    outputs = [output for output in outcome["outputs"] if not task.is_log(job, output["path"])]
+    compared = [outcome["end"], outputs]
+    for stream in ("stdout", "stderr"):
+        compared.append(None if task.is_log_stream(job, stream) else outcome[stream])
+    return tagged_hash("polity confirmed result", cbor(compared))
