@@ -173,11 +173,11 @@ def test_data_can_be_withheld_but_no_script(study, check):
 @pytest.mark.parametrize(
     ("finding", "expected"), [("other_hash", UNCONFIRMED), ("withdrawn", "confirmed")]
 )
-def test_a_doctored_package_voids_the_confirmation(study, check, finding, expected):
+def test_a_doctored_package_voids_every_confirmation(study, check, finding, expected):
     statement = json.loads(study.rerun.read_text())
     edit(statement, "environments.0.unlisted", {"bash.conda": finding}, None)
     content = json.dumps(statement).encode()
-    path = study.path(".polity/confirmations/*.json")
+    path = "study/.polity/confirmations/second.json"
     signed = {path: content, f"{path}.sig": ssh_signature(content, study.key)}
     check(study.files | signed, expected)
 

@@ -29,16 +29,15 @@ class Confirmation:
                 self._results.setdefault(task["key"].lower(), set()).add(task["result"].lower())
             for task in step["not_repeated"]:
                 self._results.setdefault(task["key"].lower(), set()).add(None)
-        self._is_altered: dict[str, bool] = {}
+        # Whether each lock has a package that differs from its channel's.
+        self.is_altered: dict[str, bool] = {}
         for look_up in statement["environments"]:
             is_altered = "other_hash" in look_up["unlisted"].values()
-            self._is_altered.setdefault(look_up["lock"], is_altered)
+            self.is_altered.setdefault(look_up["lock"], is_altered)
 
     def confirms(self, receipt: Receipt, index: int) -> bool:
         """Whether this index repeated with the receipt's result."""
         job = receipt.job
-        if is_linux(job) and self._is_altered.get(cid_text(job["program"])):
-            return False
         task = receipt.tasks[index]
         result = result_digest(job, task, receipt.outcomes[index])
         return self._results.get(base32(task.key(job))) == {base32(result)}
@@ -78,6 +77,9 @@ class Reader:
         verdict = judge.verdict(index)
         if self._confirmations and (not self.is_pinned or judge.has_dominant_owner):
             verdict = min(verdict, Verdict.AGREED)
+        lock = cid_text(receipt.job["program"]) if is_linux(receipt.job) else ""
+        if any(confirmation.is_altered.get(lock) for confirmation in self._confirmations):
+            return verdict
         if any(confirmation.confirms(receipt, index) for confirmation in self._confirmations):
             verdict = max(verdict, Verdict.CONFIRMED)
         return verdict
