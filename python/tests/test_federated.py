@@ -226,6 +226,12 @@ def test_statistics_and_fits_are_published_and_verified(sites: list[Site], scrip
         done = subprocess.run(sites[1].command("verify", "paper"), capture_output=True, text=True)
         assert (done.returncode, name in done.stdout) == (123, True), done.stdout
 
+    polity.datasets.stats("patients", count=True, epsilon=0.01, output="cox")
+    assert sites[0].run("verify", "cox/fit-receipt.polity")["holds"]
+    with pytest.warns(UserWarning, match="belongs to other results"):
+        federated.cox("patients", "died", "age", time="months", l2=1, output="cox")
+    assert not Path("cox/fit-receipt.polity").exists()
+
 
 def test_an_asker_cannot_vary_the_clipping_bound(sites: list[Site], script: str) -> None:
     approve(sites, script, "--columns=name,mean radius", "--min-sites=3")

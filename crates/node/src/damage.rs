@@ -7,13 +7,22 @@ use client::{
     text,
 };
 use cluster::OfflineState;
+use disk::{Disk, RealDisk};
 use futures::FutureExt;
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 use storage::Journal;
 use work::Work;
 
 /// The maximum number of lost jobs that a message names.
 const NAMED_JOBS: usize = 10;
+/// The node would take one of these for new if it were gone. An empty file beside each, with this
+/// suffix, records that it has been used.
+const MARKED_DIRS: [&str; 2] = ["store", "catalog"];
+const MARKER_SUFFIX: &str = "-in-use";
+const LOST_NAMES: &str = "your names and snapshots, whose content garbage collection then deletes";
 const RESTORE: &str = "restore the file from a copy. Without one,";
 
 /// Reads keys, settings and journals, and changes nothing. The store checks its packs when the node
@@ -22,6 +31,7 @@ pub fn find_damage(data: &DataDir) -> Vec<Damage> {
     let mut found = check_small_files(data);
     if data.has_node() {
         found.extend(storage::check_format(&data.root().join("store")).err().map(open_failure));
+        found.extend(lost_directories(data));
         found.extend(
             [
                 check_known(data),
@@ -41,6 +51,37 @@ pub fn find_damage(data: &DataDir) -> Vec<Damage> {
 pub(crate) fn has_peers(data: &DataDir) -> bool {
     data.root().join(known_addresses::FILE).exists()
         || matches!(data.genesis(), Ok(Some(genesis)) if genesis.founders.len() > 1)
+}
+
+/// Records for [`lost_directories`] that the node has opened its directories.
+pub(crate) fn mark_directories(data: &DataDir) -> io::Result<()> {
+    let unmarked = MARKED_DIRS.into_iter().filter(|name| !marker_of(data, name).exists());
+    unmarked
+        .map(|name| name.to_owned() + MARKER_SUFFIX)
+        .try_for_each(|marker| RealDisk.replace(data.root(), &marker, &[]))
+}
+
+fn marker_of(data: &DataDir, name: &str) -> PathBuf {
+    data.root().join(name.to_owned() + MARKER_SUFFIX)
+}
+
+/// Finds directories that were moved away, or whose disk is not mounted. Peers resupply the names.
+pub(crate) fn lost_directories(data: &DataDir) -> impl Iterator<Item = Damage> {
+    let needed = MARKED_DIRS.into_iter().filter(|name| *name == "store" || !has_peers(data));
+    needed.filter_map(|name| {
+        let (dir, marker) = (data.root().join(name), marker_of(data, name));
+        let is_lost = match fs::read_dir(&dir) {
+            Ok(mut entries) => entries.next().is_none(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        let loss = if name == "store" { "its content and pins" } else { LOST_NAMES };
+        let problem = format!("{} is missing or empty", text::path(&dir));
+        let cure = format!(
+            "bring it back, or mount its disk. Or continue without {loss}:\n  rm {}",
+            quoted(&marker)
+        );
+        (is_lost && marker.exists()).then(|| fatal(problem, cure))
+    })
 }
 
 fn check_small_files(data: &DataDir) -> Vec<Damage> {
@@ -137,7 +178,11 @@ fn check_catalog(data: &DataDir) -> Option<Damage> {
                 let remove = accept_loss(dir, &["values/sync-state", "values/_start"]);
                 format!("delete these files, which hold no names:{remove}")
             }
-            _ => format!("{RESTORE} continue without any of your names:{}", move_aside(dir)),
+            _ => format!(
+                "{RESTORE} continue without {LOST_NAMES}:{}\n  rm -f {}",
+                move_aside(dir),
+                quoted(&marker_of(data, "catalog"))
+            ),
         };
         fatal(error, cure)
     })
@@ -227,8 +272,8 @@ fn check_votes(data: &DataDir) -> Option<Damage> {
     };
     let mark = text::path(&data.root().join("validator"));
     let cure = format!(
-        "never use an older copy of the votes. If another validator has replaced this one, delete \
-         {mark}. Otherwise"
+        "if you moved the votes, bring them back, but never use an older copy. If another \
+         validator has replaced this one, delete {mark}. Otherwise"
     );
     Some(fatal(problem, format!("{cure} {}", new_node(data))))
 }
@@ -280,7 +325,11 @@ fn new_node(data: &DataDir) -> String {
         _ => "found a new network",
     };
     let root = fs::canonicalize(data.root()).unwrap_or_else(|_| data.root().into());
-    format!("move the whole directory away, and {next}:{}", move_aside(&root))
+    format!(
+        "move the whole directory away, and {next}. Keep it, because it has your content and any \
+         owner.key:{}",
+        move_aside(&root)
+    )
 }
 
 /// A line with the command that makes a journal forget what it acknowledged, and these files.

@@ -80,6 +80,10 @@ impl Node {
         let startup = StartupContext::load(options)?;
         let (config, data) = (&startup.config, startup.options.data.clone());
 
+        if let Some(damage) = crate::damage::lost_directories(&data).next() {
+            anyhow::bail!("{}", damage.problem);
+        }
+
         // Parts that need only the disk and the processor.
         let store = storage::open(data.root().join("store"), config.storage.clone())?;
         let open_refillable =
@@ -174,6 +178,8 @@ impl Node {
         tasks.spawn("the usage of this machine", load_history.clone().serve(context.clone())?);
         let Capabilities { all: capabilities, fleet, services } =
             Capabilities::start(&startup, &context, engine, boxes, &peer_info, &mut tasks).await?;
+        crate::damage::mark_directories(&context.data)
+            .context("cannot write to the data directory")?;
         let maintenance = Maintenance {
             home,
             objects,

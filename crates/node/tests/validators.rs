@@ -126,7 +126,7 @@ fn a_validator_that_lost_its_votes_does_not_vote_again(validator: Node) {
 
     // Everything but the keys and the genesis is lost: the chain of the others shows that this key
     // has voted.
-    for gone in ["consensus", "chain", "cluster", "store", "cache", "validator"] {
+    for gone in ["consensus", "chain", "cluster", "store", "store-in-use", "cache", "validator"] {
         let path = data.join(gone);
         if path.is_dir() {
             fs::remove_dir_all(path).unwrap();

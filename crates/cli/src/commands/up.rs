@@ -226,6 +226,14 @@ fn updated_settings(
         listen.extend(addresses::parse_listen(place)?);
     }
     let mut settings = data.settings()?;
+    let has_new_listen =
+        !listen.is_empty() && !settings.listen.is_empty() && listen != settings.listen;
+    if has_new_listen && args.announce.is_empty() && !settings.announce.is_empty() {
+        context.out.print_message(text::wrap_sentences(&format!(
+            "The node still announces {}. If that has changed too, add --announce ADDRESS",
+            settings.announce.join(" ")
+        )));
+    }
     let stored = [
         ("--listen", listen, &mut settings.listen),
         ("--announce", args.announce.clone(), &mut settings.announce),

@@ -53,7 +53,8 @@ impl MemberFault {
             return refusal;
         }
         format!(
-            "{refusal}. On another member, run 'polity cluster remove {short}' and 'polity cluster \
+            "{refusal}. If a copy of its directory also runs, stop the copy. Otherwise, on another \
+             member, run 'polity cluster remove {short}' and 'polity cluster \
              add {member}'. Then stop {short}, {REJOIN}"
         )
     }

@@ -125,6 +125,7 @@ fn a_home_names_its_lost_objects_and_the_receipt_that_it_cannot_write() {
     until_explained(&nodes[0], job, &["Not connected: owner 2."], "polity up");
     let home = nodes.remove(0).stop();
     fs::remove_dir_all(home.join("store")).unwrap();
+    fs::remove_file(home.join("store-in-use")).unwrap();
     let mut back = Node::up(&home, &[], None);
     back.ready(1);
     let _other = Node::up(&other, &[], None);

@@ -147,6 +147,37 @@ fn each_kind_of_file_is_cut_changed_and_removed_and_then_cured() {
 }
 
 #[test]
+fn a_node_does_not_start_without_its_content_or_its_only_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut node = up_all(dir, &found(dir, 1, 1, params())).remove(0);
+    node.ready(1);
+    put(&node);
+    let data = node.stop();
+    for name in ["store", "catalog"] {
+        fs::rename(data.join(name), dir.join(name)).unwrap();
+        // A disk that is not mounted leaves an empty directory.
+        for is_empty in [false, true] {
+            if is_empty {
+                fs::create_dir(data.join(name)).unwrap();
+            }
+            let refusal = start(&data).expect_start_failure();
+            let (problem, advice) = diagnosis(&data, "damage");
+            assert!(problem.ends_with(&format!("{name} is missing or empty")), "{problem}");
+            assert!(refusal.contains(&advice), "{refusal}");
+        }
+        fs::rename(dir.join(name), data.join(name)).unwrap();
+    }
+    let mut node = start(&data);
+    node.ready(1);
+    node.run("stat x").ok();
+    node.stop();
+    fs::remove_dir_all(data.join("catalog")).unwrap();
+    shell(dir, diagnosis(&data, "damage").1.split_once('\n').unwrap().1);
+    start(&data).ready(1);
+}
+
+#[test]
 fn peers_repair_cut_files_and_doctor_notices_a_renamed_directory() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

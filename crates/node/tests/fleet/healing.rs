@@ -77,7 +77,9 @@ fn a_device_that_dies_or_loses_its_disk_runs_nothing_twice() {
     for name in ["fleet", "chain", "store", "cluster"] {
         fs::remove_dir_all(data.join(name)).unwrap();
     }
-    fs::remove_file(data.join("shared-cluster")).unwrap();
+    for marker in ["shared-cluster", "store-in-use"] {
+        fs::remove_file(data.join(marker)).unwrap();
+    }
     fleet.restart(2);
     fleet.wait_for_states(&lost, &["-", "-", "unknown"]);
     assert_eq!(fleet.states_in(&fleet.describe(&done)), [DONE; 3]);

@@ -41,7 +41,7 @@ Examples:
 /// Begins the warnings that this command adds to the notes of an answer.
 const WARNING: &str = "Warning: ";
 const MARK_BYTES: u64 = 512;
-const FIT_RECEIPT: &str = "fit-receipt.polity";
+pub(super) const FIT_RECEIPT: &str = "fit-receipt.polity";
 /// All that questions and fits write. They are kept together, since a receipt needs its table.
 pub(super) const SAVED_FILES: [&str; 5] =
     [RESULT_FILE, COEFFICIENTS_FILE, MODEL_FILE, RECEIPT, FIT_RECEIPT];

@@ -108,6 +108,8 @@ fn javascript_module(
             Component::Normal(part) => parts.extend(part.to_str()),
             Component::ParentDir if parts.pop().is_some() => {}
             Component::CurDir => {}
+            // The task explains why it cannot open such data.
+            _ if !path.ends_with(".js") && !path.ends_with(".mjs") => return Ok(None),
             _ => {
                 return Err(Failure::usage(format!(
                     "{}: {path} is not below the directory of the script",
@@ -136,7 +138,7 @@ mod tests {
 
     #[test]
     fn javascript_modules_are_found_by_their_relative_paths() {
-        let dir = dir_with(&["app/clean.js", "app/lib/a.js", "app/b.js", "c.js"]);
+        let dir = dir_with(&["app/clean.js", "app/lib/a.js", "app/b.js", "c.js", "d.csv"]);
         let script = dir.path().join("app/clean.js");
         let names = |name: &str, source: &str| {
             let files = of(&script, name, source).unwrap();
@@ -146,6 +148,7 @@ mod tests {
             "import * as std from 'qjs:std'\nimport a from './lib/a.js'\nimport \"./none.js\"";
         assert_eq!(names("clean.js", source), ["lib/a.js"]);
         assert_eq!(names("lib/a.js", "import('../b.js')"), ["b.js"]);
+        assert!(names("clean.js", "std.loadFile('../d.csv')").is_empty());
         assert!(of(&script, "clean.js", "import '../c.js'").unwrap_err().message.contains("c.js"));
     }
 }

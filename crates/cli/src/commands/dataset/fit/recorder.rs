@@ -1,5 +1,6 @@
 //! Collects the signed rounds of a fit for its receipt.
 
+use crate::commands::dataset::stats::FIT_RECEIPT;
 use bytes::Bytes;
 use client::{Failure, machine, verify::QuestionCheck};
 use identity::Digest;
@@ -61,12 +62,13 @@ impl Recorder {
 
     /// Removes the receipt of the result that this fit replaces. A receipt of other files stays.
     pub(super) fn remove_outdated(&self, dir: &Path) -> Result<(), Failure> {
-        let Some(path) = QuestionCheck::find(dir) else { return Ok(()) };
-        let failed = |error: std::io::Error| Failure::file(&path, &error);
-        let earlier = QuestionReceipt::decode(&fs::read(&path).map_err(failed)?);
         let is_alike = |fit: FitRecord| discriminant(&fit.settings) == discriminant(&self.settings);
-        if earlier.is_ok_and(|receipt| receipt.fit.is_some_and(is_alike)) {
-            fs::remove_file(&path).map_err(failed)?;
+        for path in [dir, &dir.join(FIT_RECEIPT)].into_iter().filter_map(QuestionCheck::find) {
+            let failed = |error: std::io::Error| Failure::file(&path, &error);
+            let earlier = QuestionReceipt::decode(&fs::read(&path).map_err(failed)?);
+            if earlier.is_ok_and(|receipt| receipt.fit.is_some_and(is_alike)) {
+                fs::remove_file(&path).map_err(failed)?;
+            }
         }
         Ok(())
     }
