@@ -53,19 +53,23 @@ pub(crate) fn lock(wanted: &Wanted, context: &Context<'_>) -> Result<Lock, Failu
     }
     if wanted.as_of.is_none() && !wanted.update && !wanted.dry_run && !project.lock_path().exists()
     {
-        wanted.as_of = offer_date(&project, today, wanted.asks_nothing, context)?;
+        wanted.as_of = offer_date(&project, wanted.asks_nothing, context)?;
     }
     in_session(context, |session| session.lock(&project, &wanted, today))
 }
 
+/// The day of the last commit, if today's packages may not suit it.
+pub(crate) fn old_last_commit(project: &Project) -> Option<Day> {
+    let is_old = |day: &Day| machine::now().0.saturating_sub(day.start().0) > OLD_PROJECT_MS;
+    project.last_commit().filter(is_old)
+}
+
 fn offer_date(
     project: &Project,
-    today: Day,
     asks_nothing: bool,
     context: &Context<'_>,
 ) -> Result<Option<Day>, Failure> {
-    let is_old = |day: &Day| today.start().0.saturating_sub(day.start().0) > OLD_PROJECT_MS;
-    let Some(day) = project.last_commit().filter(is_old) else { return Ok(None) };
+    let Some(day) = old_last_commit(project) else { return Ok(None) };
     let fact = format!("The last commit of this project is from {day}.");
     if asks_nothing || context.out.json || !context.out.terminal || !io::stdin().is_terminal() {
         context

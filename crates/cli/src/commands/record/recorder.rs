@@ -278,10 +278,13 @@ impl<'a> Recorder<'a> {
         advice.extend(linux_advice::for_recording(&printed).map(Advice::plain));
         let is_first_try = self.steps.all.is_empty() && self.study.args.as_of.is_none();
         if advice.is_empty() && is_first_try && !run.succeeded() {
-            advice.push(Advice::plain(
+            let packages = environment_of(&self.study.project, &self.spec);
+            let day = environment::old_last_commit(&packages).map(|day| day.to_string());
+            advice.push(Advice::plain(format!(
                 "If the code was written for older packages, name a day on which it worked, as in: \
-                 --as-of 2021-03-01",
-            ));
+                 --as-of {}",
+                day.as_deref().unwrap_or("YYYY-MM-DD")
+            )));
         }
         let (exit, what) = match run.end {
             End::Exit(0) => {

@@ -17,7 +17,11 @@ const PACKAGES: &str = "sklearn=scikit-learn skimage=scikit-image skbio=scikit-b
     allel=scikit-allel skfda=scikit-fda skfuzzy=scikit-fuzzy OpenGL=pyopengl openslide=openslide-python \
     cairo=pycairo h3=h3-py snappy=python-snappy OpenSSL=pyopenssl libsbml=python-libsbml \
     mujoco=mujoco-python nco=pynco tiledb=tiledb-py chemfiles=chemfiles-python plumed=py-plumed \
-    freetype=freetype-py soxr=soxr-python";
+    freetype=freetype-py soxr=soxr-python tables=pytables";
+/// Functions of pandas, and the modules that it imports only when they are called.
+const IMPORTED_BY_CALLS: &str = "read_excel=openpyxl,xlrd ExcelFile=openpyxl,xlrd to_excel=openpyxl \
+    ExcelWriter=openpyxl read_parquet=pyarrow to_parquet=pyarrow read_feather=pyarrow \
+    to_feather=pyarrow read_hdf=tables to_hdf=tables read_html=lxml to_markdown=tabulate";
 
 pub(super) struct Import {
     /// With its dots, also the leading ones.
@@ -83,5 +87,12 @@ pub(super) fn imports(code: &str) -> Vec<Import> {
             }
         }
     }
+    let calls = pattern!(r"([[:word:]]+)\(").captures_iter(&code);
+    let modules = calls.filter_map(|call| translate(IMPORTED_BY_CALLS, &call[1]));
+    found.extend(modules.flat_map(|list| list.split(',')).map(|module| Import {
+        module: module.into(),
+        members: Vec::new(),
+        is_conditional: true,
+    }));
     found
 }

@@ -167,6 +167,10 @@ fn paths_in_parts_are_followed_and_layers_bring_their_packages() {
         ],
         "r-base r-ggplot2 r-hexbin?",
     );
+    check(
+        &[("a.py", "import pandas\npandas.read_excel('a.xlsx')  # .to_hdf()")],
+        "openpyxl? pandas python xlrd?",
+    );
     let latin1 = read(&[("a.R", b"gr\xf6\xdfe <- '\xe9'\rlibrary(lme4)")]).unwrap();
     assert!(latin1.needs.iter().any(|need| need.name == "lme4"));
 }
