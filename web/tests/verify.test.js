@@ -320,6 +320,40 @@ test("it shows the figures and reports of recorded steps, and runs nothing in th
   );
 });
 
+test("it calls a study CONFIRMED only after the reader gives the signer's key", async (context) => {
+  // What `polity verify --write-confirmation` wrote for this publication.
+  const zip = join(import.meta.dirname, "recorded.zip");
+  const confirmation = join(world.dir, "rerun.json");
+  cpSync(join(import.meta.dirname, "recorded-rerun.json"), confirmation);
+  const [editor, stranger] = ["editor", "stranger"].map((name) => {
+    const key = join(world.dir, name);
+    execFileSync("ssh-keygen", ["-q", "-t", "rsa", "-N", "", "-C", name, "-f", key]);
+    return key;
+  });
+  execFileSync("ssh-keygen", ["-q", "-Y", "sign", "-n", "polity", "-f", editor, confirmation]);
+  const { page } = await world.open(file);
+  context.after(() => page.context().close());
+  assert.match(await drop(page, zip), /^ONLY ITS AUTHOR/);
+  const choose = (label, ...files) =>
+    verdictAfter(page, () => page.getByLabel(label).setInputFiles(files));
+  assert.match(
+    await choose("Confirmations with", confirmation, `${confirmation}.sig`),
+    /^ONLY ITS AUTHOR[^]*a key that you did not give/,
+  );
+  assert.match(await choose("files with their keys", `${stranger}.pub`), /^ONLY ITS AUTHOR/);
+  const pasted = `${readFileSync(`${editor}.pub`, "utf8")}\n`;
+  assert.match(
+    await verdictAfter(page, () => page.getByLabel("Their public keys").fill(pasted)),
+    /^CONFIRMED by editor/,
+  );
+  await page.getByText("(confirmed it)").first().waitFor();
+  await inspect(page, "confirmed");
+  await page.getByText("The whole report", { exact: true }).press("Enter");
+  const options = ["--confirmation", confirmation, "--signers", `${editor}.pub`, "--details"];
+  const printed = world.polity("verify", zip, ...options).stdout;
+  assert.equal(words(await page.locator("details > pre").textContent()), words(printed));
+});
+
 test("it shows where each figure of a study comes from, and runs none of its files", async (context) => {
   const write = (path, content) => writeFileSync(join(world.dir, "study", path), content);
   const script = "<script>console.error('it ran')</script>";

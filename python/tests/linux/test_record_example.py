@@ -2,14 +2,15 @@
 
 import json
 import os
-import re
 import shutil
 import zipfile
 
 import page_examples
+from test_confirmations import create_key
+from test_reruns import channel
 
 
-def test_the_guide_repeats_only_dependent_steps_and_publishes_them(
+def test_the_guide_repeats_only_dependent_steps_and_a_colleague_confirms_them(
     user, new_user, project, monkeypatch
 ):
     shutil.copytree(page_examples.DOCS.parent / "examples/sea-breeze", project, dirs_exist_ok=True)
@@ -37,8 +38,13 @@ def test_the_guide_repeats_only_dependent_steps_and_publishes_them(
         assert paper.read(figure) == (project / "figures/gaps.png").read_bytes()
     reader = new_user()
     shutil.copy(project / "paper.zip", reader.home)
-    [hint] = re.findall(r"polity (verify paper.zip --rerun .*)", "".join(printed.values()))
-    assert "4 of 4 tasks gave the same" in reader.polity(*hint.split(), cwd=reader.home).stdout
+    assert "polity verify paper.zip --rerun --allow-linux\n" in "".join(printed.values())
+    create_key(reader.home / ".ssh/id_ed25519")
+    shutil.copy(reader.home / ".ssh/id_ed25519.pub", reader.home / "editor.pub")
+    online = channel(reader.home / "channels", (project / "polity.lock").read_text())
+    for name, value in (online | {"HOME": str(reader.home)}).items():
+        monkeypatch.setenv(name, value)
+    page_examples.follow("guides/confirm.md", reader.home)
 
 
 def test_an_executed_notebook_has_no_times_or_addresses(user, project):

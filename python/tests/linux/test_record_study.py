@@ -4,7 +4,7 @@ import json
 import zipfile
 
 import pytest
-from test_reruns import RERUN, USAGE, channel, network_of, words
+from test_reruns import RERUN, USAGE, channel, words
 
 UNVERIFIED = 123
 
@@ -42,8 +42,7 @@ def review(user, new_user, project, tmp_path):
         reviewer = new_user()
         paper = reviewer.home / "paper.zip"
         user.polity("publish", *args, "-o", paper, "--yes", cwd=cwd)
-        genesis = f"--genesis={network_of(user, project)}"
-        done = reviewer.polity("verify", paper, genesis, *RERUN, cwd=reviewer.home, env=online)
+        done = reviewer.polity("verify", paper, *RERUN, cwd=reviewer.home, env=online)
         with zipfile.ZipFile(paper) as files:
             return words(done), {name: files.read(name) for name in files.namelist()}
 

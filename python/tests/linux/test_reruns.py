@@ -36,10 +36,6 @@ def words(done):
     return " ".join((done.stdout + done.stderr).split())
 
 
-def network_of(user, results):
-    return json.loads(user.polity("verify", ".", "--json", cwd=results).stdout)["network"]
-
-
 def channel(directory, lock):
     """The variables of a reviewer whose conda-forge lists the packages of this lock."""
     indexes = {subdir: {"packages": {}, "packages.conda": {}} for subdir in ["linux-64", "noarch"]}
@@ -93,7 +89,6 @@ def test_a_publication_reruns_in_an_empty_home_without_a_network(
         shutil.copy(file, project / "data")
     (project / "fit.R").write_text(FIT)
     user.polity("run", "fit.R", "--each=data/*.csv", "-o", "fits", cwd=project)
-    genesis = f"--genesis={network_of(user, project / 'fits')}"
     reviewer = new_user(tmp_path / "environments")
     for name, options in [("small.zip", []), ("paper.zip", ["--with-packages"])]:
         user.polity(
@@ -111,9 +106,7 @@ def test_a_publication_reruns_in_an_empty_home_without_a_network(
         assert b"--rerun --allow-linux" in paper.read("paper/README.md")
 
     def rerun(name, code):
-        return reviewer.polity(
-            "verify", name, genesis, *RERUN, cwd=reviewer.home, env=offline, code=code
-        )
+        return reviewer.polity("verify", name, *RERUN, cwd=reviewer.home, env=offline, code=code)
 
     try:
         assert "--with-packages" in words(rerun("small.zip", None))

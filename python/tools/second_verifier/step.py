@@ -151,7 +151,7 @@ def assign_shared_paths(steps: list[Step]) -> None:
             claims[file.path].append((step, file))
     for path, remaining in claims.items():
         recorded = [step for step, _ in remaining if step.root is not None]
-        for step in recorded:
+        for step in reversed(recorded):
             name = path.removeprefix(f"{step.root}/")
             [task] = step.run.tasks.values()
             read = [cid_text(file["cid"]) for file in task.signed.inputs if file["name"] == name]

@@ -86,7 +86,8 @@ class Task:
         if is_linux(job):
             output_bytes = job["limits"]["output_bytes"]
             places = self.common.get("places", [])
-            linux = [job["program"], seed, job["engine"], output_bytes, places]
+            variables = len(self.common.get("env", []))
+            linux = [job["program"], seed, job["engine"], output_bytes, places, variables]
             return tagged_hash("polity linux task key", cbor(linux))
         limits = [job["limits"][name] for name in ("fuel", "memory_bytes", "output_bytes")]
         computation = [job["program"], seed, job["engine"], *limits]

@@ -57,12 +57,12 @@ impl Tool {
         match self {
             Self::Namespaces => &[debian::NAMESPACES],
             Self::Servers => &[debian::SERVERS],
-            Self::S3Server | Self::Grpcio | Self::PythonTools => &[debian::VENV],
+            Self::S3Server | Self::Grpcio => &[debian::VENV],
+            Self::PythonTools => &[debian::VENV, debian::SSH],
             Self::Guests | Self::Helia | Self::FilecoinSdk => &[debian::NODE],
             Self::Browser => &[debian::NODE, debian::CHROMIUM, debian::SSH],
             Self::UsersInterpreter => &[debian::MAKE],
-            Self::SmallInterpreters | Self::Grpcurl | Self::Models => &[],
-            Self::LinuxEnvironment => &[debian::SSH],
+            Self::SmallInterpreters | Self::Grpcurl | Self::Models | Self::LinuxEnvironment => &[],
         }
     }
 

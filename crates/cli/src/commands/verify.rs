@@ -230,6 +230,7 @@ impl Args {
         }
         let mut signers = SignerKeys::default();
         for path in &self.signers {
+            confirming::refuse_key_among(path, std::iter::once(&self.file).chain(&self.more))?;
             signers.read(path, client::machine::now())?;
         }
         let is_file = |named: &str| named.parse::<NetworkId>().is_err();
@@ -500,7 +501,7 @@ fn add_caveat(overview: &Overview, caveats: &mut Vec<String>) {
     } else if caveats.is_empty() && !overview.doubts.is_empty() {
         caveats.push("read the lines marked BUT before you rely on this".into());
     } else if overview.verdict == Verdict::Agreed {
-        caveats.push("the author could choose who confirmed this".into());
+        caveats.push("the author could choose who computed this".into());
     }
 }
 

@@ -4,10 +4,13 @@ use super::{reruns::kernel_field, trusted_networks::data_dirs};
 use crate::{context::Context, terminal::advice::path_arg};
 use client::{
     Failure, machine, text,
-    verify::{Checked, Confirmation, SignedConfirmation, TaskCounts},
+    verify::{Checked, Confirmation, SignedConfirmation, TaskCounts, study::Study},
     whole_file,
 };
-use std::{env, path::Path};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 /// The usual names of SSH keys, the preferred one first.
 const KEY_NAMES: [&str; 4] = ["id_ed25519", "id_ed25519_sk", "id_ecdsa", "id_rsa"];
@@ -42,6 +45,28 @@ pub(crate) fn refuse_author<'a>(
             "you are the author of these results, so you cannot confirm them",
         )
         .next("send them to a colleague, who runs this command"));
+    }
+    Ok(())
+}
+
+/// A key in a publication, or among the files that are checked, may be the author's invention.
+pub(crate) fn refuse_key_among<'a>(
+    key: &Path,
+    checked: impl Iterator<Item = &'a PathBuf>,
+) -> Result<(), Failure> {
+    // A place that does not exist is reported when it is read.
+    let checked: Vec<_> = checked.filter_map(|place| place.canonicalize().ok()).collect();
+    // The key's own name may be a link that the author made.
+    let dir = disk::parent_dir(key).canonicalize().map_err(|error| Failure::file(key, &error))?;
+    if dir
+        .ancestors()
+        .any(|above| checked.iter().any(|place| place == above) || Study::is_publication(above))
+    {
+        return Err(Failure::usage(format!(
+            "{} lies among the author's files, so it may have come from the author",
+            text::path(key)
+        ))
+        .next("get the key from its owner, and save it in another directory"));
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Adds colleagues' confirmations to a publication. It says whose keys signed them, but not whose
-//! keys those are: a reader must get that from elsewhere.
+//! Adds colleagues' confirmations to a publication. It gives each key's fingerprint but no name,
+//! because readers must learn the owner elsewhere.
 
 use super::{FileRole, PlannedFile, PublishPlan};
 use crate::{
@@ -8,14 +8,17 @@ use crate::{
 };
 use offline::publication::CONFIRMATIONS_DIR;
 use serde::Serialize;
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 #[derive(Debug, Serialize)]
 pub struct PlannedConfirmation {
     pub path: String,
     pub fingerprint: String,
-    /// The steps of which it confirms every task, and the others.
+    /// The steps of which it confirms every task.
     pub confirmed: Vec<String>,
+    /// The steps with a task that had another result.
+    pub not_repeated: Vec<String>,
+    /// All steps that it does not confirm.
     pub unconfirmed: Vec<String>,
 }
 
@@ -33,12 +36,13 @@ impl PublishPlan {
             path: self.free_path(&source),
             fingerprint: signed.fingerprint(),
             confirmed: Vec::new(),
+            not_repeated: Vec::new(),
             unconfirmed: Vec::new(),
         };
         let jobs: Vec<_> = steps.iter().filter_map(|step| Some((step, step.checked()?))).collect();
         let counts = signed.counts_in(jobs.iter().map(|(_, checked)| *checked));
         if counts.iter().all(|counts| counts.repeated + counts.not_repeated == 0) {
-            return Err(refused("it confirms none of these tasks")
+            return Err(refused("it has none of the published tasks")
                 .next("leave it out, or ask for a rerun of this version"));
         }
         for ((step, _), counts) in jobs.into_iter().zip(counts) {
@@ -46,20 +50,27 @@ impl PublishPlan {
                 Some(_) => step.title.clone(),
                 None => self.path_of(&step.dir)?,
             };
+            if counts.not_repeated > 0 {
+                planned.not_repeated.push(name.clone());
+            }
             match counts.repeated > 0 && counts.not_repeated + counts.not_run == 0 {
                 true => planned.confirmed.push(name),
                 false => planned.unconfirmed.push(name),
             }
         }
         let name = text::path(&source);
-        self.notes.push(
-            match text::short_list(planned.unconfirmed.iter().map(|step| text::escape(step)), 5) {
-                steps if steps.is_empty() => format!("{name} confirms all steps."),
-                steps => {
-                    format!("{name} does not confirm these steps, or not all their tasks: {steps}.")
-                }
-            },
-        );
+        let list =
+            |steps: &[String]| text::short_list(steps.iter().map(|step| text::escape(step)), 5);
+        if !planned.not_repeated.is_empty() {
+            let steps = list(&planned.not_repeated);
+            self.notes.push(format!("{name} says that these steps did not repeat: {steps}."));
+        }
+        self.notes.push(match list(&planned.unconfirmed) {
+            steps if steps.is_empty() => format!("{name} confirms all steps."),
+            steps => {
+                format!("{name} does not confirm these steps, or not all their tasks: {steps}.")
+            }
+        });
         for (path, source) in
             [(planned.path.clone(), source), (planned.path.clone() + ".sig", signature)]
         {
@@ -67,6 +78,12 @@ impl PublishPlan {
         }
         self.confirmations.push(planned);
         Ok(())
+    }
+
+    /// Whether each step is confirmed by some key.
+    pub fn is_confirmed(&self) -> bool {
+        let confirmed = self.confirmations.iter().flat_map(|confirmation| &confirmation.confirmed);
+        confirmed.collect::<BTreeSet<_>>().len() == self.steps.len()
     }
 
     /// Colleagues choose the same names, and any name must suit a zip file.

@@ -72,8 +72,10 @@ fn results(description: &Description<'_>) -> String {
         Verdict::Agreed if has_only_questions(description) => {
             "these results follow from totals that other owners signed, whom the author could choose"
         }
-        Verdict::Agreed => "other owners confirmed these results, but the author could choose them",
-        _ if !description.plan.confirmations.is_empty() => {
+        Verdict::Agreed => {
+            "other owners computed the same results, but the author could choose them"
+        }
+        _ if description.plan.is_confirmed() => {
             "the receipts alone rest on the author's word; see the confirmations below"
         }
         _ => "nobody else vouches for at least one step, so run it again yourself",
@@ -131,20 +133,26 @@ fn confirmations(description: &Description<'_>) -> String {
     let all = &description.plan.confirmations;
     let Some(first) = all.first() else { return String::new() };
     let lines = bullets(all.iter().map(|confirmation| {
-        let PlannedConfirmation { path, fingerprint, confirmed, unconfirmed } = confirmation;
-        let [confirmed, others] =
-            [confirmed, unconfirmed].map(|steps| listed(steps.iter().map(|step| code(step))));
-        format!(
-            "{}, signed with the key `{fingerprint}`.\n  - Wholly repeated: {confirmed}\n  - Other steps: {others}",
-            code(path)
-        )
+        let PlannedConfirmation { path, fingerprint, confirmed, not_repeated, unconfirmed } =
+            confirmation;
+        let mut lines = format!("{}, signed with the key `{fingerprint}`.", code(path));
+        for (label, steps) in [
+            ("Confirmed steps", confirmed),
+            ("Steps that it does not confirm", unconfirmed),
+            ("Of those, steps that did not repeat", not_repeated),
+        ] {
+            if !steps.is_empty() {
+                lines += &format!("\n  - {label}: {}", listed(steps.iter().map(|step| code(step))));
+            }
+        }
+        lines
     }));
     format!(
-        "These files say that somebody ran steps again, and got the same results.\n\n{lines}\n\n\
+        "These files say what somebody found by running steps again.\n\n{lines}\n\n\
          Anybody can make a key, so get each signer's public SSH key from that person or their \
          institution, and not from the author. Paste it into `verify.html`, or run this here. The \
-         steps that it confirms are then CONFIRMED, and need no network's hash:\n\n    \
-         polity verify . --signers KEY.pub\n\n\
+         steps that it confirms are then CONFIRMED, and you do not need the network's hash:\n\n    \
+         polity verify . --signers PATH/TO/THEIR/KEY.pub\n\n\
          OpenSSH alone can check a signature and show its key:\n\n    \
          ssh-keygen -Y check-novalidate -n polity -s study/{0}.sig < study/{0}",
         first.path
@@ -283,12 +291,12 @@ fn methods(description: &Description<'_>) -> String {
             )
         ),
         Verdict::Agreed => format!(
-            "Other members of the network, whom we were able to choose, confirmed the reported \
+            "Other members of the network, whom we were able to choose, reproduced the reported \
              results; {others} took part."
         ),
-        _ if !plan.confirmations.is_empty() => {
-            "The supplementary material has signed confirmations of reruns, and names the steps \
-             that they cover."
+        _ if plan.is_confirmed() => {
+            "The supplementary material has signed confirmations that each step gave identical \
+             results in a rerun."
                 .into()
         }
         _ => "At least one step was not confirmed by an independent party.".into(),

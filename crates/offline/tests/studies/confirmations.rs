@@ -1,7 +1,7 @@
 //! What a colleague's signed rerun proves to a reader, and what it does not.
 
 use super::{
-    linux::{look_up, mixed},
+    linux::{look_up, mixed, step_with},
     project::{Project, expect},
     recorded::{two_steps, two_steps_with},
 };
@@ -138,13 +138,14 @@ fn keys_are_read_as_people_publish_them() {
         "---- BEGIN SSH2 PUBLIC KEY ----\nComment: \"A\\\nda\"\n{first}\n{second}\n---- END SSH2 PUBLIC KEY ----"
     );
     for (keys, name) in [
-        (format!("{}\n{line}\n", public(2)), "editor"),
+        (format!("{} bob\n{line}\n", public(2)), "editor"),
         (format!("# Ada\n\n  {line} Ada Lovelace"), "\"Ada Lovelace\""),
         (
             format!("ada@a.org namespaces=\"git,pol*\",valid-after=\"20270101\" {line} old"),
             "ada@a.org",
         ),
-        (block, "Ada"),
+        (format!("restrict {line} ada"), "ada"),
+        (block, "editor"),
     ] {
         let saved = format!("\u{feff}{}", keys.replace('\n', "\r\n"));
         let utf16 = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -158,6 +159,7 @@ fn keys_are_read_as_people_publish_them() {
         ("namespaces=\"*,!p?lity\"", "only for other namespaces"),
         ("valid-before=\"202701141200Z\"", "has expired"),
         ("valid-after=\"20280101\"", "does not allow its key yet"),
+        ("valid-before=\"31-12-2020\"", "not of the form YYYYMMDD"),
         ("cert-authority", "only as a certificate authority"),
     ] {
         project.trust(format!("ada {options} {line}"));
@@ -188,6 +190,11 @@ fn after_a_revision_only_the_changed_step_lacks_its_confirmation() {
     revised.give_signed("bob.json", &statement(&partial.repeated(None)), 2, "polity");
     revised.trust(format!("{} ada\n{} bob", public(1), public(2)));
     revised.expect(0, &["CONFIRMED in parts by ada and bob", r#"clean.R": CONFIRMED by ada"#]);
+    revised.trust(format!("{} ada\n{} ada", public(1), public(2)));
+    revised.expect(0, &["CONFIRMED in parts by \"ada (key …"]);
+    revised.write("figures/a.svg", "edited");
+    let study = revised.check();
+    assert!(study.steps[study.order[1]].confirmed_by().is_empty());
 }
 
 #[test]
@@ -214,7 +221,14 @@ fn a_sample_and_a_failed_rerun_are_reported_as_such() {
     let text = statement(&rerun).replace("\"sample\": false", "\"sample\": true");
     let mut project = project.confirmed_by_ada(&rerun);
     project.give_signed("rerun.json", &text, 1, "polity");
-    project.expect(0, &["ONLY ITS AUTHOR", "ada repeated 1 of 2 tasks as a random sample"]);
+    project.expect(
+        0,
+        &[
+            "ONLY ITS AUTHOR",
+            "ada repeated 1 of 2 tasks in a sample",
+            "may have changed since the draw",
+        ],
+    );
 
     let mut project = confirmed();
     project.give_signed("bob.json", &statement(&project.repeated(Some("other"))), 2, "polity");
@@ -252,6 +266,22 @@ fn the_signers_look_ups_reach_the_reader_and_an_altered_package_confirms_nothing
         let study = project.confirmed_by_ada(&rerun.unwrap()).expect(0, &[words]);
         assert_eq!(study.verdict, verdict);
     }
+}
+
+#[test]
+fn a_signer_vouches_for_no_private_channel_and_for_nothing_that_another_found_altered() {
+    let project = step_with(&["conda lab/noarch r-stats2-1-0.conda"]);
+    let rerun = project.repeated(None);
+    let words = ["CONFIRMED by ada, BUT the author added packages", "r-stats2"];
+    let mut project = project.confirmed_by_ada(&rerun);
+    project.expect(0, &words);
+    let altered = project.rerun_linux(None, None, |environment| {
+        environment.allow_rerun(project.dir.path());
+        look_up(environment, PackageListing::OtherHash);
+    });
+    project.give_signed("bob.json", &statement(&altered.unwrap()), 2, "polity");
+    project.trust(format!("{} ada\n{} bob", public(1), public(2)));
+    project.expect_unconfirmed(&["The rerun of ada confirms nothing"]);
 }
 
 #[test]

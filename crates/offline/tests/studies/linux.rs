@@ -75,6 +75,11 @@ impl LinuxStep<'_> {
     }
 }
 
+/// One step whose lock also has these packages.
+pub(super) fn step_with(packages: &[&str]) -> Project {
+    LinuxStep { lock: lock(packages), ..step() }.run()
+}
+
 pub(super) fn look_up(environment: &mut Environment, listing: PackageListing) {
     let packages = environment.lock().unwrap().packages.iter();
     environment.listings = Some(packages.map(|package| (package.clone(), listing)).collect());
@@ -183,12 +188,13 @@ fn whatever_can_replace_the_script_is_doubted() {
         "RHOME",
         "LD",
         "POLITY_CPUS",
-        "POLITY_RECORDED_IN",
         "SOURCE_DATE_EPOCH",
     ] {
         let project = LinuxStep { variables: &[(name, "a")], ..step() }.run();
         expect(&project.repeated(None), 0, &["BUT variables can change what ran"]);
     }
+    let posing = LinuxStep { variables: &[("POLITY_RECORDED_IN", "")], ..step() }.run();
+    expect(&posing.repeated(None), 0, &["BUT no script shows what ran and variables can change"]);
     let project = LinuxStep { variables: &[("GDAL_DRIVER_PATH", ".")], ..step() }.run();
     project.expect(0, &["settings of a library: GDAL_DRIVER_PATH"]);
     LinuxStep { variables: &[("ROUND", "1")], ..step() }.run().expect(0, &["of a library: ROUND"]);
@@ -381,6 +387,18 @@ fn no_linux_receipt_counts_for_a_webassembly_task() {
     assert_eq!(verdict(&witnesses), Verdict::Witnessed);
     witnesses.receipts[0] = linux;
     assert_eq!(verdict(&witnesses), Verdict::Failed);
+}
+
+#[test]
+fn a_parameter_and_a_variable_give_different_keys() {
+    let job = Job { kind: Kind::Linux, engine: linux_engine(), ..Project::new().order };
+    let pair = vec![("N".to_string(), "1".to_string())];
+    let [one, other] = [(pair.clone(), Vec::new()), (Vec::new(), pair)].map(|(env, params)| {
+        let row = TaskSpec { name: "task".into(), inputs: Vec::new(), stdin: None, params };
+        let table = TaskTable::of(Vec::new(), vec![row.clone()]);
+        job.key_of(&table.with_common(Common { env, ..Common::default() }), &row)
+    });
+    assert_ne!(one, other);
 }
 
 #[test]

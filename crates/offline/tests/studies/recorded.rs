@@ -175,6 +175,17 @@ fn a_file_that_steps_changed_in_place_keeps_each_version() {
 }
 
 #[test]
+fn a_step_may_undo_what_the_one_before_it_changed() {
+    let mut project = Project::new();
+    project.write("x.csv", "1");
+    for (words, content) in [("sed 1", "2"), ("sed 2", "1")] {
+        Command { output: ["x.csv", content], ..command(words, &[("x.csv", "")]) }
+            .record_in(&mut project);
+    }
+    project.expect(0, &["changes x.csv in place"]);
+}
+
+#[test]
 fn each_path_belongs_to_one_step() {
     let (mut project, _) = two_steps();
     command("make", &[]).record_in(&mut project);

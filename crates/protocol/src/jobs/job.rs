@@ -1,7 +1,7 @@
 //! A job: an owner's signed order to run the tasks of a table.
 
 use crate::{
-    Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time,
+    Common, Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time,
     encoding::is_default, limits,
 };
 use identity::{
@@ -310,7 +310,9 @@ impl Job {
     pub fn key_of_seed(&self, table: &TaskTable, seed: Digest) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
         if self.kind == Kind::Linux {
-            let all = (self.program, seed, self.engine, output_bytes, &table.common().places);
+            // Parameters seed its random numbers, and variables do not. `seed` has both in one list.
+            let Common { env, places, .. } = table.common();
+            let all = (self.program, seed, self.engine, output_bytes, places, env.len() as u64);
             return TaskKey(Digest::of("polity linux task key", &[&canonical::encode(&all)]));
         }
         let all = (self.program, seed, self.engine, fuel, memory_bytes, output_bytes);

@@ -182,7 +182,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     ));
     if (plan.locks().next().is_some() || plan.steps.iter().any(|step| !step.unwitnessed.is_empty()))
         && overview.verdict < Verdict::Witnessed
-        && !plan.confirmations.iter().any(|confirmation| confirmation.unconfirmed.is_empty())
+        && !plan.is_confirmed()
     {
         out.print_advice(rerun_advice(&plan, &options, &destination));
     }

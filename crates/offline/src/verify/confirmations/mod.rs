@@ -2,44 +2,49 @@
 //!
 //! One counts only under a key that the reader supplies, because an author can invent colleagues.
 
+mod coverage;
+mod report;
 mod signature;
 mod signer_keys;
 mod statement;
 
+pub(super) use coverage::Coverage;
 pub use signature::SignedConfirmation;
 pub use signer_keys::SignerKeys;
 pub use statement::{Confirmation, TaskCounts};
 
 use super::{
     Checked, Environment, PackageListing, Review,
-    summary::{MAX_CHARS, RunPart, listed, parts_of, quoted},
+    summary::{RunPart, parts_of},
 };
-use crate::text::{self, plural};
+use crate::{publication::CONFIRMATIONS_DIR, read};
+use coverage::Findings;
 use identity::Digest;
 use protocol::{TaskIndex, TaskKey};
-use serde_json::{Value, json};
 use statement::{LookUp, result_digest};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    fs,
+    collections::{BTreeSet, HashMap},
+    fs, io,
     path::{Path, PathBuf},
 };
 
 /// The confirmations that are read from a study's own directory.
 const MAX_INCLUDED: usize = 100;
+/// A signer's look-up vouches only for the packages of these channels.
+const PUBLIC_CHANNELS: [&str; 2] = ["conda-forge", "bioconda"];
 
-/// Those that the reader gave, and those that came with the study.
+/// The confirmations that the reader gave or that came with the study.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    trusted: Vec<Trusted>,
-    ignored: Vec<Ignored>,
+    trusted: Vec<TrustedConfirmation>,
+    ignored: Vec<IgnoredConfirmation>,
     doubts_about_keys: BTreeSet<String>,
     /// Whether the reader gave keys, and so expects a confirmation.
     has_keys: bool,
 }
 
 #[derive(Debug)]
-struct Trusted {
+struct TrustedConfirmation {
     file: String,
     signer: String,
     fingerprint: String,
@@ -50,32 +55,12 @@ struct Trusted {
 }
 
 #[derive(Debug)]
-struct Ignored {
+struct IgnoredConfirmation {
     file: String,
     reason: String,
     /// Whether its only fault is a key that the reader did not give.
-    is_strangers: bool,
+    has_unknown_key: bool,
     is_included: bool,
-}
-
-/// What the trusted confirmations say about some tasks.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Coverage {
-    /// The number of tasks and segments that have a result.
-    tasks: usize,
-    /// In the order of the trusted confirmations.
-    findings: Vec<Findings>,
-    /// The number of tasks that each signer has confirmed.
-    by_signer: BTreeMap<String, usize>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Findings {
-    repeated: usize,
-    /// The names of the tasks with another result.
-    differing: Vec<String>,
-    /// The number of tasks that repeated, but with packages that differ from their channel's.
-    with_altered_packages: usize,
 }
 
 impl Confirmations {
@@ -86,18 +71,24 @@ impl Confirmations {
         for path in given.map(|[path, _]| path).collect::<BTreeSet<_>>() {
             all.add(&path, false, &review.signers);
         }
-        for path in own_dir.map(included_in).unwrap_or_default() {
-            all.add(&path, true, &review.signers);
+        match own_dir.filter(|dir| dir.exists()).map_or(Ok(BTreeSet::new()), included_in) {
+            Ok(paths) => paths.iter().for_each(|path| all.add(path, true, &review.signers)),
+            Err(error) => all.ignored.push(IgnoredConfirmation {
+                file: CONFIRMATIONS_DIR.into(),
+                reason: read::plain(&error),
+                has_unknown_key: false,
+                is_included: true,
+            }),
         }
         all
     }
 
     fn add(&mut self, path: &Path, is_included: bool, keys: &SignerKeys) {
         let file = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let ignored = |reason, is_strangers| Ignored {
+        let ignored = |reason, has_unknown_key| IgnoredConfirmation {
             file: file.clone(),
             reason,
-            is_strangers,
+            has_unknown_key,
             is_included,
         };
         match SignedConfirmation::read(path) {
@@ -106,7 +97,7 @@ impl Confirmations {
                 Err(reason) => self.ignored.push(ignored(reason, true)),
                 Ok(name) => {
                     self.doubts_about_keys.extend(keys.doubt_about(&signed.key));
-                    self.trusted.push(Trusted::new(file, name.clone(), signed));
+                    self.trusted.push(TrustedConfirmation::new(file, name, signed));
                 }
             },
         }
@@ -124,11 +115,11 @@ impl Confirmations {
         }
         let body = &part.valid.receipt.body;
         let (key_of, tables) = (body.task_keys(), body.tables());
-        let is_altered = |trusted: &Trusted| {
-            let mut look_ups = part.valid.environment().into_iter().flat_map(|env| trusted.on(env));
-            look_ups.any(|look_up| look_up.altered().next().is_some())
-        };
-        let has_altered_packages: Vec<_> = self.trusted.iter().map(is_altered).collect();
+        let has_altered_packages = part.valid.environment().is_some_and(|environment| {
+            let mut look_ups = self.trusted.iter().filter_map(|one| one.look_up_of(environment));
+            environment.packages().any(|(_, listing)| listing == PackageListing::OtherHash)
+                || look_ups.any(|look_up| look_up.altered().next().is_some())
+        });
         coverage.findings.resize(self.trusted.len(), Findings::default());
         for outcome in part.outcomes() {
             coverage.tasks += 1;
@@ -144,7 +135,7 @@ impl Confirmations {
                             .differing
                             .push(tables.name(outcome.task).unwrap_or_default().into());
                     }
-                    Some(_) if has_altered_packages[at] => findings.with_altered_packages += 1,
+                    Some(_) if has_altered_packages => findings.with_altered_packages += 1,
                     Some(_) => {
                         findings.repeated += 1;
                         signers.insert(&trusted.signer);
@@ -160,11 +151,11 @@ impl Confirmations {
     }
 
     /// Gives an environment what the signers found out, unless the reader has looked it up.
-    pub(super) fn lend_look_ups(&self, environment: &mut Environment) {
+    pub(super) fn apply_look_ups(&self, environment: &mut Environment) {
         let is_looked_up = environment.listings.is_some();
         let packages = environment.lock().map(|lock| lock.packages.clone()).unwrap_or_default();
         for trusted in &self.trusted {
-            let Some(look_up) = trusted.on(environment) else { continue };
+            let Some(look_up) = trusted.look_up_of(environment) else { continue };
             environment.overwriting.extend(look_up.overwriting.iter().cloned());
             if is_looked_up || !look_up.looked_up {
                 continue;
@@ -172,7 +163,13 @@ impl Confirmations {
             environment.looked_up_by.insert(trusted.signer.clone());
             let listings = environment.listings.get_or_insert_default();
             for package in &packages {
-                let known = listings.entry(package.clone()).or_insert(PackageListing::Listed);
+                // An author can talk a signer into adding the author's own channel.
+                let channel = package.channel.rsplit_once('/').map(|(name, _)| name);
+                let if_listed = match channel.is_some_and(|name| PUBLIC_CHANNELS.contains(&name)) {
+                    true => PackageListing::Listed,
+                    false => PackageListing::AddedCode,
+                };
+                let known = listings.entry(package.clone()).or_insert(if_listed);
                 let found = look_up.unlisted.get(&package.file_name);
                 if let Some(found) = found.filter(|_| *known != PackageListing::OtherHash) {
                     *known = *found;
@@ -180,101 +177,9 @@ impl Confirmations {
             }
         }
     }
-
-    /// The doubts that belong to one step.
-    pub(super) fn doubts_about_tasks(&self, coverage: &Coverage, is_detailed: bool) -> Vec<String> {
-        let mut doubts = Vec::new();
-        for (trusted, findings) in self.trusted.iter().zip(&coverage.findings) {
-            let signer = quoted(&trusted.signer);
-            if !findings.differing.is_empty() {
-                let names = listed(findings.differing.iter().map(|name| quoted(name)), is_detailed);
-                doubts.push(format!("These tasks did not repeat for {signer}: {names}."));
-            }
-            if findings.with_altered_packages > 0 {
-                doubts.push(format!(
-                    "The rerun of {signer} confirms nothing here, because it used packages that \
-                     differ from their channel's."
-                ));
-            }
-        }
-        doubts.dedup();
-        doubts
-    }
-
-    /// The doubts about files and keys. `coverage` has all tasks of the report.
-    pub(super) fn doubts(&self, coverage: &Coverage) -> Vec<String> {
-        let faulty = self.ignored.iter().filter(|ignored| !self.is_only_a_fact(ignored));
-        let mut doubts: Vec<_> = faulty.map(Ignored::sentence).collect();
-        for (trusted, findings) in self.trusted.iter().zip(&coverage.findings) {
-            if findings.is_empty() {
-                doubts.push(format!(
-                    "{} confirms nothing: it has none of these tasks. It may be for another \
-                     paper, or for another version of this one.",
-                    quoted(&trusted.file)
-                ));
-            }
-        }
-        if self.has_keys && self.trusted.is_empty() && doubts.is_empty() {
-            doubts.push("No confirmation here was signed with a key that you gave.".into());
-        }
-        doubts.extend(self.doubts_about_keys.iter().cloned());
-        doubts
-    }
-
-    /// A study may come with confirmations of people whom this reader does not know.
-    fn is_only_a_fact(&self, ignored: &Ignored) -> bool {
-        ignored.is_included && ignored.is_strangers
-    }
-
-    /// One line for each confirmation that has no doubt.
-    pub(super) fn facts(&self, coverage: &Coverage) -> Vec<(&'static str, String)> {
-        let mut facts = Vec::new();
-        let found = self.trusted.iter().zip(&coverage.findings);
-        for (trusted, findings) in found.filter(|(_, findings)| !findings.is_empty()) {
-            let Confirmation { date, processor, sample, .. } = &trusted.statement;
-            let day = date.split('T').next().unwrap_or_default();
-            let fact = format!(
-                "{} repeated {} of {}{} on {}, with the processor {}. Key {}",
-                quoted(&trusted.signer),
-                text::format_number(findings.repeated as u64),
-                plural(coverage.tasks, "task"),
-                if *sample { " as a random sample" } else { "" },
-                quoted(&text::truncate(day, MAX_CHARS)),
-                quoted(&text::truncate(processor, MAX_CHARS)),
-                trusted.fingerprint
-            );
-            if !facts.contains(&fact) {
-                facts.push(fact);
-            }
-        }
-        let how =
-            if cfg!(target_family = "wasm") { "enter it above" } else { "add --signers FILE" };
-        for ignored in self.ignored.iter().filter(|ignored| self.is_only_a_fact(ignored)) {
-            let sentence = ignored.sentence();
-            facts
-                .push(format!("{sentence} Get the key from its owner, not the author, and {how}."));
-        }
-        facts.into_iter().map(|fact| ("Signer", fact)).collect()
-    }
-
-    pub(super) fn json(&self, coverage: &Coverage) -> Value {
-        let trusted = self.trusted.iter().zip(&coverage.findings).map(|(trusted, findings)| {
-            let Confirmation { date, processor, sample, .. } = &trusted.statement;
-            json!({
-                "file": trusted.file, "is_trusted": true, "signer": trusted.signer,
-                "fingerprint": trusted.fingerprint, "date": date, "processor": processor,
-                "sample": sample, "confirmed": findings.repeated, "of": coverage.tasks,
-                "not_repeated": findings.differing,
-            })
-        });
-        let ignored = self.ignored.iter().map(|Ignored { file, reason, .. }| {
-            json!({ "file": file, "is_trusted": false, "reason": reason })
-        });
-        trusted.chain(ignored).collect()
-    }
 }
 
-impl Trusted {
+impl TrustedConfirmation {
     fn new(file: String, signer: String, signed: SignedConfirmation) -> Self {
         let fingerprint = signed.fingerprint();
         let mut statement = signed.statement;
@@ -292,69 +197,15 @@ impl Trusted {
         Self { file, signer, fingerprint, statement, results }
     }
 
-    fn on(&self, environment: &Environment) -> Option<&LookUp> {
+    fn look_up_of(&self, environment: &Environment) -> Option<&LookUp> {
         self.statement.environments.iter().find(|look_up| look_up.lock == environment.cid)
-    }
-}
-
-impl Ignored {
-    fn sentence(&self) -> String {
-        format!("{} confirms nothing: {}.", quoted(&self.file), self.reason)
-    }
-}
-
-impl Findings {
-    fn is_empty(&self) -> bool {
-        self.repeated + self.differing.len() + self.with_altered_packages == 0
-    }
-}
-
-impl Coverage {
-    pub(super) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
-        let mut sum = Self::default();
-        for part in parts {
-            sum.tasks += part.tasks;
-            let files = sum.findings.len().max(part.findings.len());
-            sum.findings.resize(files, Findings::default());
-            for (all, some) in sum.findings.iter_mut().zip(&part.findings) {
-                all.repeated += some.repeated;
-                all.differing.extend(some.differing.iter().cloned());
-                all.with_altered_packages += some.with_altered_packages;
-            }
-            for (signer, count) in &part.by_signer {
-                *sum.by_signer.entry(signer.clone()).or_default() += count;
-            }
-        }
-        sum
-    }
-
-    pub(super) fn has_differences(&self) -> bool {
-        self.findings.iter().any(|findings| !findings.differing.is_empty())
-    }
-
-    /// The signers who confirmed every task.
-    pub(super) fn whole_signers(&self) -> impl Iterator<Item = &String> {
-        self.by_signer.iter().filter(|(_, count)| **count == self.tasks).map(|(signer, _)| signer)
-    }
-
-    /// The verdict with its signers. It never names one beside tasks that only others confirmed.
-    pub(super) fn headline(&self, is_detailed: bool) -> String {
-        let names = |signers: Vec<&String>| {
-            listed(signers.into_iter().map(|name| quoted(name)), is_detailed)
-        };
-        match Vec::from_iter(self.whole_signers()) {
-            whole if whole.is_empty() => {
-                format!("CONFIRMED in parts by {}", names(self.by_signer.keys().collect()))
-            }
-            whole => format!("CONFIRMED by {}", names(whole)),
-        }
     }
 }
 
 impl SignedConfirmation {
     /// What it says about the tasks of each run, whoever its signer is.
     pub fn counts_in<'a>(self, runs: impl IntoIterator<Item = &'a Checked>) -> Vec<TaskCounts> {
-        let trusted = vec![Trusted::new(String::new(), String::new(), self)];
+        let trusted = vec![TrustedConfirmation::new(String::new(), String::new(), self)];
         let alone = Confirmations { trusted, ..Confirmations::default() };
         let count = |checked| {
             let mut coverage = Coverage::default();
@@ -369,11 +220,18 @@ impl SignedConfirmation {
     }
 }
 
-/// Without their signatures.
-fn included_in(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten().take(2 * MAX_INCLUDED);
-    let paths = entries.map(|entry| SignedConfirmation::paths(&entry.path())).map(|[path, _]| path);
-    let is_hidden =
-        |path: &PathBuf| path.file_name().is_none_or(|name| name.as_encoded_bytes()[0] == b'.');
-    paths.filter(|path| !is_hidden(path)).collect::<BTreeSet<_>>().into_iter().collect()
+/// The confirmations in a directory, without their `.sig` files.
+fn included_in(dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    let mut paths = BTreeSet::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+            let [path, _] = SignedConfirmation::paths(&entry.path());
+            paths.insert(path);
+        }
+        if paths.len() > MAX_INCLUDED {
+            return Err(io::Error::other(format!("it has more than {MAX_INCLUDED} confirmations")));
+        }
+    }
+    Ok(paths)
 }

@@ -11,6 +11,8 @@ use std::{
 /// Enough for a million tasks.
 const MAX_FILE_BYTES: u64 = 1 << 30;
 const MAX_SIGNATURE_BYTES: u64 = 64 << 10;
+/// The limit of the crate `rsa`.
+const MAX_RSA_BYTES: usize = 8192 / 8;
 /// What `ssh-keygen -Y sign` appends to the file's name.
 const SUFFIX: &str = ".sig";
 
@@ -42,7 +44,7 @@ impl SignedConfirmation {
             let (name, error) = (quoted(&signature_name), read::plain(&error));
             format!("its signature {name} cannot be read: {error}. Put that file beside it")
         })?;
-        let signature = SshSig::from_pem(tidied(&signature)).map_err(|_| {
+        let signature = SshSig::from_pem(trim_armor(&signature)).map_err(|_| {
             let name = quoted(&signature_name);
             format!("{name} is not an SSH signature, or is damaged. Ask for another copy")
         })?;
@@ -54,6 +56,15 @@ impl SignedConfirmation {
             ));
         }
         let key = PublicKey::from(signature.public_key().clone());
+        if matches!(key.key_data(), KeyData::Certificate(_) | KeyData::Dsa(_) | KeyData::Other(_))
+            || signature.signature_bytes().len() > MAX_RSA_BYTES
+        {
+            return Err(
+                "it was signed with a certificate or a kind of key that Polity cannot check. \
+                        Ask for a signature with a plain Ed25519 key"
+                    .into(),
+            );
+        }
         let holds = |bytes: &[u8]| key.verify(Confirmation::NAMESPACE, bytes, &signature).is_ok();
         if !holds(&bytes) {
             return Err(match other_line_ends(&bytes).any(|text| holds(text.as_bytes())) {
@@ -88,9 +99,10 @@ fn read_regular(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Without the blanks and empty lines that pasting adds.
-fn tidied(armored: &[u8]) -> String {
+/// Without the blanks, empty lines and trailing text that pasting adds.
+fn trim_armor(armored: &[u8]) -> String {
     let text = read::text_of(armored);
+    let text = text.split_inclusive("-----END SSH SIGNATURE-----").next().unwrap_or_default();
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines.flat_map(|line| [line, "\n"]).collect()
 }

@@ -51,7 +51,9 @@ impl SignerKeys {
         let bytes = read_public(path).map_err(|error| Failure::file(path, &error))?;
         let text = read::text_of(&bytes.ok_or_else(|| refused("is a private key"))?);
         let entries = entries_in(&text).map_err(|line| {
-            refused(&format!("has no whole public key in line {line}; was a line wrapped or cut?"))
+            refused(&format!(
+                "has no SSH public key on line {line}: it is cut off, wrapped, or in another format"
+            ))
         })?;
         if entries.is_empty() {
             return Err(refused("has no public key"));
@@ -77,10 +79,16 @@ impl SignerKeys {
 
     /// # Errors
     /// A clause that says why the key does not count.
-    pub(super) fn name_of(&self, key: &KeyData) -> Result<&String, String> {
+    pub(super) fn name_of(&self, key: &KeyData) -> Result<String, String> {
         let shown = fingerprint(key);
         match (self.names.get(key), self.excluded.get(key)) {
-            (Some(names), _) => Ok(&names[0]),
+            // Anybody can choose the comment of a key.
+            (Some(names), _)
+                if self.names.values().filter(|all| all[0] == names[0]).count() > 1 =>
+            {
+                Ok(format!("{} (key …{})", names[0], &shown[shown.len() - 8..]))
+            }
+            (Some(names), _) => Ok(names[0].clone()),
             (None, Some(reason)) => Err(format!("your file {reason}: {shown}")),
             (None, None) => Err(format!("it was signed with a key that you did not give: {shown}")),
         }
@@ -132,9 +140,7 @@ fn line_entry(line: &str) -> Option<Entry> {
     let (name, options) = match words[..at] {
         [] => (words[at + 2..].join(" "), ""),
         // Without principals, this is a line of `authorized_keys`.
-        [options] if options.contains('=') || options == "cert-authority" => {
-            (words[at + 2..].join(" "), options)
-        }
+        [options] if is_options(options) => (words[at + 2..].join(" "), options),
         [principals] => (principals.replace('"', ""), ""),
         [principals, options] => (principals.replace('"', ""), options),
         _ => return None,
@@ -142,12 +148,20 @@ fn line_entry(line: &str) -> Option<Entry> {
     Some(Entry { key, name, options: options.into() })
 }
 
+/// Whether a word has options of `authorized_keys`, and not principals.
+fn is_options(word: &str) -> bool {
+    let is_flag = |option: &str| {
+        ["cert-authority", "restrict", "verify-required"].contains(&option)
+            || (option.starts_with("no-") && !option.contains('@'))
+    };
+    word.contains('=') || word.to_ascii_lowercase().split(',').any(is_flag)
+}
+
 fn block_entry<'a>(lines: impl Iterator<Item = &'a str>) -> Option<Entry> {
     let unfolded = Vec::from_iter(lines).join("\n").replace("\\\n", "");
-    let (headers, body): (Vec<_>, _) = unfolded.lines().partition(|line| line.contains(':'));
-    let comment = headers.iter().find_map(|header| header.strip_prefix("Comment:"));
-    let name = comment.unwrap_or_default().trim().trim_matches('"').into();
-    Some(Entry { key: decode(&body.concat())?, name, options: String::new() })
+    // The headers name the tool that saved the key, not its owner.
+    let body: String = unfolded.lines().filter(|line| !line.contains(':')).collect();
+    Some(Entry { key: decode(&body)?, name: String::new(), options: String::new() })
 }
 
 fn decode(base64: &str) -> Option<KeyData> {
@@ -175,27 +189,40 @@ fn exclusion(options: &str, now: Time) -> Option<&'static str> {
             "namespaces" => {
                 (!allows_namespace(value)).then_some("allows its key only for other namespaces")
             }
+            "valid-after" | "valid-before" if !is_time(value) => {
+                Some("gives its key a date that is not of the form YYYYMMDD")
+            }
+            "restrict" | "verify-required" | "no-touch-required" => None,
             "valid-after" => (now < digits(value)).then_some("does not allow its key yet"),
             "valid-before" => (now > digits(value)).then_some("says that its key has expired"),
-            _ => Some("gives its key an option that Polity does not know"),
+            _ => Some("has an unknown option, or a name with spaces, before its key"),
         }
     })
 }
 
+/// Whether this is `YYYYMMDD[HHMM[SS]][Z]`.
+fn is_time(value: &str) -> bool {
+    let digits = value.strip_suffix('Z').unwrap_or(value);
+    [8, 12, 14].contains(&digits.len())
+        && digits.bytes().all(|byte| byte.is_ascii_digit())
+        && ("01"..="12").contains(&&digits[4..6])
+}
+
 /// Reads a list of patterns, as `man ssh_config` describes it.
 fn allows_namespace(patterns: &str) -> bool {
-    let fits = |pattern: &str| matches(pattern.as_bytes(), Confirmation::NAMESPACE.as_bytes());
+    let fits =
+        |pattern: &str| matches_wildcards(pattern.as_bytes(), Confirmation::NAMESPACE.as_bytes());
     let patterns = || patterns.split(',');
     patterns().any(fits) && !patterns().filter_map(|pattern| pattern.strip_prefix('!')).any(fits)
 }
 
-fn matches(pattern: &[u8], name: &[u8]) -> bool {
+fn matches_wildcards(pattern: &[u8], name: &[u8]) -> bool {
     // Whether the pattern so far can match the first bytes of the name, for each number of them.
     let mut reached = Vec::from_iter((0..=name.len()).map(|length| length == 0));
-    for &sign in pattern {
-        let follows = |length: usize| match sign {
+    for &symbol in pattern {
+        let follows = |length: usize| match symbol {
             b'*' => reached[..=length].contains(&true),
-            _ => length > 0 && reached[length - 1] && [b'?', name[length - 1]].contains(&sign),
+            _ => length > 0 && reached[length - 1] && [b'?', name[length - 1]].contains(&symbol),
         };
         reached = (0..=name.len()).map(follows).collect();
     }

@@ -14,13 +14,16 @@ use protocol::{
     linux::{Recording, is_log},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 const FORMAT: &str = "polity confirmation 1";
 const MEANING: [&str; 3] = [
-    "I ran the steps below again on a machine that I control.",
-    "Each task under 'repeated' gave the result in its author's receipt.",
-    "I do not say that the data is real, or that the analysis is right.",
+    "I reran the tasks named below on a machine that I control.",
+    "Each task under 'repeated' gave the same result as its author's receipt.",
+    "I do not claim that the data is real, or that the analysis is correct.",
 ];
 /// The results that a step names, for the person who signs.
 const MAX_NAMED_FILES: usize = 20;
@@ -101,7 +104,16 @@ impl Confirmation {
         for step in study.order.iter().map(|at| &study.steps[*at]) {
             let name = match step.recording() {
                 Some(_) => step.title.clone(),
-                None => study.below_root(&step.dir).to_string_lossy().into_owned(),
+                None => {
+                    // The signer's own directories stay out.
+                    let below = step
+                        .dir
+                        .strip_prefix(&study.root)
+                        .ok()
+                        .filter(|below| below.is_relative() && !below.starts_with(".."));
+                    let name = below.map(Path::as_os_str).or(step.dir.file_name());
+                    name.unwrap_or_default().to_string_lossy().into_owned()
+                }
             };
             if let Some(checked) = step.checked() {
                 self.add_step(&name, checked);

@@ -126,6 +126,10 @@ impl Study {
                 && has_steps())
     }
 
+    pub fn is_publication(dir: &Path) -> bool {
+        folder::is_publication(dir)
+    }
+
     /// Checks all steps at and below `roots`.
     pub fn check(
         roots: &[PathBuf],
@@ -462,7 +466,7 @@ impl Study {
     }
 
     /// Files beside a publication's `study` begin with `..`.
-    pub(super) fn below_root(&self, path: &Path) -> PathBuf {
+    fn below_root(&self, path: &Path) -> PathBuf {
         let bases = self.root.ancestors().take_while(|base| base.starts_with(&self.top));
         let below = bases.enumerate().find_map(|(levels, base)| {
             Some(Path::new(&"../".repeat(levels)).join(path.strip_prefix(base).ok()?))

@@ -67,7 +67,8 @@ impl Study {
         }
         for (path, mut all) in claims.into_iter().filter(|(_, all)| all.len() > 1) {
             all.sort_by_key(|(maker, _)| self.steps[*maker].recorded);
-            for (reader, _) in all.clone() {
+            // The latest step may have brought back the version that the earliest one read.
+            for (reader, _) in all.clone().into_iter().rev() {
                 let Some((position, kept)) = self.version_kept_by(reader, &all) else { continue };
                 let (maker, file) = all.remove(position);
                 folder.add_result(&kept, file, self.files[file].cid);

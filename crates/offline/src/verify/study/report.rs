@@ -140,7 +140,8 @@ impl Step {
 
     /// The signers who confirmed all its tasks.
     pub fn confirmed_by(&self) -> Vec<&String> {
-        self.check.summary.iter().flat_map(|summary| summary.coverage().whole_signers()).collect()
+        let summary = self.check.summary.iter().filter(|_| self.verdict != Verdict::Failed);
+        summary.flat_map(|summary| summary.coverage().signers_of_all_tasks()).collect()
     }
 
     fn own_facts(&self, is_detailed: bool) -> impl Iterator<Item = Fact> {

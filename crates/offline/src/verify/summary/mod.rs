@@ -233,7 +233,7 @@ impl Summary {
 
         let mut computation = Computation::of(&checked.description());
         if let Some(environment) = &mut computation.environment {
-            confirmations.lend_look_ups(environment);
+            confirmations.apply_look_ups(environment);
         }
         let parts = parts_of(checked);
         let later_segments =

@@ -1,0 +1,71 @@
+//! Counts what the trusted confirmations say about the tasks of a step or a study.
+
+use crate::verify::summary::{listed, quoted};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::verify) struct Coverage {
+    /// The number of tasks and segments that have a result.
+    pub(super) tasks: usize,
+    /// In the order of the trusted confirmations.
+    pub(super) findings: Vec<Findings>,
+    /// The number of tasks that each signer has confirmed.
+    pub(super) by_signer: BTreeMap<String, usize>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Findings {
+    pub(super) repeated: usize,
+    /// The names of the tasks with another result.
+    pub(super) differing: Vec<String>,
+    /// The number of tasks that repeated, but with packages that differ from their channel's.
+    pub(super) with_altered_packages: usize,
+}
+
+impl Findings {
+    pub(super) fn is_empty(&self) -> bool {
+        self.repeated + self.differing.len() + self.with_altered_packages == 0
+    }
+}
+
+impl Coverage {
+    pub(in crate::verify) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut sum = Self::default();
+        for part in parts {
+            sum.tasks += part.tasks;
+            let files = sum.findings.len().max(part.findings.len());
+            sum.findings.resize(files, Findings::default());
+            for (all, some) in sum.findings.iter_mut().zip(&part.findings) {
+                all.repeated += some.repeated;
+                all.differing.extend(some.differing.iter().cloned());
+                all.with_altered_packages += some.with_altered_packages;
+            }
+            for (signer, count) in &part.by_signer {
+                *sum.by_signer.entry(signer.clone()).or_default() += count;
+            }
+        }
+        sum
+    }
+
+    pub(in crate::verify) fn has_differences(&self) -> bool {
+        self.findings.iter().any(|findings| !findings.differing.is_empty())
+    }
+
+    /// The signers who confirmed every task.
+    pub(in crate::verify) fn signers_of_all_tasks(&self) -> impl Iterator<Item = &String> {
+        self.by_signer.iter().filter(|(_, count)| **count == self.tasks).map(|(signer, _)| signer)
+    }
+
+    /// The verdict with its signers. It never names one beside tasks that only others confirmed.
+    pub(in crate::verify) fn headline(&self, is_detailed: bool) -> String {
+        let names = |signers: Vec<&String>| {
+            listed(signers.into_iter().map(|name| quoted(name)), is_detailed)
+        };
+        match Vec::from_iter(self.signers_of_all_tasks()) {
+            whole if whole.is_empty() => {
+                format!("CONFIRMED in parts by {}", names(self.by_signer.keys().collect()))
+            }
+            whole => format!("CONFIRMED by {}", names(whole)),
+        }
+    }
+}
