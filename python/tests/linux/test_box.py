@@ -224,6 +224,7 @@ def test_only_written_files_are_results_and_no_task_changes_an_input(account, si
         ("truncate -s 1T a", "--output-limit=1M", "--output-limit"),
         ("touch {1..5000}", "--fresh", "more than 4096 files"),
         ("touch $'\\xff'", "--fresh", "plain name"),
+        ("echo > a\r", "--fresh", "Windows line endings"),
     ],
 )
 def test_a_task_that_passes_a_limit_ends_with_all_its_processes(account, script, option, expected):

@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import signal
 import subprocess
 import zipfile
 
@@ -65,7 +64,10 @@ def test_a_confirmation_lasts_through_a_papers_life(author, editor, new_user):
     sign(editor)
     reader = Folder(user := new_user(), user.home)
     shutil.copy(editor.root / "key.pub", reader.root)
-    assert "confirms all steps" in author.polity(f"publish . -o {reader.root}/v1.zip {included}")
+    assert "unpack it" in author.polity("publish . -o p.zip --confirmation sent.zip", USAGE)
+    printed = " ".join(author.polity(f"publish . -o {reader.root}/v1.zip {included}").split())
+    assert "confirms all steps" in printed
+    assert "v1.zip --signers KEY.pub" in printed
     assert verdicts(reader, "v1.zip") == ["author_only", "author_only"]
     assert verdicts(reader, "v1.zip --signers key.pub") == ["confirmed", "confirmed"]
 
@@ -95,7 +97,8 @@ def test_every_usual_kind_of_key_signs(author, editor):
         sign(editor, f"key{number}")
         line = "verify paper.zip --confirmation rerun.json --require confirmed --signers"
         assert "CONFIRMED by editor@example.org" in editor.polity(f"{line} key{number}.pub")
-        assert "a key that you did not give" in editor.polity(f"{line} key.pub", UNVERIFIED)
+        refused = editor.polity(f"{line} key.pub", UNVERIFIED)
+        assert "a key that you did not give" in " ".join(refused.split())
     assert "is a private key" in editor.polity(f"{line} key", USAGE)
 
 
@@ -106,7 +109,7 @@ def test_an_interrupted_rerun_resumes(author, editor):
     with subprocess.Popen(command, cwd=editor.root, env=editor.user.env) as process:
         journals = editor.root / ".cache/polity/reruns"
         until(lambda: any(file.stat().st_size for file in journals.glob("*")))
-        process.send_signal(signal.SIGINT)
+        process.kill()
     assert not (editor.root / "rerun.json").exists()
     printed = editor.polity(CONFIRM)
     assert "resuming a rerun in which" in printed

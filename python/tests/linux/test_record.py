@@ -125,6 +125,13 @@ def test_only_written_files_are_results(folder):
     assert folder.read("output.txt") == "42\n"
 
 
+def test_printed_results_can_be_kept_without_a_second_step(folder):
+    folder.write({"a.R": "plot(1); cat(42)"})
+    assert "add: --stdout FILE" in " ".join(folder.polity("record -- Rscript a.R").split())
+    folder.record("--stdout n.txt -- Rscript a.R")
+    assert [step["wrote"] for step in folder.steps()] == [["Rplots.pdf", "n.txt"]]
+
+
 @pytest.mark.parametrize("command", ["make", "bash -c 'make -s all'"])
 def test_make_really_runs_after_a_run_by_hand(folder, command):
     rules = "all: out/top.txt\nout/top.txt: sorted.txt\n\t@head -1 $< > $@\n"

@@ -302,6 +302,7 @@ pub(super) fn run(mut args: Args, context: &Context<'_>) -> Result<Exit, Failure
             .next("unpack it, and name the folder"));
     }
     args.write_confirmation.as_deref().map_or(Ok(()), confirming::check_path)?;
+    confirming::refuse_zipped(&args.confirmations)?;
     let unpacked = zip_files::unpack(std::iter::once(&mut args.file).chain(&mut args.more))?;
     args.unpacked_in = unpacked.first().map(|dir| dir.path().into()).unwrap_or_default();
     verify_place(&args, &pins, context).map_err(|failure| zip_files::hide_dirs(failure, &unpacked))

@@ -15,6 +15,16 @@ use std::{
 /// The usual names of SSH keys, the preferred one first.
 const KEY_NAMES: [&str; 4] = ["id_ed25519", "id_ed25519_sk", "id_ecdsa", "id_rsa"];
 
+/// Colleagues send a confirmation in a zip file, so that mail leaves its line ends alone.
+pub(crate) fn refuse_zipped(confirmations: &[PathBuf]) -> Result<(), Failure> {
+    let is_zip =
+        |path: &&PathBuf| path.extension().is_some_and(|end| end.eq_ignore_ascii_case("zip"));
+    confirmations.iter().find(is_zip).map_or(Ok(()), |zip| {
+        Err(Failure::usage(format!("{} is a zip file", text::path(zip)))
+            .next("unpack it, and name the .json file in it"))
+    })
+}
+
 /// Fails before the rerun, and not after it.
 pub(crate) fn check_path(path: &Path) -> Result<(), Failure> {
     let [own, signature] = SignedConfirmation::paths(path);

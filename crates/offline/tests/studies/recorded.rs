@@ -178,7 +178,8 @@ fn a_file_that_steps_changed_in_place_keeps_each_version() {
 fn a_step_may_undo_what_the_one_before_it_changed() {
     let mut project = Project::new();
     project.write("x.csv", "1");
-    for (words, content) in [("sed 1", "2"), ("sed 2", "1")] {
+    // These steps have the same time, so their names decide the order.
+    for (words, content) in [("awk", "2"), ("sed", "1")] {
         Command { output: ["x.csv", content], ..command(words, &[("x.csv", "")]) }
             .record_in(&mut project);
     }

@@ -10,6 +10,7 @@ use crate::{
     installing::environment,
     local_node::connect,
     terminal::{advice::path_arg, confirm::confirmed, interruption::Interruption},
+    verifying::confirming::refuse_zipped,
 };
 use client::{
     Exit, Failure,
@@ -110,6 +111,7 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let out = context.out;
     let destination = Destination::new(&args.output)?;
+    refuse_zipped(&args.confirmations)?;
     let options = PublishOptions {
         results: args.results,
         root: args.from,
@@ -180,6 +182,13 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     out.print_message(format!(
         "Wrote and verified {output}. Its README.md has a paragraph for your methods."
     ));
+    if !plan.confirmations.is_empty() {
+        out.print_advice(format!(
+            "A confirmation counts once the reader gives its signer's public key:\n  \
+             polity verify{} --signers KEY.pub",
+            text::shell_args(&[path_arg(&destination.path)])
+        ));
+    }
     if (plan.locks().next().is_some() || plan.steps.iter().any(|step| !step.unwitnessed.is_empty()))
         && overview.verdict < Verdict::Witnessed
         && !plan.is_confirmed()

@@ -45,6 +45,9 @@ const LAST_LINES: usize = 10;
 /// R draws into this file if a script names none.
 const DEFAULT_PLOTS: &str = "Rplots.pdf";
 
+const UNKEPT_STDOUT: &str =
+    "Readers will not get what the command printed. If that is a result, add: --stdout FILE";
+
 /// No file of a project has this path.
 const STDIN: &str = "/dev/stdin";
 
@@ -64,6 +67,8 @@ pub(super) struct Recorder<'a> {
     approved: BTreeSet<String>,
     /// The paths whose name and size, but not contents, may leave the machine.
     approved_names: BTreeSet<String>,
+    /// Whether the trial wrote to stdout.
+    has_printed: bool,
 }
 
 struct FirstRun {
@@ -110,6 +115,7 @@ impl<'a> Recorder<'a> {
             target_dirs: BTreeSet::new(),
             approved,
             approved_names,
+            has_printed: false,
         })
     }
 
@@ -197,6 +203,7 @@ impl<'a> Recorder<'a> {
             return self.run_first(lock);
         }
         let run = FinishedRun::of_trial(&trial, draft)?;
+        self.has_printed = trial.stdout.metadata().is_ok_and(|file| file.len() > 0);
         let printed = run.printed()?;
         let is_missed = |dir: &String| {
             trial.trace.hidden.contains(dir)
@@ -248,6 +255,7 @@ impl<'a> Recorder<'a> {
                 && self.steps.other_maker(&self.spec, path).is_some_and(|other| {
                     other.results.keys().any(|result| !run.files.contains_key(result))
                         || run.files.len() > other.results.len()
+                            && other.spec.command != self.spec.command
                 });
             let log = self.view.scratch_around(path).or(is_shared_plot.then_some(path));
             self.spec.options.logs.extend(log.map(String::from));
@@ -456,7 +464,9 @@ impl<'a> Recorder<'a> {
         let mut advice = advisor.on_success(&run.printed()?);
         advice.extend(advisor.on_skipped_dirs(&self.target_dirs));
         if !self.study.args.command.is_empty() && spec.stdout.is_none() {
-            advice.extend(advisor.on_redirection());
+            let is_new = self.has_printed && self.steps.find(spec).is_none();
+            let unkept = is_new.then(|| Advice::plain(UNKEPT_STDOUT));
+            advice.extend(advisor.on_redirection().or(unkept));
         }
         if !former.is_empty() {
             let former = named(&former);

@@ -121,7 +121,11 @@ pub(super) fn problem_of(files: &BTreeMap<PathBuf, u64>) -> Option<String> {
     let is_valid =
         |path: &str| Output::check_all(&[Output { path: path.into(), cid, size_bytes: 0 }]).is_ok();
     let name = files.keys().find(|name| !name.to_str().is_some_and(is_valid))?;
-    Some(format!("a result cannot have the name {name:?}; give the file a plain name"))
+    let cure = match name.as_os_str().as_encoded_bytes().ends_with(b"\r") {
+        true => "its script has Windows line endings. Convert them with: sed -i 's/\\r$//' SCRIPT",
+        false => "give the file a plain name",
+    };
+    Some(format!("a result cannot have the name {name:?}; {cure}"))
 }
 
 /// The file is opened for each read, because a task may leave more files than a node can keep open.

@@ -573,20 +573,6 @@ fn sentences(lists: impl IntoIterator<Item = Fact>) -> impl Iterator<Item = Stri
     lists.map(|(introduction, list)| format!("{introduction}: {list}."))
 }
 
-impl Verdict {
-    /// The verdict as a report prints it.
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Failed => "FAILED",
-            Self::AuthorOnly => "ONLY ITS AUTHOR",
-            Self::Agreed => "AGREED",
-            Self::Confirmed => "CONFIRMED",
-            Self::Witnessed => "WITNESSED",
-            Self::Repeated => "REPEATED on this machine",
-        }
-    }
-}
-
 /// A verdict with the owners behind it.
 fn vouched(verdict: Verdict, steps: &[&Step], is_detailed: bool) -> String {
     if verdict == Verdict::Confirmed {

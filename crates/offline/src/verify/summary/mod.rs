@@ -71,6 +71,20 @@ pub enum Verdict {
     Repeated,
 }
 
+impl Verdict {
+    /// The verdict as a report prints it.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Failed => "FAILED",
+            Self::AuthorOnly => "ONLY ITS AUTHOR",
+            Self::Agreed => "AGREED",
+            Self::Confirmed => "CONFIRMED",
+            Self::Witnessed => "WITNESSED",
+            Self::Repeated => "REPEATED on this machine",
+        }
+    }
+}
+
 /// What the reviewer supplies besides the results.
 #[derive(Clone, Debug, Default)]
 pub struct Review {
