@@ -103,7 +103,7 @@ run: ; bash run
     assert folder.read("output/b") == "fitted\n"
 
 
-@pytest.mark.parametrize("recipe", ["cd sub && make", "$(MAKE) --no-print-directory -C sub"])
+@pytest.mark.parametrize("recipe", ["(cd sub && make)", "$(MAKE) --no-print-directory -C sub"])
 def test_a_make_that_the_dry_run_does_not_show_also_builds_its_results(folder, recipe):
     folder.write({"Makefile": f"all: ; {recipe}; cp sub/a b\n", "sub/Makefile": "a: ; echo 2 >a\n"})
     folder.write({"sub/a": "old"})

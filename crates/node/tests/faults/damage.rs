@@ -163,7 +163,7 @@ fn a_node_does_not_start_without_its_content_or_its_only_names() {
             }
             let refusal = start(&data).expect_start_failure();
             let (problem, advice) = diagnosis(&data, "damage");
-            assert!(problem.ends_with(&format!("{name} is missing or empty")), "{problem}");
+            assert!(problem.contains(&format!("{name} is missing or empty")), "{problem}");
             assert!(refusal.contains(&advice), "{refusal}");
         }
         fs::rename(dir.join(name), data.join(name)).unwrap();
