@@ -211,7 +211,8 @@ fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Dest
         command.extend([&options.root].into_iter().chain(&options.inputs).map(quoted));
     }
     format!(
-        "Without witnesses, reviewers have to repeat the tasks. Try that yourself{place}:\n  {command}\n\
-         A colleague who adds --write-confirmation rerun.json can vouch for them to all readers."
+        "Without witnesses, reviewers have to repeat the tasks. A colleague who adds\n\
+         --write-confirmation rerun.json can vouch for them to all readers.\n\
+         Try that rerun yourself{place}:\n  {command}"
     )
 }
