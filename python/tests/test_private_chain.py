@@ -5,15 +5,12 @@ import json
 import os
 import re
 import runpy
-import shutil
 import sys
-from pathlib import Path
 
 import pytest
-from private_chain import Litecoin, Namespace
+from private_chain import EXAMPLES, Litecoin, Namespace, start_index
 from waiting import until
 
-EXAMPLES = Path(__file__).parents[2] / "examples"
 # From the next block on, a private chain has extension blocks (MWEB).
 LAST_PLAIN_BLOCK = 431
 
@@ -53,26 +50,6 @@ def index_of(node, start):
         for block in blocks
         for index, tx in enumerate(block["tx"])
     ]
-
-
-def start_index(namespace, node, start):
-    example = EXAMPLES / "streams/blocks"
-    flow = (example / "live.toml").read_text()
-    for old, new in [
-        ("python3", sys.executable),
-        ("--coin=zcash", "--coin=litecoin"),
-        ("http://127.0.0.1:8232", node.url),
-        ("~/.cache/zebra/.cookie", str(node.cookie)),
-        ('"--network=main"', '"--network=regtest", "--poll=0.05"'),
-        ("--start=0", f"--start={start}"),
-    ]:
-        assert old in flow
-        flow = flow.replace(old, new)
-    (namespace.directory / "live.toml").write_text(flow)
-    for name in ["follow.py", "transactions.py"]:
-        shutil.copy(example / name, namespace.directory)
-    namespace.polity("stream", "run", "--detach", "live.toml")
-    return namespace.directory / "out/live/transactions.jsonl"
 
 
 def test_the_index_of_a_flow_is_that_of_the_winning_chain(namespace, nodes):
