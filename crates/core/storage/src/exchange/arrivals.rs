@@ -93,7 +93,12 @@ impl<'a> Arrivals<'a> {
             let take = |room_bytes: u64| room_bytes.checked_sub(size_bytes);
             room_bytes.fetch_update(Relaxed, Relaxed, take).map_err(too_large)?;
         }
-        self.fetcher.blobs.put_checked(blobs).await?;
+        match self.fetcher.blobs.put_checked(blobs).await {
+            Err(error) if !self.fetcher.must_store && matches!(self.goal, Goal::Read) => {
+                tracing::debug!(%error, "a fetched blob was read, but not stored");
+            }
+            stored => stored?,
+        }
         self.forget_partial();
         for block in blocks {
             let size_bytes = block.bytes.len() as u64;

@@ -108,6 +108,7 @@ pub struct Fetcher {
     pub(super) progress: Option<Arc<FetchProgress>>,
     pub(super) passes_on: bool,
     pub(super) patience: Duration,
+    pub(super) must_store: bool,
 }
 
 pub(super) struct Inner {
@@ -158,7 +159,8 @@ impl Fetcher {
             peers: Mutex::default(),
             abandoned: Mutex::default(),
         });
-        Self { inner, blobs, progress: None, passes_on: false, patience: Duration::ZERO }
+        let patience = Duration::ZERO;
+        Self { inner, blobs, progress: None, passes_on: false, patience, must_store: true }
     }
 
     /// A clone that uses another handle of the same store.
@@ -180,6 +182,11 @@ impl Fetcher {
     /// A clone that keeps trying for this long while a source is unreachable.
     pub fn with_patience(&self, patience: Duration) -> Self {
         Self { patience, ..self.clone() }
+    }
+
+    /// A clone whose [`Self::fetch`] also returns a blob that the store does not take.
+    pub fn reading_without_room(&self) -> Self {
+        Self { must_store: false, ..self.clone() }
     }
 
     /// The bytes of a blob, from the store or from the first peer in `from` that has it.
