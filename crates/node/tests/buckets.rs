@@ -26,28 +26,28 @@ const DONE: &str = r#"(module
   (func (export "_start") (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 16)))))"#;
 
 /// The bucket `data` of a node.
-struct Bucket(ApiClient);
+pub(crate) struct Bucket(pub(crate) ApiClient);
 
-type Changed = Result<Option<ObjectInfo>, ApiError>;
+pub(crate) type Changed = Result<Option<ObjectInfo>, ApiError>;
 
 impl Bucket {
-    fn at(dir: &Path) -> Self {
+    pub(crate) fn at(dir: &Path) -> Self {
         Self(ApiClient::of(dir))
     }
 
-    fn change(&self, change: BucketChange, data: &[u8]) -> Changed {
+    pub(crate) fn change(&self, change: BucketChange, data: &[u8]) -> Changed {
         self.0.call(ChangeBucket { bucket: "data".into(), change, data: data.to_vec().into() })
     }
 
-    fn put(&self, key: &str, data: &[u8], condition: Option<WriteCondition>) -> Changed {
+    pub(crate) fn put(&self, key: &str, data: &[u8], condition: Option<WriteCondition>) -> Changed {
         self.change(BucketChange::Put { objects: vec![object(key)], condition }, data)
     }
 
-    fn delete(&self, key: &str) {
+    pub(crate) fn delete(&self, key: &str) {
         self.change(BucketChange::Delete { keys: vec![key.into()], condition: None }, &[]).unwrap();
     }
 
-    fn range(&self, key: &str, offset: u64, length: u64) -> Result<Bytes, ApiError> {
+    pub(crate) fn range(&self, key: &str, offset: u64, length: u64) -> Result<Bytes, ApiError> {
         let (bucket, key) = ("data".into(), key.into());
         Ok(self.0.call(GetObject { bucket, key, upload: None, offset, length })?.data)
     }
@@ -56,12 +56,12 @@ impl Bucket {
         self.range(key, 0, u64::MAX).unwrap()
     }
 
-    fn stores(&self, content: &[u8]) -> bool {
+    pub(crate) fn stores(&self, content: &[u8]) -> bool {
         self.0.call(HasBlocks { cids: vec![Cid::of(Codec::Raw, content)] }).unwrap() == [true]
     }
 }
 
-fn object(key: &str) -> NewObject {
+pub(crate) fn object(key: &str) -> NewObject {
     NewObject { key: key.into(), etag: "e".into(), ..NewObject::default() }
 }
 

@@ -20,6 +20,7 @@ mod garbage_collection;
 mod helia;
 mod json_orders;
 mod kv;
+mod large_bucket;
 mod liars;
 mod long_lived;
 mod lost_machines;

@@ -26,6 +26,7 @@ const NEEDS: &[(&str, &[Tool])] = &[
     ("polity/processes/catalog::model_programs::", &[Tool::Models]),
     ("polity/processes/edge::", &[Tool::PythonTools]),
     ("polity/processes/helia::", &[Tool::Helia]),
+    ("polity/processes/large_bucket::", &[Tool::S3Server]),
     ("polity/processes/newcomer::", &[Tool::Guests]),
     ("polity/processes/newcomer::guides::grpcurl_", &[Tool::Grpcio, Tool::Grpcurl]),
     ("storage/store/full::", &[Tool::Namespaces]),

@@ -20,8 +20,10 @@ use storage::exchange::FetchError;
 const INLINE_HASH_BYTES: usize = 256 << 10;
 /// Inner blocks of the files of one request. S3's largest object, of 5 TiB, has about 5,000.
 const MAX_FILE_NODES: usize = 16_384;
-/// The chunks of a joined file that are written together.
+/// The chunks that are written together, of a joined file or after a recall.
 const CHUNKS_PER_WRITE: usize = 8;
+/// A failed copy to other machines recalls at most this many blocks.
+const BLOCKS_PER_COPY: usize = 64;
 
 pub(crate) async fn block(objects: &ObjectFetcher, cid: Cid) -> Result<Bytes, ApiError> {
     objects.block(cid).await.map_err(unreadable)
@@ -46,7 +48,7 @@ impl Buckets {
         };
         let cids: Vec<_> = blocks.iter().map(|it| it.block().cid).collect();
         self.home().store.put_checked(blocks).await.map_err(blob_error)?;
-        self.home().copy_blocks_to_majority(&cids).await?;
+        self.copy_to_majority(&cids).await?;
         Ok(root)
     }
 
@@ -104,9 +106,28 @@ impl Buckets {
                 other => unreadable(other),
             })?;
         }
-        self.home().copy_blocks_to_majority(cids).await?;
+        self.copy_to_majority(cids).await?;
         let sizes = store.sizes(cids.to_vec()).await.map_err(store_error)?;
         cids.iter().zip(sizes).map(|(cid, size)| size.ok_or_else(|| lacks(*cid))).collect()
+    }
+
+    /// A large upload can reach a tier before it ends, and the other machines wait only seconds for
+    /// this one's tier. If they give up, this machine recalls the blocks and asks again.
+    async fn copy_to_majority(&self, cids: &[Cid]) -> Result<(), ApiError> {
+        let home = self.home();
+        for cids in cids.chunks(BLOCKS_PER_COPY) {
+            let Err(error) = home.copy_blocks_to_majority(cids).await else { continue };
+            let blocks = home.store.states(cids.to_vec()).await.map_err(blob_error)?;
+            if blocks.iter().all(|block| block.copies.is_empty()) {
+                return Err(error);
+            }
+            for cids in cids.chunks(CHUNKS_PER_WRITE) {
+                let recalls = cids.iter().map(|cid| home.store.get(*cid));
+                try_join_all(recalls).await.map_err(blob_error)?;
+                home.copy_blocks_to_majority(cids).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Fetches the blocks that the store lacks. Former voters may have the only other copies.
@@ -115,7 +136,7 @@ impl Buckets {
         let (mut members, _) = other_voters(cluster, me);
         let others = cluster.status().members.into_iter().filter(|it| !it.votes && it.node != me);
         members.extend(others.map(|member| member.node));
-        self.home().fetcher.fetch_all(cids, &members).await
+        self.context.objects.exchange.fetch_all(cids, &members).await
     }
 
     /// Reads an inner block of a file.

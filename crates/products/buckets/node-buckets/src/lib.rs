@@ -118,7 +118,15 @@ impl Capability for Buckets {
 }
 
 impl Buckets {
-    pub fn start(context: NodeContext, catalog: CatalogReplica, tasks: &mut TaskSet) -> Arc<Self> {
+    pub fn start(
+        mut context: NodeContext,
+        catalog: CatalogReplica,
+        tasks: &mut TaskSet,
+    ) -> Arc<Self> {
+        // Fetched blocks are the owner's, so they can move to a tier even if no name reaches them.
+        let store = Arc::new(context.home.store.with_access(storage::Access::Owner));
+        let exchange = context.objects.exchange.with_blobs(store);
+        context.objects.exchange = exchange.reading_without_room();
         let objects = Arc::new(context.objects.clone());
         let trees = Trees::new(move |cid| {
             let objects = objects.clone();
