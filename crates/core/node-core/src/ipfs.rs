@@ -3,7 +3,7 @@
 //! This is off unless the node's owner enables it. When it is on, an IPFS peer gets the same blocks
 //! as a member: everything that this node stores, except outputs before their reveal.
 
-use crate::{TaskSet, worker::UnrevealedOutputs};
+use crate::TaskSet;
 use bytes::Bytes;
 use identity::PublicKey;
 use network::{Address, DhtNetwork, Network};
@@ -11,7 +11,10 @@ use objects::Cid;
 use protocol::port::{Clock, ProvideError, Providers};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::{Store, bitswap, exchange::FetchError};
+use storage::{
+    Store, bitswap,
+    exchange::{FetchError, Serve},
+};
 
 /// Settings for IPFS peers. Every field has a default; unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,7 +75,7 @@ impl Ipfs {
         steady: Arc<dyn Clock>,
         store: &Store,
         network: &Network,
-        unrevealed: &Arc<UnrevealedOutputs>,
+        gate: Arc<dyn Serve>,
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Option<Self>> {
         if !config.enabled {
@@ -82,7 +85,7 @@ impl Ipfs {
             Arc::new(store.with_access(storage::Access::HotOnly)),
             Arc::new(network.clone()),
             steady,
-            unrevealed.clone(),
+            gate,
             config.bitswap.clone(),
         )?;
         tasks.spawn("bitswap", async move { Ok(service.ended().await?) });

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 pub struct Treatment {
     /// It gets a quarter of the limits.
     pub is_limited: bool,
-    /// It gets no services and no new shards, and this node refuses its orders and reads.
+    /// It gets no services and no new shards, and this node refuses its orders, reads and grants.
     pub is_excluded: bool,
     /// It is excluded by hand. This node also refuses its accounts, and deletes its private jobs.
     pub is_blocked: bool,
@@ -43,6 +43,11 @@ impl Restrictions {
         self.0.subscribe().wait_for(Option::is_some).await.expect("this value holds the sender");
     }
 
+    pub(crate) fn is_known(&self) -> bool {
+        self.0.borrow().is_some()
+    }
+
+    /// Restricts nobody before [`Self::known`].
     pub fn of(&self, key: &PublicKey) -> Treatment {
         self.0.borrow().as_ref().and_then(|all| all.get(key).copied()).unwrap_or_default()
     }

@@ -32,13 +32,15 @@ impl Capabilities {
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
         let StartupContext { config, executors, .. } = startup;
-        let accounts = AccountService::start(context, config.accounts.clone(), config.price, tasks);
-        let flows = Arc::new(Flows::new(context.clone(), engine));
-        let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let catalog =
             CatalogReplica::start(context.clone(), config.catalog, peer_info.clone(), tasks)
                 .await?;
-        let trust = TrustService::new(context.clone(), catalog.clone(), config.trust.clone());
+        // The capabilities below refuse quarantined owners from their first request on.
+        let trust =
+            TrustService::open(context.clone(), catalog.clone(), config.trust.clone()).await?;
+        let accounts = AccountService::start(context, config.accounts.clone(), config.price, tasks);
+        let flows = Arc::new(Flows::new(context.clone(), engine));
+        let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
         let rotation = KeyRotation::new(context.clone(), catalog.clone());
         let parts = node_services::ServiceParts {

@@ -71,8 +71,13 @@ impl SharedParts {
         let blobs = Arc::new(store.with_access(Access::Cache));
         let unrevealed = Arc::new(UnrevealedOutputs::default());
         let restrictions = Restrictions::pending();
-        let quarantine =
-            Arc::new(QuarantineGate::new(unrevealed.clone(), chain.clone(), restrictions.clone()));
+        let me = startup.key.public();
+        let quarantine = Arc::new(QuarantineGate::new(
+            unrevealed.clone(),
+            me,
+            chain.clone(),
+            restrictions.clone(),
+        ));
         // Under a low limit, many transfers at once would all count as stalled.
         let serve_streams =
             match config.network.max_upload_bytes_per_second / MIN_BYTES_PER_S * 3 / 4 {
@@ -87,7 +92,8 @@ impl SharedParts {
             exchange::Config { serve_streams, ..config.exchange.clone() },
         )?;
         tasks.spawn("the exchange of objects", async move { Ok(serving.ended().await?) });
-        let ipfs = Ipfs::start(&config.ipfs, steady.clone(), &store, &network, &unrevealed, tasks)?;
+        let ipfs =
+            Ipfs::start(&config.ipfs, steady.clone(), &store, &network, quarantine.clone(), tasks)?;
         let fetcher =
             exchange::Fetcher::new(blobs, streams.clone(), clock.clone(), config.exchange.clone());
         let private = PrivateStores::load(private::Parts {

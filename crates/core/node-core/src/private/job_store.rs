@@ -7,7 +7,7 @@ use identity::{PublicKey, Signed};
 use objects::Cid;
 use protocol::{
     Job, JobId, TaskTable,
-    port::{BlobError, Blobs, Incoming, StreamError},
+    port::{Answer, BlobError, Blobs, Incoming, StreamError},
 };
 use std::{
     collections::{BTreeSet, HashSet},
@@ -152,5 +152,13 @@ impl Serve for PrivateStore {
                 && !self.parts.restrictions.of(&peer).is_excluded
                 && self.stage() != Stage::Finished
                 && !lock(&self.outputs).contains(cid))
+    }
+
+    fn ready(&self, peer: PublicKey) -> Answer<'_, ()> {
+        Box::pin(async move {
+            if !self.is_of_submitter(&peer) {
+                self.parts.restrictions.known().await;
+            }
+        })
     }
 }

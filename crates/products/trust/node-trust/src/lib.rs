@@ -17,7 +17,7 @@ mod trust_file;
 
 pub use trust::Config;
 
-use api::{ApiError, NodeApi, Reply};
+use api::{ApiError, Code, NodeApi, Reply};
 use concurrency::{block_in_place, blocking, lock};
 use futures::FutureExt;
 use node_catalog::CatalogReplica;
@@ -37,8 +37,20 @@ pub struct TrustService {
 }
 
 impl TrustService {
-    pub fn new(context: NodeContext, catalog: CatalogReplica, config: Config) -> Self {
-        Self { context, catalog, config, state: Arc::default() }
+    /// Applies the judgement, so that the parts that start later never work without it.
+    ///
+    /// # Errors
+    /// If the node is stopping.
+    pub async fn open(
+        context: NodeContext,
+        catalog: CatalogReplica,
+        config: Config,
+    ) -> Result<Self, ApiError> {
+        let service = Self { context, catalog, config, state: Arc::default() };
+        match service.read(|_| ()).await {
+            Err(error) if error.code != Code::NotAdmitted => Err(error),
+            _ => Ok(service),
+        }
     }
 
     /// Brings the judgement up to date, and reads it.

@@ -10,7 +10,7 @@ use crate::exchange::Serve;
 use bytes::Bytes;
 use identity::PublicKey;
 use objects::Cid;
-use protocol::port::{BlobError, Blobs};
+use protocol::port::{Answer, BlobError, Blobs};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -42,6 +42,10 @@ pub struct RecallingGate(pub Store, pub Arc<dyn Serve>);
 impl Serve for RecallingGate {
     fn may_serve(&self, peer: PublicKey, cid: &Cid) -> bool {
         self.1.may_serve(peer, cid)
+    }
+
+    fn ready(&self, peer: PublicKey) -> Answer<'_, ()> {
+        self.1.ready(peer)
     }
 
     fn blobs_for(&self, peer: PublicKey) -> Option<Arc<dyn Blobs>> {
