@@ -145,7 +145,7 @@ struct Worker {
     statement_sender: StatementSender,
     /// The last order whose signature was valid. Every assignment of a job repeats its order.
     checked_order: Mutex<Option<Signed<Job>>>,
-    witness_orders: Mutex<quarantine::WitnessOrders>,
+    witness_allowances: Mutex<quarantine::Allowances>,
 }
 
 /// Runs the worker until its inbound queue closes.
@@ -174,7 +174,7 @@ pub async fn run(parts: Parts, mut inbound: mpsc::Receiver<InboundMessage<ToWork
         waiting,
         statement_sender,
         checked_order: Mutex::default(),
-        witness_orders: Mutex::default(),
+        witness_allowances: Mutex::default(),
     });
     let mut tasks = JoinSet::new();
     for _ in 0..MAX_LOADING_ASSIGNMENTS {
@@ -360,8 +360,8 @@ impl Worker {
             return self.decline_all(home, job, replicas, reason);
         }
         let from = self.sources(home, &order.payload);
-        // All replicas of an assignment are in one table.
-        if let Some(source) = first.source() {
+        // All replicas are in one table. A quarantined party's downloads count as its running time.
+        if let Some(source) = first.source().filter(|_| self.quarantined_party(first).is_none()) {
             let tasks: Vec<_> = replicas.iter().filter_map(Replica::index).collect();
             let prefetched = self.parts.executor.prefetch(&order, &source, &tasks, &from).await;
             if let Err(reason) = prefetched {
@@ -451,7 +451,7 @@ impl Worker {
         let clock = &self.parts.clock;
         let expiry = async { clock.pause(expires.since_ms(clock.now())).await };
         let executed = tokio::select! {
-            executed = self.outcome_of(&replica) => executed,
+            executed = self.outcome_within_allowance(&replica) => executed,
             // The home closed the replica, for example because its job was cancelled: the program
             // ends here.
             _closed = closed => return,
