@@ -1,22 +1,22 @@
 //! Levels, opinions and blocks, as an owner sees and changes them with `polity trust`.
 
 use crate::{
-    access::tokens::allowed_rates,
+    access::tokens::{allowed_rates, reading_tokens, send},
     long_lived::join,
     test_network::{
-        Node,
+        ENDLESS, NOTHING, Node,
         api_client::{ApiClient, metrics},
         fast_blocks, found, inputs, polity, program, until, up_all,
     },
 };
 use api::{
     Code, ProtectedObjectInfo,
-    request::list::{GetBlock, GetOwnerTrust},
+    request::list::{GetBlock, GetOwnerTrust, ListRuns},
 };
-use identity::{PublicKey, SecretKey};
+use identity::{PublicKey, SecretKey, Signed};
 use protocol::{
-    Params, RULES, Receipt,
-    draw::Skip,
+    Job, JobEvent, JobId, Params, RULES, Receipt,
+    draw::{Skip, SkipReason},
     trust::{Level, LevelReason, OwnerAssessment},
 };
 use std::{fs, path::Path};
@@ -178,7 +178,7 @@ fn check_isolation(judge: &Node, excluded: &Node) {
         assert!(!text.contains("1 of 1 task final"), "{text}");
         text.contains("it refused the job").then_some(())
     });
-    until_reads_are_refused(judge, excluded);
+    check_reads_are_refused(judge, excluded);
 }
 
 /// Owner 1 gives owner 4 no host, licence or answer, and does not accept it as an aggregator.
@@ -222,15 +222,130 @@ fn check_witnessed(dir: &Path, author: &Node, executor: u8) {
     assert_eq!(report.json()["verdict"], "witnessed");
 }
 
-fn until_reads_are_refused(judge: &Node, excluded: &Node) {
-    let mut attempt = 0;
-    let error = until("a refused read", || {
-        attempt += 1;
-        let cid =
-            ApiClient::of(&judge.data).put(format!("{} {attempt}", judge.data.display()).into());
-        ApiClient::of(&excluded.data).call(GetBlock { cid }).err()
-    });
+fn check_reads_are_refused(judge: &Node, excluded: &Node) {
+    let cid = ApiClient::of(&judge.data).put(judge.data.display().to_string().into());
+    let error = ApiClient::of(&excluded.data).call(GetBlock { cid }).unwrap_err();
     assert_eq!(error.code, Code::ObjectUnavailable, "{error}");
+}
+
+/// Two owners with these settings. The first one has the only validator.
+fn start_two(dir: &Path, config: &str) -> [Node; 2] {
+    let homes = found(dir, 2, 1, Params { rules: RULES, ..fast_blocks() });
+    homes.iter().for_each(|home| fs::write(home.join("config.toml"), config).unwrap());
+    let mut nodes = up_all(dir, &homes).into_iter();
+    [nodes.next().unwrap(), nodes.next().unwrap()].map(|mut node| {
+        node.ready(2);
+        node
+    })
+}
+
+#[test]
+fn grants_are_suspended_during_a_quarantine_and_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let [judge, _holder] = start_two(dir.path(), "");
+    let [of_holder, of_other] =
+        [2, 9].map(|seed| reading_tokens(&judge, SecretKey::from_seed([seed; 32])));
+    let status = |node: &Node, token: &String| send(node, token, "GET /v1/events", "").status;
+    let statuses =
+        |node: &Node| [&of_holder[0], &of_holder[1], &of_other[0]].map(|it| status(node, it));
+    let events = send(&judge, &of_holder[0], "GET /v1/events", "");
+    assert_eq!(events.status, 200);
+
+    judge.run(&format!("trust block {}", key(2))).ok();
+    assert_eq!(statuses(&judge), [401, 401, 200]);
+    assert!(events.rest().contains("the grant is suspended"));
+    let judge = restart(judge);
+    assert_eq!(statuses(&judge), [401, 401, 200]);
+    judge.run(&format!("trust unblock {}", key(2))).ok();
+    assert_eq!(statuses(&judge), [200; 3]);
+}
+
+#[test]
+fn a_device_refuses_the_commands_of_a_quarantined_holder() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let [judge, holder] = start_two(dir, "");
+    fs::write(dir.join("nothing.wasm"), wat::parse_str(NOTHING).unwrap()).unwrap();
+    fs::write(dir.join("grant"), judge.run(&format!("grant {} --may run", key(2))).ok().out)
+        .unwrap();
+    holder.run("grant accept grant").ok();
+    let command = format!("run nothing.wasm --all-nodes --node {} --json", key(101));
+    let state = || holder.run(&command).json()["devices"][0]["state"].clone();
+    assert_eq!(state(), "completed");
+
+    judge.run(&format!("trust block {}", key(2))).ok();
+    assert_eq!(state(), "refused");
+    says(&judge, &["grant", "list"], &["the grant is suspended"]);
+    judge.run(&format!("trust unblock {}", key(2))).ok();
+    assert_eq!(state(), "completed");
+}
+
+#[test]
+fn a_quarantined_node_gets_nothing_by_the_protocol_of_ipfs() {
+    let dir = tempfile::tempdir().unwrap();
+    let [judge, reader] = start_two(dir.path(), "[ipfs]\nenabled = true\ndht = 'off'");
+    let api = ApiClient::of(&judge.data);
+    let address = api.status().addresses.remove(0);
+    let get = |text: &'static str| {
+        reader.run(&format!("get {} --from {address} -o -", api.put(text.into())))
+    };
+    assert_eq!(get("earlier").ok().out, "earlier");
+    judge.run(&format!("trust block {}", key(2))).ok();
+    assert_eq!(get("later").out, "");
+}
+
+/// Orders a program from owner 1 in the name of owner 4, as a witness, with a day for its task.
+fn order_witness(dir: &Path, author: &Node, program: &str) -> JobId {
+    fs::write(dir.join("claim.wasm"), wat::parse_str(program).unwrap()).unwrap();
+    let run =
+        format!("run claim.wasm --fresh --verify single --wall 1d --owner {} --detach", key(1));
+    let refused = author.run(&run).ok().out.trim().parse().unwrap();
+    let api = ApiClient::of(&author.data);
+    let job: Job = api.job(refused).order.payload.for_witness();
+    let (id, network) = (job.id(), job.network);
+    api.submit(Signed::new(job, network, &SecretKey::from_seed([4; 32])));
+    id
+}
+
+#[test]
+fn witness_tasks_of_a_quarantined_author_wait_while_its_time_is_taken() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    program(dir);
+    inputs(dir, 1);
+    let params = Params {
+        demonstration: true,
+        sanctions_ms: vec![500],
+        audit_per_mille: 0,
+        rules: RULES,
+        ..fast_blocks()
+    };
+    let homes = found(dir, 4, 1, params);
+    let config = format!("{CONFIG}ban_strikes = 1\n[execution]\nthreads = 2");
+    fs::write(homes[0].join("config.toml"), config).unwrap();
+    fs::write(homes[3].join("config.toml"), "misbehave = 'wrong-result'").unwrap();
+    let mut nodes = up_all(dir, &homes);
+    nodes.iter_mut().for_each(|node| node.ready(4));
+    let (judge, author) = (&nodes[0], &nodes[3]);
+    until("the ban", || {
+        sweep(dir, judge);
+        (assess(judge, 4).status.level == Level::Banned).then_some(())
+    });
+
+    let api = ApiClient::of(&author.data);
+    let endless = order_witness(dir, author, ENDLESS);
+    until("the endless task", || {
+        let runs = api.call(ListRuns { job: Some(endless) }).unwrap();
+        (!runs.is_empty()).then_some(())
+    });
+    // That task has reserved the whole allowance, although a second thread is free.
+    let delayed = order_witness(dir, author, NOTHING);
+    let is_busy =
+        |event: &JobEvent| matches!(event, JobEvent::Skipped { reason: SkipReason::Busy, .. });
+    let events = api.events_until(delayed, is_busy);
+    assert!(events.last().is_some_and(is_busy), "{events:?}");
+    author.run(&format!("job cancel {endless}")).ok();
+    api.until_final(delayed, 1);
 }
 
 #[test]
@@ -249,7 +364,7 @@ fn a_blocked_owner_still_reads_shards_audits_and_judges() {
     let (blocked, home) = (&nodes[0], &nodes[1]);
     for judge in &nodes[1..] {
         judge.polity(&["trust", "block", "owner 1"]).ok();
-        until_reads_are_refused(judge, blocked);
+        check_reads_are_refused(judge, blocked);
     }
     fs::write(dir.join("kept"), "protected").unwrap();
     let kept = home.run("put kept --durability 1+1").ok().out;
@@ -261,7 +376,7 @@ fn a_blocked_owner_still_reads_shards_audits_and_judges() {
     until("the verdict", || (assess(home, 3).strikes == 1).then_some(()));
     // An auditor gives up if the home sees the duty much later, so any of several jobs will do.
     let api = ApiClient::of(&home.data);
-    let mut jobs = Vec::<protocol::JobId>::new();
+    let mut jobs = Vec::<JobId>::new();
     until("an audit", || {
         fs::write(dir.join("in/1.txt"), format!("audit {}", jobs.len())).unwrap();
         let single = format!("{run} in/1.txt --verify single -o out{} --json", jobs.len());

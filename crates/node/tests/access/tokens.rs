@@ -80,13 +80,18 @@ pub(super) fn token_of(node: &Node) -> String {
     DataDir::at(&node.data).token().unwrap().unwrap().to_string()
 }
 
-/// The requests per second that a node allows a key with a new grant, and whomever it passes that to.
-pub(crate) fn allowed_rates(node: &Node, key: SecretKey) -> [u32; 2] {
+/// The tokens of a key with a new grant to read, and of whomever it passes that to.
+pub(crate) fn reading_tokens(node: &Node, key: SecretKey) -> [String; 2] {
     let owner = Holder::owner_of(node);
     let grant = Grant { holder: key.public(), ..owner.draft("read", 3_600_000).1 };
     let chain = GrantChain::sign(None, grant, owner.network, &owner.key).unwrap();
     let holder = Holder { key, network: owner.network, chain: Some(chain) };
-    [holder.token(), holder.grant("read").token()].map(|token| {
+    [holder.token(), holder.grant("read").token()]
+}
+
+/// The requests per second that a node allows each of the [`reading_tokens`].
+pub(crate) fn allowed_rates(node: &Node, key: SecretKey) -> [u32; 2] {
+    reading_tokens(node, key).map(|token| {
         let head = send(node, &token, "GET /v1/events", "").head;
         let rate = head.iter().find_map(|line| line.strip_prefix("x-ratelimit-limit: "));
         rate.unwrap_or_else(|| panic!("{head:?}")).parse().unwrap()
@@ -94,15 +99,15 @@ pub(crate) fn allowed_rates(node: &Node, key: SecretKey) -> [u32; 2] {
 }
 
 /// An answer whose head has arrived.
-pub(super) struct Answer {
-    pub(super) status: u16,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
     head: Vec<String>,
     stream: BufReader<TcpStream>,
 }
 
 impl Answer {
     /// Reads until the node closes the connection.
-    pub(super) fn rest(mut self) -> String {
+    pub(crate) fn rest(mut self) -> String {
         let mut text = String::new();
         self.stream.read_to_string(&mut text).expect("the node closes the connection");
         text
@@ -110,7 +115,7 @@ impl Answer {
 }
 
 /// `route` is the method and the path.
-pub(super) fn send(node: &Node, token: &str, route: &str, body: &str) -> Answer {
+pub(crate) fn send(node: &Node, token: &str, route: &str, body: &str) -> Answer {
     let addr = node.api_addr();
     let mut stream = TcpStream::connect(addr).unwrap();
     stream.set_read_timeout(Some(MAX_WAIT)).unwrap();

@@ -98,8 +98,8 @@ pub(super) async fn block(args: BlockArgs, context: &Context<'_>) -> Result<Exit
         .map_or("until you unblock it".into(), |it| format!("for {}", text::duration_arg(it)));
     let message = format!(
         "{name} is blocked {how_long}. It gets no new tasks, services or shards from you, and \
-         your machines refuse its orders and reads. It can still audit your jobs, and so read \
-         their data. Every member can see the block."
+         your machines refuse its orders, reads and grants. It can still audit your jobs, and so \
+         read their data. Every member can see the block."
     );
     finish(&info, None, &message, context)
 }

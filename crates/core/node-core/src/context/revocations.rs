@@ -40,6 +40,8 @@ pub fn grant_has_ended(ledger: &Ledger, chain: &GrantChain) -> bool {
     )
 }
 
+const SUSPENDED: &str = "the grant is suspended, because its issuer has quarantined a holder";
+
 impl NodeContext {
     /// Checks that a chain holds now on this node, and returns the owner from whom it comes. The
     /// caller checks its signatures.
@@ -52,6 +54,16 @@ impl NodeContext {
         }
         let ledger = self.home.chain.ledger();
         ledger.check_grants(chain, ledger.next_time(self.home.clock.now()))
+    }
+
+    /// Refuses a grant of this node's owner while one of its holders is quarantined. Passing the
+    /// grant on does not help. The ledger cannot check this, because each owner judges for itself.
+    pub fn check_not_suspended(&self, chain: &GrantChain) -> Result<(), &'static str> {
+        let ledger = self.home.chain.ledger();
+        let mut holders = chain.grants().iter().map(|it| ledger.principal(&it.payload.holder));
+        let is_suspended = holders.any(|holder| self.restrictions.of(&holder).is_excluded)
+            && ledger.roster().owner_of(&self.me()) == Some(ledger.principal(&chain.root_key()));
+        if is_suspended { Err(SUSPENDED) } else { Ok(()) }
     }
 
     pub fn watch_revocations(&self) -> watch::Receiver<Pending> {

@@ -51,7 +51,7 @@ impl ApiService {
         let status = |chain: &GrantChain| GrantStatus {
             owner: ledger.principal(&chain.root_key()),
             holder: ledger.principal(&chain.last().payload.holder),
-            refusal: self.check_chain(chain).err().map(|refusal| refusal.to_string()),
+            refusal: self.refusal_of(chain),
             calls_left: None,
             bytes_left: None,
             spent: self
@@ -71,6 +71,13 @@ impl ApiService {
             }
         }
         Ok(all)
+    }
+
+    fn refusal_of(&self, chain: &GrantChain) -> Option<String> {
+        match self.check_chain(chain) {
+            Ok(()) => self.context.check_not_suspended(chain).err().map(String::from),
+            Err(refusal) => Some(refusal.to_string()),
+        }
     }
 
     fn check_chain(&self, chain: &GrantChain) -> Result<(), Refusal> {
@@ -119,13 +126,18 @@ impl ApiService {
         if ledger.roster().owner_of(&self.me()) != Some(owner) {
             return Err(refuse("its grant was not given by this node's owner"));
         }
+        self.context.check_not_suspended(chain).map_err(|reason| {
+            ApiError::new(Code::Unauthorized, reason)
+                .next("wait until the quarantine ends, or ask the owner of this node to lift it")
+        })?;
         Ok(holder)
     }
 
-    /// Checks a token again at each block, at each revocation on this node, and at its expiry.
+    /// Checks a token again at each block, revocation and judgement on this node, and at its expiry.
     pub(crate) async fn token_ended(&self, GrantToken(proof): GrantToken) -> ApiError {
         let mut head = self.home().chain.head();
         let mut revocations = self.context.watch_revocations();
+        let mut restrictions = self.context.restrictions.watch();
         let expiry = proof.payload.chain.last().payload.until.after_ms(1);
         loop {
             if let Err(reason) = self.holder_of(&proof) {
@@ -134,6 +146,7 @@ impl ApiService {
             let changed = tokio::select! {
                 changed = head.changed() => changed,
                 changed = revocations.changed() => changed,
+                changed = restrictions.changed() => changed,
                 () = self.home().clock.until(expiry) => Ok(()),
             };
             if let Err(error) = changed {

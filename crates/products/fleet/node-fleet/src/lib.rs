@@ -37,7 +37,7 @@ use node_core::{Capability, NodeContext, Routes, TaskSet, home::Home, sources::s
 use objects::Cid;
 use protocol::{
     Job, JobId, Time,
-    fleet::{CommandStatus, DeviceInfo, Labels},
+    fleet::{Command, CommandStatus, DeviceInfo, Labels},
     port::{Presence, Streams},
 };
 use std::{
@@ -132,6 +132,11 @@ impl Fleet {
 
     fn home(&self) -> &Home {
         &self.context.home
+    }
+
+    /// The ledger accepts the commands of a quarantined holder, so each node refuses them itself.
+    fn check_not_suspended(&self, command: &Command) -> Result<(), String> {
+        Ok(command.grants.iter().try_for_each(|chain| self.context.check_not_suspended(chain))?)
     }
 
     /// Nodes that may have a file, `first` before all others.

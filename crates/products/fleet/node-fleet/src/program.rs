@@ -54,6 +54,7 @@ impl Device {
         if !has_labels(&self.labels, &job.terms.needs.labels) {
             return Err(NotLoaded::Refused("the labels of this node have changed".into()));
         }
+        self.fleet.check_not_suspended(command).map_err(NotLoaded::Refused)?;
         let from = self.fleet.sources(job.home);
         let table = self.executor.fetch_table(record.job, job, &from).await?;
         let spec = table.row_of(0).ok_or(NoResult::Refused)?;

@@ -18,7 +18,7 @@ use gateway::BlockServer;
 use identity::{Digest, PublicKey, Signed, canonical};
 use ledger::Ledger;
 use online::OnlineDevices;
-use programs::Programs;
+use programs::{ProgramState, Programs};
 use protocol::{
     Job, JobId,
     fleet::{FleetTx, edge::MESSAGE_BYTES},
@@ -238,12 +238,16 @@ impl EdgeService {
             self.unrecorded.insert(job, (version, waiting));
             statuses.retain(|status| !status.is_settled());
             if !statuses.is_empty() {
+                let program = match self.fleet.check_not_suspended(command) {
+                    Ok(()) => self.programs.state(job, Arc::clone(&record.order)),
+                    Err(reason) => ProgramState::Unusable(reason),
+                };
                 commands.push(OpenCommand {
                     job,
                     submitter: Job::submitter(&record.order),
                     wants_access: !command.access.is_empty(),
                     attempts: command.attempts(),
-                    program: self.programs.state(job, Arc::clone(&record.order)),
+                    program,
                     statuses,
                 });
             }
