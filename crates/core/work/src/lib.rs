@@ -140,6 +140,8 @@ pub struct Work {
     wide_area: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     one_process: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    wide_sweeps: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     judgements: Option<products::judgements::Judgements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -198,6 +200,7 @@ impl Work {
             strict_classes: false,
             wide_area: false,
             one_process: false,
+            wide_sweeps: false,
             judgements: None,
             verdict_fuel: None,
             validator_owners: None,
@@ -397,6 +400,7 @@ impl Machine for Work {
             Input::StrictClasses => self.strict_classes = true,
             Input::WideArea => self.wide_area = true,
             Input::OneProcess => self.one_process = true,
+            Input::WideSweeps => self.wide_sweeps = true,
             Input::Preparing { node, replicas, is_uploading } => {
                 self.on_preparing(node, &replicas, is_uploading, &mut step);
             }

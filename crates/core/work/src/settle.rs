@@ -194,6 +194,7 @@ impl Work {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let earmarked = std::mem::take(&mut record.earmarked).into_values().flatten();
         let first = earmarked.fold(TaskIndex(record.next), TaskIndex::min);
+        record.drawn_ahead = None;
         record.next = record.task_count();
         record.progress.waiting = 0;
         for (from, count) in record.tasks.end_rest(first, why) {

@@ -10,6 +10,8 @@ use work::{Input, JobRecord, TaskStatus, Work};
 const MAX_CLOCK_SKEW_MS: u64 = 60_000;
 /// Every version that follows these rules of the ledger can read [`Input::StrictClasses`].
 const STRICT_CLASS_RULES: u32 = 8;
+/// The same for [`Input::WideSweeps`].
+const WIDE_SWEEP_RULES: u32 = 10;
 
 impl Home {
     /// Reads final blocks, starting with the first one that may concern a live job.
@@ -24,7 +26,7 @@ impl Home {
         let mut roster = self.submit_roster().await?;
         loop {
             let last = *head.borrow_and_update();
-            self.enable_strict_classes().await?;
+            self.enable_newer_rules().await?;
             self.submit_verdict_fuel().await?;
             next = next.max(self.chain.first_block());
             while next <= last {
@@ -45,10 +47,13 @@ impl Home {
         }
     }
 
-    async fn enable_strict_classes(&self) -> Result<(), HomeError> {
-        let is_readable = self.chain.ledger().rules() >= STRICT_CLASS_RULES;
-        if is_readable && !self.cluster.read_local(Work::has_strict_classes).0 {
+    async fn enable_newer_rules(&self) -> Result<(), HomeError> {
+        let rules = self.chain.ledger().rules();
+        if rules >= STRICT_CLASS_RULES && !self.cluster.read_local(Work::has_strict_classes).0 {
             self.submit_input(Input::StrictClasses).await?;
+        }
+        if rules >= WIDE_SWEEP_RULES && !self.cluster.read_local(Work::has_wide_sweep_rules).0 {
+            self.submit_input(Input::WideSweeps).await?;
         }
         Ok(())
     }

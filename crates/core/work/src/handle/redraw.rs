@@ -47,6 +47,7 @@ impl Work {
             let Some(draw) = draw.filter(|draw| draw.latest_height() < drawn) else { continue };
             draw.redraw(drawn, beacon, root, roster);
             self.rosters.entry(root).or_insert_with(|| roster.clone());
+            self.begin_grouping(&job, roster.parties());
             let queued = nodes.iter().flat_map(|node| self.workers.queue(node));
             let stuck = queued.chain(self.tasks_lacking_candidates.iter().copied());
             let stuck: BTreeSet<_> = stuck.filter(|(other, _)| *other == job).collect();

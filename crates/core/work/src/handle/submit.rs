@@ -59,6 +59,7 @@ impl Work {
         let Some(record) = self.jobs.get(&job) else { return };
         if parties >= usize::from(record.order.payload.verification.k) {
             self.earmark_tasks(&job);
+            self.begin_grouping(&job, parties);
             step.jobs_to_schedule.insert(job);
         } else {
             self.unsettle_all(job, &NotAgreed::NoCandidates, step);

@@ -297,6 +297,7 @@ impl Work {
             let alone = record.order.payload.verification.k == 1;
             let candidate_order =
                 if alone { Vec::new() } else { self.candidate_order_of(&job, task) };
+            self.earmark_group(&job, task, candidate);
             self.open_task(job, task, candidate_order, step);
         }
         let Some(record) = self.jobs.get_mut(&job) else { return false };

@@ -234,17 +234,23 @@ impl Work {
         candidate: CandidateIndex,
     ) -> Option<TaskIndex> {
         let node = record.node(candidate);
-        if let Some(own) = record.earmarked.get(&candidate) {
+        let own = record.earmarked.get(&candidate);
+        let is_grouped = record.drawn_ahead.is_some();
+        if (own.is_none() || is_grouped) && self.has_its_share(record, &node) {
+            return None;
+        }
+        if let Some(own) = own {
             return own.first().copied().filter(|_| self.takes_earmarked_task(record, &node));
         }
         if record.next < record.task_count() {
-            return Some(TaskIndex(record.next));
+            return record.start_of_group(candidate).or(Some(TaskIndex(record.next)));
         }
         let has_idle_core = self.uncommitted(&node, record).count() < self.cores(&node);
         let stuck = record.earmarked.iter().filter(|(holder, tasks)| {
             let holder = record.node(**holder);
             !self.can_start(record, &holder)
                 || self.prefers_to_dial(record, &holder)
+                || (has_idle_core && is_grouped && self.has_its_share(record, &holder))
                 || (has_idle_core && self.is_worth_moving(record, tasks, &holder, &node))
         });
         stuck.map(|(_, tasks)| tasks).max_by_key(|tasks| tasks.len())?.last().copied()
@@ -252,9 +258,12 @@ impl Work {
 
     /// Any input may change which nodes can take the tasks of these jobs.
     pub(crate) fn jobs_with_earmarks(&self) -> impl Iterator<Item = JobId> {
-        let has_some =
-            |job: &JobId| self.jobs.get(job).is_some_and(|record| !record.earmarked.is_empty());
-        self.locality.inputs.keys().copied().filter(has_some)
+        // No node takes from the group of another while there are new groups.
+        let may_move = |record: &&JobRecord| {
+            !record.earmarked.is_empty()
+                && (self.locality.has_inputs(&record.id) || record.next == record.task_count())
+        };
+        self.jobs.values().filter(may_move).map(|record| record.id)
     }
 }
 

@@ -3,9 +3,11 @@
 //! `snapshot` decides which job gets a free slot, and `dispatch` assigns its tasks. `eligibility`
 //! decides which nodes may run a job, `score` ranks them, and `place` follows the draw.
 
+pub(crate) mod depth;
 pub(crate) mod dispatch;
 pub(crate) mod eligibility;
 pub(crate) mod first_replica;
+pub(crate) mod grouping;
 pub(crate) mod locality;
 pub(crate) mod place;
 pub(crate) mod preemption;

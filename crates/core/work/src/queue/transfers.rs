@@ -1,7 +1,7 @@
 //! Counts the time to move inputs: how many tasks a node may fetch for, and when a task leaves the
 //! node that has its files.
 
-use crate::{JobRecord, Work, state::Readiness};
+use crate::{JobRecord, Work, queue::depth::SHORT_TASK_MS, state::Readiness};
 use identity::PublicKey;
 use protocol::TaskIndex;
 use std::collections::BTreeSet;
@@ -12,8 +12,6 @@ const WINDOW_BYTES: u64 = 8 << 20;
 const ASSUMED_BYTES_PER_MS: u64 = 2_500;
 /// Data moves only if that starts its task this much sooner.
 const MIN_GAIN_MS: u64 = 10_000;
-/// Tasks that commit sooner queue at their node, which hides the round trip.
-const SHORT_TASK_MS: u64 = 1_000;
 
 impl Work {
     /// Whether a node must finish a task before it gets another, so that the link sets the pace.

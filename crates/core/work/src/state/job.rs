@@ -13,7 +13,7 @@ use super::{
     BatchStore, CandidateIndex, Draw, JobTimes, Jump, PendingTx, PendingTxState, RecoveredTx,
     Resources, Ruling, Settlement, TaskTimes, Tasks, UnfinishedTask,
 };
-use crate::segments::SegmentState;
+use crate::{queue::grouping::DrawnAhead, segments::SegmentState};
 use identity::{Digest, PublicKey, Signed};
 use protocol::{
     CommitBatch, Contradiction, Height, Job, JobId, RevealBatch, TaskIndex, Time, pairs,
@@ -68,9 +68,15 @@ pub struct JobRecord {
     pub(crate) open: bool,
     /// The first task that has not started and is not earmarked.
     pub(crate) next: u32,
-    /// Tasks that have not started, by the node that has their inputs.
+    /// Tasks that have not started, by the node that has their inputs or their group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
     pub(crate) earmarked: BTreeMap<CandidateIndex, BTreeSet<TaskIndex>>,
+    /// `Some` if the job starts its tasks in groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drawn_ahead: Option<DrawnAhead>,
+    /// Whether any replica has committed soon after its assignment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_short_tasks: bool,
     /// Thousandths of the large inputs that nodes had when the job started.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "pairs")]
     pub(crate) input_shares: BTreeMap<PublicKey, u32>,
@@ -173,6 +179,8 @@ impl JobRecord {
             open,
             next: 0,
             earmarked: BTreeMap::new(),
+            drawn_ahead: None,
+            has_short_tasks: false,
             input_shares: BTreeMap::new(),
             progress: Progress { waiting: count, ..Progress::default() },
             times: JobTimes::default(),

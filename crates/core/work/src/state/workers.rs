@@ -351,6 +351,10 @@ impl Workers {
         self.slots
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (&PublicKey, &NodeState)> {
         self.nodes.iter()
     }

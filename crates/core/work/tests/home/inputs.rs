@@ -145,6 +145,7 @@ fn inputs() -> Vec<Input> {
         Input::NeedsMajority { job, tx: Digest([4; 32]), task },
     ])
     .chain([Input::ReplaceExecutors { job, tx, node }, Input::OneProcess])
+    .chain([Input::WideSweeps])
     .collect()
 }
 
@@ -199,6 +200,7 @@ fn name(input: &Input) -> &'static str {
         Input::Tick => "tick",
         Input::WideArea => "wide_area",
         Input::OneProcess => "one_process",
+        Input::WideSweeps => "wide_sweeps",
         Input::Preparing { .. } => "preparing",
         Input::Unconnected(_) => "unconnected",
         Input::StrictClasses => "strict_classes",

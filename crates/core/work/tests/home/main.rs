@@ -37,5 +37,6 @@ mod task_view;
 mod temporary;
 mod trust;
 mod unconnected;
+mod wide_sweeps;
 mod worker;
 mod world;

@@ -149,6 +149,7 @@ fn run(setting: &Setting) {
         World::with(&setting.behaviours, &setting.owners, config)
     };
     world.ledger.validators = setting.validators;
+    world.step(Input::WideSweeps);
     let verification = protocol::Verification { k: setting.k, n: setting.n };
     let mut jobs = vec![];
     for _ in 0..2 {
@@ -201,5 +202,15 @@ proptest! {
     #[test]
     fn every_task_ends_once_and_agreements_are_valid(setting in setting()) {
         run(&setting);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
+    #[test]
+    fn the_same_holds_for_wide_sweeps_whose_tasks_start_in_groups(mut setting in setting()) {
+        setting.behaviours.resize(9, Behaviour::Honest);
+        let owners = (0..9).collect();
+        run(&Setting { owners, tasks: setting.tasks + 30, k: 2, n: 3, scored: true, ..setting });
     }
 }
