@@ -23,11 +23,15 @@ pub struct Link {
     pub down_mbit: u64,
     /// The share of this host's packets that are lost on their way to another host.
     pub loss: f64,
+    /// Hosts in the same city reach each other directly, and not over their links.
+    pub city: Option<usize>,
 }
 
 impl Link {
-    pub const NEAR: Self = Self { round_trip_ms: 30, up_mbit: 100, down_mbit: 100, loss: 0.0 };
-    pub const FAR: Self = Self { round_trip_ms: 140, up_mbit: 50, down_mbit: 50, loss: 0.004 };
+    pub const NEAR: Self =
+        Self { round_trip_ms: 30, up_mbit: 100, down_mbit: 100, loss: 0.0, city: None };
+    pub const FAR: Self =
+        Self { round_trip_ms: 140, up_mbit: 50, down_mbit: 50, loss: 0.004, city: None };
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +40,11 @@ pub enum Profile {
     Far,
     /// As `Near`, but the first host sends only 5 Mbit/s.
     Home,
+    /// As `Near`, but each [`CITY_HOSTS`] hosts in a row share a city.
+    Cities,
 }
+
+pub const CITY_HOSTS: usize = 4;
 
 impl Profile {
     pub fn links(self, hosts: usize) -> Vec<Link> {
@@ -44,6 +52,7 @@ impl Profile {
             (Self::Home, 0) => Link { up_mbit: 5, ..Link::NEAR },
             (Self::Home | Self::Near, _) => Link::NEAR,
             (Self::Far, _) => Link::FAR,
+            (Self::Cities, _) => Link { city: Some(host / CITY_HOSTS), ..Link::NEAR },
         };
         (0..hosts).map(link).collect()
     }

@@ -12,7 +12,7 @@ pub(crate) struct Queue {
     delay: Duration,
     loss: f64,
     random: Rng,
-    is_on: bool,
+    pub(crate) is_on: bool,
     busy_until: Duration,
     /// Each packet with the time at which it reaches the other end.
     packets: VecDeque<(Duration, Vec<u8>)>,

@@ -36,6 +36,7 @@ pub(crate) struct Router {
 /// The router's end of the link of one host.
 pub(crate) struct Port {
     pub(crate) address: Ipv4Addr,
+    city: Option<usize>,
     uplink: Queue,
     downlink: Queue,
 }
@@ -70,6 +71,7 @@ impl Port {
         let delay = Duration::from_millis(link.round_trip_ms) / 4;
         Self {
             address: Ipv4Addr::UNSPECIFIED,
+            city: link.city,
             uplink: Queue::new(link.up_mbit, delay, link.loss, random.fork()),
             downlink: Queue::new(link.down_mbit, delay, 0.0, random.fork()),
         }
@@ -78,6 +80,10 @@ impl Port {
     pub(crate) fn switch(&mut self, is_on: bool) {
         self.uplink.switch(is_on);
         self.downlink.switch(is_on);
+    }
+
+    fn reaches_directly(&self, other: &Self) -> bool {
+        self.city.is_some() && self.city == other.city && self.uplink.is_on && other.uplink.is_on
     }
 
     pub(crate) fn traffic(&self) -> Traffic {
@@ -101,8 +107,8 @@ fn run(ports: &Mutex<Vec<Port>>, devices: &[File]) -> io::Result<()> {
         }
         let now = start.elapsed();
         forward(&mut ports, now);
-        for (port, device) in ports.iter_mut().zip(devices) {
-            exchange(port, device, now)?;
+        for host in 0..ports.len() {
+            exchange(&mut ports, devices, host, now)?;
         }
         let queues = ports.iter().flat_map(|port| [&port.uplink, &port.downlink]);
         let next = queues.filter_map(Queue::next_arrival).fold(now + MAX_PAUSE, Duration::min);
@@ -133,16 +139,22 @@ fn ipv4_destination(packet: &[u8]) -> Option<Ipv4Addr> {
 }
 
 /// Delivers the packets that have reached a host, and takes those that it has sent.
-fn exchange(port: &mut Port, mut device: &File, now: Duration) -> io::Result<()> {
-    while let Some((_, packet)) = port.downlink.pop(now) {
+fn exchange(ports: &mut [Port], devices: &[File], host: usize, now: Duration) -> io::Result<()> {
+    let mut device = &devices[host];
+    while let Some((_, packet)) = ports[host].downlink.pop(now) {
         device.write_all(&packet)?;
     }
     let mut buffer = [0; MTU_BYTES];
     for _ in 0..MAX_BATCH {
-        match device.read(&mut buffer) {
-            Ok(length) => port.uplink.push(now, buffer[..length].to_vec()),
+        let packet = match device.read(&mut buffer) {
+            Ok(length) => &buffer[..length],
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
             Err(error) => return Err(error),
+        };
+        let to = ports.iter().position(|port| Some(port.address) == ipv4_destination(packet));
+        match to.filter(|to| ports[host].reaches_directly(&ports[*to])) {
+            Some(to) => (&devices[to]).write_all(packet)?,
+            None => ports[host].uplink.push(now, packet.to_vec()),
         }
     }
     Ok(())
