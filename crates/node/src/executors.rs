@@ -130,6 +130,10 @@ impl Streams for LoopbackStreams {
         self.network.share_subnet(one, other)
     }
 
+    fn location_of(&self, node: &PublicKey) -> Option<PublicKey> {
+        self.network.location_of(node)
+    }
+
     fn know(&self, peer: PublicKey, addresses: Vec<String>) {
         self.network.know(peer, addresses);
     }

@@ -84,7 +84,7 @@ impl Behaviour {
             limits: connection_limits::Behaviour::new(limits),
             banned: allow_block_list::Behaviour::default(),
             ping: pings::Behaviour::new(ping, names.protocol(MESH)),
-            control: control::Behaviour::new(names.protocol(MESH)),
+            control: control::Behaviour::new(names),
             identify: identify::Behaviour::new(identify),
             gossip,
             providers,

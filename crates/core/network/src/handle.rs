@@ -63,6 +63,8 @@ pub(crate) struct NetworkState {
     pub(crate) guests: Mutex<Guests>,
     pub(crate) gate: Arc<Gate>,
     pub(crate) neighbours: Mutex<BTreeSet<PublicKey>>,
+    /// See [`Streams::location_of`].
+    pub(crate) locations: Mutex<HashMap<PublicKey, PublicKey>>,
     pub(crate) outages: Mutex<Outages>,
     /// The number of holds of each held peer.
     pub(crate) held: Mutex<HashMap<PublicKey, usize>>,
@@ -384,6 +386,10 @@ impl Streams for Network {
     fn share_subnet(&self, one: &PublicKey, other: &PublicKey) -> bool {
         let subnets = self.subnets_of(one);
         self.subnets_of(other).iter().any(|subnet| subnets.contains(subnet))
+    }
+
+    fn location_of(&self, node: &PublicKey) -> Option<PublicKey> {
+        lock(&self.shared.locations).get(node).copied()
     }
 
     fn open(

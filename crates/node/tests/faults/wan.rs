@@ -3,11 +3,11 @@
 use crate::test_network::{
     NOTHING, Node, POLITY, address_on, fast_blocks, found_listening, shell, signal, until, watch,
 };
-use links::{Link, Links, Profile};
+use links::{CITY_HOSTS, Link, Links, Profile};
 use protocol::{Params, RULES};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::{fs, path::Path, process::Stdio, thread, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, process::Stdio, thread, time::Duration};
 use tempfile::TempDir;
 
 const SPIN: &str = include_str!("../../../../bench/runner/src/bench/wan/spin.wat");
@@ -155,6 +155,73 @@ fn a_shared_input_leaves_the_home_less_than_twice() {
     wan.run_on_others("nothing.wasm --input shared.bin --array 20");
     let sent_bytes = wan.links.traffic(0).sent_bytes;
     assert!((12_000_000..24_000_000).contains(&sent_bytes), "{sent_bytes}");
+}
+
+/// Three cities, whose nodes have so few neighbours that chance does not link all of them.
+fn cities() -> Wan {
+    let config = "[network]\nneighbours = 4\nmeasure_interval_ms = 1000\n";
+    let wan = Wan::with_config(&Profile::Cities.links(3 * CITY_HOSTS), 3 * CITY_HOSTS, config);
+    until("the home to know the cities", || {
+        let listed = listed_by(&wan.nodes[0]);
+        let names = |city: &[Value]| {
+            let lowest = city.iter().map(|node| node["node"].as_str()).min().flatten();
+            city.iter().all(|node| node["location"].as_str() == lowest)
+        };
+        listed.chunks(CITY_HOSTS).all(names).then_some(())
+    });
+    wan
+}
+
+/// What a node knows about all nodes, in the order of their hosts.
+fn listed_by(node: &Node) -> Vec<Value> {
+    let mut all = node.run("node list --json").ok().json().as_array().unwrap().clone();
+    let number = |name: &str| name.trim_start_matches("owner ").parse::<usize>().unwrap();
+    all.sort_by_key(|node| number(node["owner_name"].as_str().unwrap()));
+    all
+}
+
+/// The cities in which a node has neighbours.
+fn cities_linked_by(node: &Node) -> BTreeSet<usize> {
+    let hosts = listed_by(node).into_iter().enumerate();
+    hosts.filter(|(_, it)| it["neighbour"] == true).map(|(host, _)| host / CITY_HOSTS).collect()
+}
+
+#[test]
+fn cities_get_an_input_once_and_outlast_the_node_that_links_them() {
+    let mut wan = cities();
+    let home = &wan.nodes[0];
+    assert!(home.run("node list").ok().out.contains("LOCATION"));
+    shell(wan.dir(), "head -c 8000000 /dev/urandom > shared.bin");
+    let received_bytes = |wan: &Wan| -> u64 {
+        (CITY_HOSTS..3 * CITY_HOSTS).map(|host| wan.links.traffic(host).received_bytes).sum()
+    };
+    let before = received_bytes(&wan);
+    wan.run_on_others("nothing.wasm --input shared.bin --array 40");
+    let copies = (received_bytes(&wan) - before) as f64 / 8e6 / 2.0;
+    assert!((1.0..2.0).contains(&copies), "{copies}");
+
+    let second_city = CITY_HOSTS..2 * CITY_HOSTS;
+    let link = until("a link from the second city to the third", || {
+        second_city.clone().find(|host| cities_linked_by(&wan.nodes[*host]).contains(&2))
+    });
+    fs::write(wan.dir().join("lines.toml"), FLOW).unwrap();
+    home.run("stream run lines.toml --detach").ok();
+    let job = home.run("run nothing.wasm --array 400 --verify 2of3 --detach --json").ok().json();
+    wan.nodes.remove(link).kill();
+    let home = &wan.nodes[0];
+    home.polity(&["job", "get", job["job"].as_str().unwrap(), "-o", "out"]).ok();
+    home.run("verify out").ok();
+    fs::write(wan.dir().join("line.txt"), "still here\n").unwrap();
+    home.run("stream send lines line.txt").ok();
+    until("the line in the sink", || {
+        fs::read_to_string(wan.dir().join("echoed.txt")).ok().filter(|text| text == "still here\n")
+    });
+    until("each city to link the others again", || {
+        let linked = |hosts: &[Node]| BTreeSet::from_iter(hosts.iter().flat_map(cities_linked_by));
+        let (first, rest) = wan.nodes.split_at(CITY_HOSTS);
+        let (second, third) = rest.split_at(CITY_HOSTS - 1);
+        [first, second, third].iter().all(|city| linked(city).len() == 3).then_some(())
+    });
 }
 
 #[test]

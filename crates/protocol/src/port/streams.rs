@@ -146,6 +146,13 @@ pub trait Streams: Send + Sync + 'static {
         false
     }
 
+    /// The location of this node, or the one that a peer last stated. Nodes within
+    /// [`crate::Distance::Local`] of each other name the one with the lowest key. A peer can lie, so
+    /// this may decide only where content comes from.
+    fn location_of(&self, _node: &PublicKey) -> Option<PublicKey> {
+        None
+    }
+
     /// Remembers addresses (multiaddr texts) of a peer. It may become a neighbour.
     fn know(&self, peer: PublicKey, addresses: Vec<String>);
 

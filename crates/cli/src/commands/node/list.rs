@@ -27,6 +27,8 @@ COUNTS AS  the owner itself, or the owner who invited it, until another owner
            task.
 VOTES      whether the node is a validator, which votes on the ledger
 TASKS      whether the node may get tasks of other owners
+LOCATION   the same for nodes within 10 ms of each other, and named after one
+           of them. Inputs come from a node in the same location if possible.
 LABELS     what the node's owner set as labels in config.toml
 NAME       the name of the owner, which also stands for its node if it has one
 
@@ -68,6 +70,12 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 pub(in crate::commands) fn table(nodes: &[NodeInfo], names: &DeviceNames) -> String {
     let mut rows: Vec<_> = nodes.iter().map(row).collect();
     let mut head = vec!["NODE", "OWNER", "COUNTS AS", "VOTES", "CONNECTED", "TASKS", "NAME"];
+    if nodes.iter().filter_map(|node| node.location).collect::<BTreeSet<_>>().len() > 1 {
+        head.insert(6, "LOCATION");
+        for (row, node) in rows.iter_mut().zip(nodes) {
+            row.insert(6, node.location.map_or("-".into(), text::short_id));
+        }
+    }
     // The column is left out if no node has labels.
     if nodes.iter().any(|node| labels_of(node).next().is_some()) {
         head.insert(6, "LABELS");
@@ -148,6 +156,16 @@ mod tests {
             &DeviceNames::default(),
         );
         assert!(both.contains("LABELS") && both.contains("rack=7,zone=north"), "{both}");
+    }
+
+    #[test]
+    fn the_column_for_locations_appears_if_there_are_several() {
+        let at =
+            |n, location| NodeInfo { location: Some(node(location, &[]).node), ..node(n, &[]) };
+        let near = table(&[at(1, 1), at(2, 1), node(4, &[])], &DeviceNames::default());
+        assert!(!near.contains("LOCATION"), "{near}");
+        let far = table(&[at(1, 1), at(2, 1), at(3, 3)], &DeviceNames::default());
+        assert!(far.contains("LOCATION"), "{far}");
     }
 
     #[test]

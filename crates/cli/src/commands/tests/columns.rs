@@ -85,6 +85,8 @@ fn nodes() {
         reach: None,
         relay: None,
         rtt_ms: None,
+        location: None,
+        neighbour: false,
         load: None,
     };
     let lost = LostRight { right: Right::Execute, until: Time(1_900_000_000_000) };

@@ -498,6 +498,8 @@ impl FakePolity {
             reach: None,
             relay: None,
             rtt_ms: None,
+            location: None,
+            neighbour: false,
             load: None,
         };
         reply(self.genesis.founders.iter().map(info).collect())

@@ -112,6 +112,8 @@ pub(crate) fn node(n: u8, labels: &[(&str, &str)]) -> NodeInfo {
         reach: None,
         relay: None,
         rtt_ms: None,
+        location: None,
+        neighbour: false,
         load: None,
     }
 }

@@ -39,6 +39,8 @@ fn node(n: u8, used: u32, fuel_ms: u64) -> NodeInfo {
         reach: None,
         relay: None,
         rtt_ms: Some(u64::from(n)),
+        location: None,
+        neighbour: false,
         load: Some(load),
     }
 }

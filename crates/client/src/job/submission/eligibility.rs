@@ -173,6 +173,8 @@ mod tests {
             reach: None,
             relay: None,
             rtt_ms: None,
+            location: None,
+            neighbour: false,
             load: None,
         }
     }

@@ -60,6 +60,8 @@ pub(crate) fn info() -> NodeInfo {
         reach: None,
         relay: None,
         rtt_ms: None,
+        location: None,
+        neighbour: false,
         load: None,
         features: Some(protocol::service::Features::current(["about/4".into()].into(), true)),
         about: Some(PeerStatusInfo {

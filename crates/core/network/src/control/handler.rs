@@ -10,7 +10,7 @@ use futures::{
 use identity::canonical;
 use libp2p::{
     Stream, StreamProtocol,
-    core::upgrade::ReadyUpgrade,
+    core::upgrade::{ReadyUpgrade, SelectUpgrade},
     swarm::{
         ConnectionHandler, ConnectionHandlerEvent, SubstreamProtocol, handler::ConnectionEvent,
     },
@@ -39,12 +39,14 @@ const EMPTY_STREAM_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_EMPTY_STREAMS: u32 = 75;
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
+type Inbound = SelectUpgrade<Upgrade, Upgrade>;
 /// The first message, and the queue of all further ones.
 type Outgoing = (Message, mpsc::Receiver<Message>);
 
 /// A failed stream is not replaced: the peer falls silent, which ends the connection.
 pub(crate) struct Handler {
-    protocol: StreamProtocol,
+    /// It accepts both, and opens the first.
+    protocols: [StreamProtocol; 2],
     /// `Some` until the first message, which this node sends when the peer has identified itself.
     /// The handler reads nothing before.
     queued: Option<mpsc::Receiver<Message>>,
@@ -55,23 +57,27 @@ pub(crate) struct Handler {
 }
 
 impl Handler {
-    pub(super) fn new(protocol: StreamProtocol, queued: mpsc::Receiver<Message>) -> Self {
-        Self { protocol, queued: Some(queued), writer: None, blocked: None, reader: None }
+    pub(super) fn new(protocols: [StreamProtocol; 2], queued: mpsc::Receiver<Message>) -> Self {
+        Self { protocols, queued: Some(queued), writer: None, blocked: None, reader: None }
+    }
+
+    fn outbound<T>(&self, info: T) -> SubstreamProtocol<Upgrade, T> {
+        SubstreamProtocol::new(ReadyUpgrade::new(self.protocols[0].clone()), info)
     }
 }
 
 impl ConnectionHandler for Handler {
     type FromBehaviour = Infallible;
     type ToBehaviour = Received;
-    type InboundProtocol = Upgrade;
+    type InboundProtocol = Inbound;
     type OutboundProtocol = Upgrade;
     type InboundOpenInfo = ();
     /// `None` for an empty stream.
     type OutboundOpenInfo = Option<Outgoing>;
 
-    fn listen_protocol(&self) -> SubstreamProtocol<Upgrade> {
-        SubstreamProtocol::new(ReadyUpgrade::new(self.protocol.clone()), ())
-            .with_timeout(OPEN_TIMEOUT)
+    fn listen_protocol(&self) -> SubstreamProtocol<Inbound> {
+        let [first, second] = self.protocols.clone().map(ReadyUpgrade::new);
+        SubstreamProtocol::new(SelectUpgrade::new(first, second), ()).with_timeout(OPEN_TIMEOUT)
     }
 
     fn poll(
@@ -81,7 +87,7 @@ impl ConnectionHandler for Handler {
         if let Some(queued) = &mut self.queued
             && let Some(outgoing) = ready!(queued.poll_recv(cx)).zip(self.queued.take())
         {
-            let protocol = self.listen_protocol().map_info(|()| Some(outgoing));
+            let protocol = self.outbound(Some(outgoing)).with_timeout(OPEN_TIMEOUT);
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
         }
         if let Some(writer) = &mut self.writer
@@ -93,8 +99,7 @@ impl ConnectionHandler for Handler {
         if let Some(blocked) = &mut self.blocked
             && blocked.poll_recv(cx) == Poll::Ready(Some(()))
         {
-            let protocol =
-                self.listen_protocol().map_info(|()| None).with_timeout(EMPTY_STREAM_TIMEOUT);
+            let protocol = self.outbound(None).with_timeout(EMPTY_STREAM_TIMEOUT);
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
         }
         match self.reader.as_mut().map(|reader| reader.poll_next_unpin(cx)) {
@@ -109,11 +114,11 @@ impl ConnectionHandler for Handler {
 
     fn on_connection_event(
         &mut self,
-        event: ConnectionEvent<'_, Upgrade, Upgrade, (), Option<Outgoing>>,
+        event: ConnectionEvent<'_, Inbound, Upgrade, (), Option<Outgoing>>,
     ) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(opened) if self.reader.is_none() => {
-                self.reader = Some(read(opened.protocol));
+                self.reader = Some(read(opened.protocol.into_inner()));
             }
             ConnectionEvent::FullyNegotiatedOutbound(opened) => {
                 let Some(outgoing) = opened.info else { return };

@@ -2,6 +2,7 @@
 
 use crate::directory::Record;
 use bytes::Bytes;
+use identity::PublicKey;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of records in one message.
@@ -40,6 +41,8 @@ pub(crate) enum Message {
     /// Asks for the records that a directory with this summary lacks.
     Summary(Bytes),
     Records(Vec<Record>),
+    /// The sender's location. Only peers that announce [`super::MESH_WITH_LOCATIONS`] can read it.
+    Location(PublicKey),
 }
 
 #[cfg(test)]
@@ -64,5 +67,7 @@ mod tests {
         for (message, bytes) in specimens {
             assert_eq!(identity::canonical::encode(&message), bytes, "{message:?}");
         }
+        let location = identity::canonical::encode(&Message::Location(PublicKey([7; 32])));
+        assert_eq!(location, [&b"\xa1\x68location\x58\x20"[..], &[7; 32]].concat());
     }
 }

@@ -8,6 +8,7 @@ mod message;
 
 pub(crate) use message::{MAX_RECORDS, Message};
 
+use crate::names::Names;
 use handler::Handler;
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol,
@@ -25,6 +26,8 @@ use tokio::sync::mpsc;
 
 /// Nodes without this protocol stay connected to all others.
 pub(crate) const MESH: Protocol = Protocol("/polity/mesh/1");
+/// Announced by nodes that can read [`Message::Location`]. They still open [`MESH`], which all know.
+pub(crate) const MESH_WITH_LOCATIONS: Protocol = Protocol("/polity/mesh/2");
 /// Maximum number of messages that wait for one connection. The records of 10,000 nodes fit.
 const MAX_QUEUED: usize = 256;
 
@@ -32,15 +35,16 @@ const MAX_QUEUED: usize = 256;
 pub(crate) type Received = Result<Message, Offence>;
 
 pub(crate) struct Behaviour {
-    protocol: StreamProtocol,
+    protocols: [StreamProtocol; 2],
     outboxes: HashMap<ConnectionId, mpsc::Sender<Message>>,
     /// The swarm empties this before it delivers another message.
     received: VecDeque<(PeerId, Received)>,
 }
 
 impl Behaviour {
-    pub(crate) fn new(protocol: StreamProtocol) -> Self {
-        Self { protocol, outboxes: HashMap::new(), received: VecDeque::new() }
+    pub(crate) fn new(names: &Names) -> Self {
+        let protocols = [MESH, MESH_WITH_LOCATIONS].map(|protocol| names.protocol(protocol));
+        Self { protocols, outboxes: HashMap::new(), received: VecDeque::new() }
     }
 
     /// Queues a message. A peer that reads nothing misses it, and its pings as well.
@@ -55,7 +59,7 @@ impl Behaviour {
     fn handler(&mut self, id: ConnectionId) -> Handler {
         let (outbox, queued) = mpsc::channel(MAX_QUEUED);
         self.outboxes.insert(id, outbox);
-        Handler::new(self.protocol.clone(), queued)
+        Handler::new(self.protocols.clone(), queued)
     }
 }
 

@@ -143,6 +143,7 @@ impl Driver {
             }
             Ok(Message::Pong { neighbour }) => {
                 self.round_trips.on_pong(&peer, Instant::now());
+                self.locate(peer);
                 self.confirm_neighbour(peer, neighbour);
             }
             Ok(Message::Idle) => {
@@ -163,6 +164,7 @@ impl Driver {
             }
             Ok(Message::Summary(summary)) => self.on_summary(peer, &summary),
             Ok(Message::Records(records)) => self.on_records(peer, &records),
+            Ok(Message::Location(location)) => self.on_location(peer, location),
             Err(offence) => self.shared.penalise(peer, offence),
         }
         self.begin_session(peer);
@@ -230,24 +232,18 @@ impl Driver {
         }
     }
 
-    /// Measures each member when it connects, and neighbours and relays again in each interval,
-    /// unless this node has neither to choose.
+    /// Measures each member when it connects, and again in each interval. Each also hears of this
+    /// node's location, which repairs the loss of an earlier message.
     pub(super) fn measure_round_trips(&mut self) {
-        let is_sparse = lock(&self.shared.book).is_sparse();
-        if !is_sparse && !self.needs_relay() {
-            return;
-        }
-        let now = Instant::now();
+        let (now, interval) = (Instant::now(), self.shared.config.measure_interval());
         let mut due = Vec::new();
-        for (peer, contact) in self.contacts.iter().filter(|(_, it)| it.is_ready() && !it.is_legacy)
-        {
-            let is_lasting = self.neighbours.wants(peer) || self.relays.includes(&contact.id);
-            let interval = is_lasting.then(|| self.shared.config.measure_interval());
+        for (peer, _) in self.contacts.iter().filter(|(_, it)| it.is_ready() && !it.is_legacy) {
             if self.shared.gate.admits(peer) && self.round_trips.begin_ping(*peer, interval, now) {
                 due.push(*peer);
             }
         }
         for peer in due {
+            self.tell_location(&peer);
             self.act(peer, Action::Ping);
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{
     bindings::Bindings, contacts::Contact, dial::Dials, discovery::PortRequest, exposure::Exposure,
-    neighbours::Neighbours, relays::Relays, round_trips::RoundTrips,
+    locations::Locations, neighbours::Neighbours, relays::Relays, round_trips::RoundTrips,
 };
 use crate::{
     Error,
@@ -86,6 +86,9 @@ pub(super) struct Driver {
     pub(super) watched_at: SystemTime,
     pub(super) neighbours: Neighbours,
     pub(super) round_trips: RoundTrips,
+    pub(super) locations: Locations,
+    /// The other locations in which this node keeps a neighbour, as of the last review of groups.
+    pub(super) linked_locations: Vec<PublicKey>,
     pub(super) groups_reviewed_at: Instant,
     pub(super) directory: Directory,
     /// When to compare the directory with a neighbour's, and whose turn it was last.
@@ -145,6 +148,8 @@ impl Driver {
             watched_at: SystemTime::now(),
             neighbours: Neighbours::new(shared.me, config.neighbours, now),
             round_trips: RoundTrips::default(),
+            locations: Locations::new(shared.me),
+            linked_locations: Vec::new(),
             groups_reviewed_at: now,
             directory,
             compare_at: now,

@@ -1,6 +1,7 @@
-//! Keeps some neighbours in this node's own group, and a bridge to each farther group.
+//! Keeps some neighbours near this node, and one in each farther group.
 //!
-//! A peer can fake its distance, so these take few places and add to the random neighbours.
+//! A peer can fake its distance and its location, so these take few places and add to the random
+//! neighbours.
 
 use super::driver::Driver;
 use concurrency::lock;
@@ -12,56 +13,74 @@ use std::{
     time::Instant,
 };
 
+#[derive(Clone, Copy)]
+enum Group {
+    Distance(Distance),
+    Location(PublicKey),
+}
+
 impl Driver {
     /// The places for each group. Fewer than four neighbours leave no room beside the ring.
-    fn group_places(&self) -> [(Distance, usize); 3] {
+    fn group_places(&self) -> Vec<(Group, usize)> {
         let local = self.shared.config.neighbours / 4;
-        let bridges = local.min(1);
-        [(Distance::Remote, bridges), (Distance::Regional, bridges), (Distance::Local, local)]
+        let locations = self.linked_locations.iter().take(local).copied().map(Group::Location);
+        let far = locations.chain([Distance::Remote, Distance::Regional].map(Group::Distance));
+        let far = far.map(|group| (group, local.min(1)));
+        far.chain([(Group::Distance(Distance::Local), local)]).collect()
     }
 
-    fn neighbours_at(&self, distance: Distance) -> impl Iterator<Item = PublicKey> {
-        let agreed = self.neighbours.agreed.iter().copied();
-        agreed.filter(move |peer| self.round_trips.distance(peer) == Some(distance))
+    fn is_in(&self, group: Group, peer: &PublicKey) -> bool {
+        match group {
+            Group::Distance(distance) => self.round_trips.distance(peer) == Some(distance),
+            Group::Location(location) => self.locations.of(peer) == Some(location),
+        }
+    }
+
+    fn neighbours_in(&self, group: Group) -> impl Iterator<Item = PublicKey> {
+        self.neighbours.agreed.iter().copied().filter(move |peer| self.is_in(group, peer))
     }
 
     /// The neighbours that their groups cannot spare, and that no newcomer displaces.
     pub(super) fn group_neighbours(&self) -> BTreeSet<PublicKey> {
         let groups = self.group_places().into_iter();
-        let scarce = groups.filter(|(group, places)| self.neighbours_at(*group).count() <= *places);
-        scarce.flat_map(|(group, _)| self.neighbours_at(group)).collect()
+        let scarce = groups.filter(|(group, places)| self.neighbours_in(*group).count() <= *places);
+        scarce.flat_map(|(group, _)| self.neighbours_in(group)).collect()
     }
 
-    /// Once in each interval, fills one free place. If no known member fits and local neighbours are
-    /// missing, dials a member to measure it.
+    /// Once in each interval, fills one free place, and dials a member to measure it.
     pub(super) fn review_groups(&mut self, now: Instant) {
         if now - self.groups_reviewed_at < self.shared.config.measure_interval() {
             return;
         }
         self.groups_reviewed_at = now;
         self.round_trips.forget_old(now);
+        self.forget_locations_of_former_members();
         if !lock(&self.shared.book).is_sparse() || !self.may_dial() {
             return;
         }
-        let mut members = lock(&self.shared.book).promising_members();
+        let mut members = BTreeSet::from_iter(lock(&self.shared.book).promising_members());
+        self.linked_locations = self
+            .locations
+            .to_link(|peer| self.contacts.contains_key(peer) || members.contains(peer));
         members.retain(|peer| {
             self.may_be_neighbour(peer)
                 && !self.neighbours.wants(peer)
                 && !lock(&self.shared.offences).is_banned(peer)
         });
         let random = RandomState::new();
-        let any_at = |distance| {
-            let fitting = members.iter().filter(|peer| self.round_trips.distance(peer) == distance);
-            fitting.min_by_key(|peer| random.hash_one(peer)).copied()
+        let any = |fits: &dyn Fn(&PublicKey) -> bool| {
+            members.iter().copied().filter(fits).min_by_key(|peer| random.hash_one(peer))
         };
-        let mut open = Vec::from(self.group_places());
-        open.retain(|(group, places)| self.neighbours_at(*group).count() < *places);
-        let fitting = open.iter().find_map(|(group, _)| any_at(Some(*group)));
-        let lacks_local = open.iter().any(|(group, _)| *group == Distance::Local);
-        let unmeasured = any_at(None).filter(|_| lacks_local);
+        let mut open = self.group_places();
+        open.retain(|(group, places)| self.neighbours_in(*group).count() < *places);
+        let fitting = open.iter().find_map(|(group, _)| any(&|peer| self.is_in(*group, peer)));
+        let in_doubt = self.locations.in_doubt();
+        let doubted = any(&|peer| in_doubt.contains(peer));
+        let unmeasured = any(&|peer| self.round_trips.of(peer).is_none());
         if let Some(peer) = fitting {
             self.ask(peer, now);
-        } else if let Some(peer) = unmeasured {
+        }
+        for peer in doubted.into_iter().chain(unmeasured) {
             self.dial(peer);
         }
     }

@@ -9,6 +9,7 @@ mod events;
 mod exposure;
 mod groups;
 mod guests;
+mod locations;
 mod neighbours;
 mod providers;
 mod records;
@@ -121,6 +122,7 @@ fn connect(config: Config, key: &SecretKey, network: NetworkId) -> (Network, Dri
         guests: Mutex::new(Guests::new(&config.guests)),
         protocols: Mutex::default(),
         neighbours: Mutex::default(),
+        locations: Mutex::default(),
         outages: Mutex::default(),
         held: Mutex::default(),
         traffic: Default::default(),

@@ -80,13 +80,20 @@ impl Fetcher {
         try_join_all((0..sessions + holders).map(run)).await.map(drop)
     }
 
-    /// From the end: the caller's other sources, then the connected peers in random order, so that
-    /// the nodes of a job ask different ones and no peer comes first by its key.
+    /// From the end: near peers, the caller's other sources, then the rest in random order, so that
+    /// the nodes of a job ask different ones and no peer comes first by its key. If nodes in
+    /// this location may need the blobs too, farther peers are left out: each would send them again.
     fn candidates(&self, from: &[PublicKey]) -> Vec<PublicKey> {
         let order = RandomState::new();
         let mut peers = self.inner.streams.peers();
         peers.retain(|peer| from.first() != Some(peer));
-        peers.sort_by_key(|peer| (from.contains(peer), order.hash_one(peer)));
+        let streams = &self.inner.streams;
+        let here = streams.location_of(&streams.me());
+        let is_near = |peer: &PublicKey| here.is_some() && streams.location_of(peer) == here;
+        if self.passes_on && peers.iter().any(is_near) {
+            peers.retain(is_near);
+        }
+        peers.sort_by_key(|peer| (is_near(peer), from.contains(peer), order.hash_one(peer)));
         peers.split_off(peers.len().saturating_sub(MAX_CANDIDATES))
     }
 }

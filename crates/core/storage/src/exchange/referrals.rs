@@ -1,9 +1,13 @@
 //! Remembers which peers have asked for a large blob, so that the server sends it only to the
-//! first, and refers each later one to an earlier one.
+//! first, and refers each later one to an earlier one, if possible in its own location.
 
 use identity::PublicKey;
 use objects::{Cid, Codec};
-use std::{collections::HashMap, mem, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    mem,
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// Sending a smaller blob again is quicker than a detour.
@@ -20,18 +24,32 @@ pub(super) fn marker() -> Cid {
     Cid::of(Codec::Raw, b"polity blob exchange: referrals")
 }
 
+/// A peer, and its location when it asked.
+#[derive(Clone, Copy)]
+pub(super) struct Asker {
+    pub(super) peer: PublicKey,
+    pub(super) location: PublicKey,
+}
+
 #[derive(Default)]
 pub(super) struct Referrals {
-    /// The peers in the order of their requests, which makes them a tree.
-    current: HashMap<Cid, Vec<PublicKey>>,
-    previous: HashMap<Cid, Vec<PublicKey>>,
+    /// The peers in the order of their requests. Those of each location form a tree, and so do the
+    /// roots of these trees.
+    current: HashMap<Cid, Vec<Asker>>,
+    previous: HashMap<Cid, Vec<Asker>>,
     requests: usize,
     period_start: Option<Instant>,
 }
 
 impl Referrals {
     /// The peer from which `asker` should get the blob, or `None` if the server has to send it.
-    pub(super) fn refer(&mut self, asker: PublicKey, cid: Cid) -> Option<PublicKey> {
+    /// `here` is the location of the server.
+    pub(super) fn refer(
+        &mut self,
+        asker: Asker,
+        cid: Cid,
+        here: Option<PublicKey>,
+    ) -> Option<PublicKey> {
         let age = self.period_start.get_or_insert_with(Instant::now).elapsed();
         if age >= PERIOD || self.requests >= MAX_PERIOD_REQUESTS {
             let ended = mem::take(self);
@@ -45,11 +63,39 @@ impl Referrals {
             self.requests += earlier.len();
             earlier
         });
-        let place = askers.iter().position(|peer| *peer == asker).unwrap_or_else(|| {
+        let place = askers.iter().position(|it| it.peer == asker.peer).unwrap_or_else(|| {
             self.requests += 1;
             askers.push(asker);
             askers.len() - 1
         });
-        Some(askers[place.checked_sub(1)? / FAN_OUT])
+        let (earlier, location) = (&askers[..place], askers[place].location);
+        let near: Vec<_> = earlier.iter().filter(|it| it.location == location).collect();
+        if !near.is_empty() || here == Some(location) {
+            return parent_among(&near);
+        }
+        let mut seen = HashSet::new();
+        parent_among(&Vec::from_iter(earlier.iter().filter(|it| seen.insert(it.location))))
+    }
+}
+
+/// The parent of the next peer in the tree of the `earlier` ones.
+fn parent_among(earlier: &[&Asker]) -> Option<PublicKey> {
+    Some(earlier[earlier.len().checked_sub(1)? / FAN_OUT].peer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blob_enters_each_location_once_and_never_that_of_its_server() {
+        // The tens of a number are its location, and the server is in the first.
+        let key = |n: u8| PublicKey([n; 32]);
+        let mut referrals = Referrals::default();
+        let sources = [21, 31, 11, 32, 22, 12, 23, 24, 41, 22].map(|n| {
+            let asker = Asker { peer: key(n), location: key(n / 10) };
+            referrals.refer(asker, marker(), Some(key(1))).map_or(0, |source| source.0[0])
+        });
+        assert_eq!(sources, [0, 21, 0, 31, 21, 11, 21, 22, 31, 21]);
     }
 }

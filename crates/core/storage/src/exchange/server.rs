@@ -2,13 +2,14 @@
 
 use super::{
     Config, PROTOCOL, Serve, compression,
-    referrals::{self, MIN_REFERRED_BYTES, Referrals},
+    referrals::{self, Asker, MIN_REFERRED_BYTES, Referrals},
     wire::{REQUEST_BYTES, decode_request, write_referral, write_shortest_answer},
     within,
 };
 use crate::stream_server::{Server, StreamServer};
 use bytes::Bytes;
 use concurrency::{StallGuard, lock};
+use futures::FutureExt;
 use identity::PublicKey;
 use objects::Cid;
 use protocol::port::{Blobs, Clock, Incoming, Offence, Stream, StreamError, Streams, read_frame};
@@ -81,7 +82,7 @@ struct RequestHandler {
 
 impl RequestHandler {
     async fn answer_all(self, mut stream: Stream) -> io::Result<()> {
-        let Shared { clock, config, .. } = &*self.shared;
+        let Shared { clock, config, gate, .. } = &*self.shared;
         loop {
             let request = read_frame(&mut stream, REQUEST_BYTES);
             let frame = match within(&**clock, config.serve_idle_ms, request).await {
@@ -98,6 +99,7 @@ impl RequestHandler {
                 self.shared.streams.penalise(self.peer, Offence::Malformed);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "not a request"));
             };
+            within(&**clock, config.serve_answer_ms, gate.ready(self.peer).map(Ok)).await?;
             self.answer(&mut stream, &wants).await?;
         }
     }
@@ -107,11 +109,15 @@ impl RequestHandler {
         let mut stream = StallGuard::new(stream, patience);
         let may_compress = wants.first() == Some(&compression::marker());
         let may_refer = wants.contains(&referrals::marker());
+        let streams = &self.shared.streams;
+        let here = streams.location_of(&streams.me());
+        let location = streams.location_of(&self.peer).unwrap_or(self.peer);
+        let asker = Asker { peer: self.peer, location };
         while !wants.is_empty() {
             let found = self.read_some(wants).await;
             for (cid, blob) in wants.iter().zip(&found) {
                 let is_large = blob.as_ref().is_some_and(|blob| blob.len() >= MIN_REFERRED_BYTES);
-                let refer = || lock(&self.shared.referrals).refer(self.peer, *cid);
+                let refer = || lock(&self.shared.referrals).refer(asker, *cid, here);
                 match (may_refer && is_large).then(refer).flatten() {
                     Some(other) => write_referral(&mut stream, other).await?,
                     None => write_shortest_answer(&mut stream, blob.as_ref(), may_compress).await?,

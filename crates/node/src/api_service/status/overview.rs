@@ -12,6 +12,7 @@ use api::{
 use futures::FutureExt;
 use identity::PublicKey;
 use node_core::{RoutesTo, engine_settings::engine_fingerprint, peer_info_cache::PATIENCE};
+use protocol::port::Streams;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
@@ -121,6 +122,7 @@ impl ApiService {
                 Some((info.profile?, info.rtt_ms))
             })
         };
+        let neighbours = self.context.network.neighbours();
         let with_peer_details = |info: NodeInfo| {
             let node = &info.node;
             let (reach, relay) = reach::of_peer(&self.context.network, node);
@@ -139,6 +141,8 @@ impl ApiService {
                 },
                 profile: measured(node).map(|(profile, _)| profile),
                 rtt_ms: measured(node).map(|(_, rtt_ms)| rtt_ms),
+                location: self.context.network.location_of(node),
+                neighbour: neighbours.contains(node),
                 ..info
             }
         };
@@ -173,6 +177,8 @@ pub(crate) fn admitted_nodes(
             features: None,
             profile: None,
             rtt_ms: None,
+            location: None,
+            neighbour: false,
             load: loads.remove(node),
         })
         .collect()

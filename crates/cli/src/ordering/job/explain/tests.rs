@@ -42,6 +42,8 @@ fn nodes() -> Vec<NodeInfo> {
         reach: None,
         relay: None,
         rtt_ms: None,
+        location: None,
+        neighbour: false,
         load: None,
     };
     (1..=4).map(node).collect()

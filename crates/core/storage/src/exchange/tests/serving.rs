@@ -57,6 +57,34 @@ async fn a_blob_that_the_gate_refuses_looks_missing() {
     }
 }
 
+/// Refuses everything until it has been awaited.
+#[derive(Default)]
+struct LateGate {
+    is_ready: AtomicBool,
+}
+
+impl Serve for LateGate {
+    fn may_serve(&self, _: PublicKey, _: &Cid) -> bool {
+        self.is_ready.load(Ordering::Relaxed)
+    }
+
+    fn ready(&self, _: PublicKey) -> Answer<'_, ()> {
+        Box::pin(async { self.is_ready.store(true, Ordering::Relaxed) })
+    }
+}
+
+#[tokio::test]
+async fn an_answer_waits_until_the_gate_can_decide() {
+    let (mesh, blobs) = (Mesh::new(), MemoryBlobs::new());
+    blobs.put(vec![blob(0)]).await.expect("kept");
+    let (clock, gate) = (Arc::new(TestClock::default()), Arc::new(LateGate::default()));
+    let _server = serve(Arc::new(blobs), mesh.node(key(1)), clock, gate, Config::default())
+        .expect("the protocol is free");
+    let mut stream = mesh.node(key(2)).open(key(1), PROTOCOL).await.expect("open");
+    write_frame(&mut stream, &encode_request(&[blob(0).0])).await.expect("sent");
+    assert_eq!(next(&mut stream).await, Some(blob(0).1));
+}
+
 #[tokio::test]
 async fn oversized_and_malformed_requests_close_the_stream_and_are_offences() {
     let mesh = Mesh::new();
