@@ -10,6 +10,7 @@ mod accounts;
 mod baselines;
 pub(crate) mod bench_env;
 mod catalog;
+mod chain;
 pub(crate) mod cluster;
 mod crowd;
 mod epochs;
@@ -68,8 +69,9 @@ use xtask_lib::{debug_build, project::Project, steps::Steps};
 type Bench = fn(&BenchEnv, &Steps) -> anyhow::Result<Vec<Figure>>;
 
 /// Every bench, in the order in which they run and appear in the document.
-const BENCHES: [(&str, Bench); 34] = [
+const BENCHES: [(&str, Bench); 36] = [
     ("scale", scale::run),
+    ("growth", scale::growth::run),
     ("crowd", crowd::run),
     ("wan", wan::run),
     ("warm", warm::run),
@@ -85,6 +87,7 @@ const BENCHES: [(&str, Bench); 34] = [
     ("pool", pool::run),
     ("models", models::run),
     ("streams", streams::run),
+    ("chain", chain::run),
     ("fleet", fleet::run),
     ("receipt", receipt::run),
     ("web", web::run),
@@ -105,7 +108,7 @@ const BENCHES: [(&str, Bench); 34] = [
     ("build", size::build),
 ];
 /// Benches that run only if the user names them.
-const ONLY_IF_NAMED: [&str; 21] = [
+const ONLY_IF_NAMED: [&str; 23] = [
     "linux",
     "large",
     "web",
@@ -114,6 +117,7 @@ const ONLY_IF_NAMED: [&str; 21] = [
     "pool",
     "models",
     "streams",
+    "chain",
     "fleet",
     "snapshots",
     "tiers",
@@ -122,6 +126,7 @@ const ONLY_IF_NAMED: [&str; 21] = [
     "privacy",
     "junk",
     "scale",
+    "growth",
     "crowd",
     "wan",
     "trust",
@@ -129,7 +134,7 @@ const ONLY_IF_NAMED: [&str; 21] = [
     "kv",
 ];
 /// Benches that run once by default, because they are deterministic or take most of an hour.
-const RUN_ONCE: [&str; 6] = ["size", "trust", "build", "large", "linux", "wan"];
+const RUN_ONCE: [&str; 7] = ["size", "trust", "chain", "build", "large", "linux", "wan"];
 const DEFAULT_RUNS: usize = 3;
 
 #[derive(Debug, PartialEq, Eq)]

@@ -8,7 +8,10 @@ use super::{
     local_network::{LocalNetwork, Node},
     process, trivial,
 };
+use protocol::Receipt;
 use std::{
+    collections::BTreeSet,
+    fs,
     ops::Range,
     path::{Path, PathBuf},
     time::Duration,
@@ -29,6 +32,16 @@ pub(super) struct Sweep {
     has_files: bool,
     /// For each node; the home comes first.
     pub(super) cpu_seconds: Vec<f64>,
+}
+
+impl Sweep {
+    /// How many transactions of the receipt carry a commitment, in the mean.
+    pub(super) fn copies_of_a_commitment(&self) -> anyhow::Result<f64> {
+        let receipt = Receipt::decode(&fs::read(self.out.join("receipt.polity"))?)?;
+        let batches = receipt.body.parts.iter().flat_map(|part| &part.agreements.commits);
+        let leaves = batches.flat_map(|batch| &batch.leaves).map(|leaf| (leaf.task, leaf.attempt));
+        Ok(leaves.clone().count() as f64 / leaves.collect::<BTreeSet<_>>().len() as f64)
+    }
 }
 
 /// Measures one sweep for each way to verify and to wait, and the baselines.

@@ -11,6 +11,7 @@ mod false_accuser;
 mod forfeiter;
 mod lie;
 mod lossy;
+mod paced;
 mod selective;
 mod silent;
 mod slow;
@@ -59,6 +60,8 @@ pub(crate) enum Misbehaviour {
     Silent,
     /// Delays its commitments.
     Slow,
+    /// Takes a second for each task, two at a time, without using the processor.
+    Paced,
     /// Commits twice to every replica.
     TwoCommitments,
     /// Reveals another outcome than the one that it committed to.
@@ -117,6 +120,7 @@ pub(crate) fn fault_injection(
         Misbehaviour::CheaperModel => Arc::new(cheaper_model::CheaperModel),
         Misbehaviour::Silent => Arc::new(silent::Silent),
         Misbehaviour::Slow => Arc::new(slow::Slow),
+        Misbehaviour::Paced => Arc::new(paced::Paced::new()),
         Misbehaviour::TwoCommitments => Arc::new(two_commitments::TwoCommitments),
         Misbehaviour::UnopenedReveal => Arc::new(unopened_reveal::UnopenedReveal),
         // These nodes do not misbehave as workers.

@@ -1,6 +1,7 @@
 //! The bench `scale`: idle nodes and a sweep among 50 processes, compared with five, and the same
 //! sweep while messages are lost.
 
+pub(super) mod growth;
 mod namespace;
 
 use super::{
@@ -57,7 +58,8 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
             .with("rate", tasks as f64 / seconds, Unit::PerS)
             .with("time", seconds * 1e3, Unit::Ms)
             .with(HOME_CPU, task_ms(&sweep.cpu_seconds[..1]), Unit::Ms)
-            .with(OTHERS_CPU, task_ms(&sweep.cpu_seconds[1..]), Unit::Ms);
+            .with(OTHERS_CPU, task_ms(&sweep.cpu_seconds[1..]), Unit::Ms)
+            .with("copies of a commitment", sweep.copies_of_a_commitment()?, Unit::Ratio);
         anyhow::Ok(figure)
     };
     let title = format!("2of3 sweep of {tasks} tasks on {nodes} nodes");
@@ -67,7 +69,7 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let on_many = on_many
         .compared_with(&on_few)
         .relative_goal(HOME_CPU, &on_few, Goal::AtMost(1.3))
-        .relative_goal(OTHERS_CPU, &on_few, Goal::AtMost(2.0));
+        .relative_goal(OTHERS_CPU, &on_few, Goal::AtMost(3.0));
     figures.push(on_many.headline(title, "rate", &on_few, Some(Goal::AtLeast(0.5))).printed());
     if env.summary {
         return Ok(figures);

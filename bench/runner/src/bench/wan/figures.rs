@@ -13,7 +13,7 @@ use crate::bench::{
     sweep, trivial,
 };
 use anyhow::{Context as _, ensure};
-use links::{Link, Links, Namespace, Profile};
+use links::{CITY_HOSTS, Link, Links, Namespace, Profile};
 use std::{thread, time::Duration};
 
 const MB: u64 = 1_000_000;
@@ -58,6 +58,30 @@ pub(super) fn shared_input(env: &BenchEnv, profile: Profile) -> anyhow::Result<V
             .relative_goal("time", &tcp, Goal::AtMost(2.5))
             .goal("copies from the home", Goal::AtMost(1.3)),
     }])
+}
+
+/// Counts what enters the two cities that the home is not in.
+pub(super) fn cities(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
+    let (size_mb, hosts) = (env.full_or_quick(60, 20), 3 * CITY_HOSTS);
+    let tcp = tcp(Profile::Near, env.wan.seed, size_mb * MB)?;
+    let wan = Wan::start_with(env, Profile::Cities, &vec![&*env.polity; hosts], &env.polity)?;
+    let client = Client::new(&wan)?;
+    client.write_files(1, size_mb * MB)?;
+    trivial::write_empty_program(client.dir())?;
+    let took = client.run("nothing.wasm --input 00.bin --array 100")?;
+    let copies = |city: usize| {
+        let hosts = city * CITY_HOSTS..(city + 1) * CITY_HOSTS;
+        let bytes: u64 = hosts.map(|host| wan.links.traffic(host).received_bytes).sum();
+        bytes as f64 / (size_mb * MB) as f64
+    };
+    let title = format!("100 tasks in three cities of four nodes share {size_mb} MB");
+    Ok(vec![
+        timed(Figure::new(title), took)
+            .with("copies into a city", copies(1).midpoint(copies(2)), Unit::Count)
+            .with("into that of the home", copies(0), Unit::Count)
+            .goal("copies into a city", Goal::AtMost(1.2))
+            .compared_with(&tcp),
+    ])
 }
 
 pub(super) fn slow_uplink(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {

@@ -19,6 +19,7 @@ type Row = (&'static str, fn(&BenchEnv) -> anyhow::Result<Vec<Figure>>);
 const GROUPS: &[&[Row]] = &[
     &[("shared-near", |env| figures::shared_input(env, Near))],
     &[("shared-far", |env| figures::shared_input(env, Far))],
+    &[("cities", figures::cities)],
     &[("uplink", figures::slow_uplink), ("idle", figures::idle)],
     &[("outage", figures::outages)],
     &[("latency", figures::latency)],
