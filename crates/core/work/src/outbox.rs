@@ -70,7 +70,7 @@ impl Work {
             if record.is_of_flow() {
                 record.keep_covered(max_tasks, max_bytes);
             }
-            let earliest = record.earliest_groups(max_tasks);
+            let earliest = record.earliest_agreed(max_tasks);
             let agreed = earliest.as_ref().unwrap_or(&record.agreed);
             let (pending, too_large) = pack(record, agreed, max_tasks, max_bytes);
             for task in too_large {

@@ -115,6 +115,9 @@ impl Work {
             self.record_work(&job, task, &attempts);
             self.record_speeds(&nodes, outcome.fuel, ran.collect());
         }
+        if outcome.end.is_success() {
+            self.note_success(job, &attempts, step);
+        }
         self.record_holders(&job, &outcome, &nodes);
         step.event(job, JobEvent::Agreed { outcome: outcome.clone(), executors: nodes.clone() });
         self.charge_guest(job, outcome.fuel, unpaid.all, step);

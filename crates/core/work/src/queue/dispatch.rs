@@ -46,7 +46,10 @@ impl Work {
         while !(step.free_nodes.is_empty() && step.jobs_to_schedule.is_empty()) {
             self.enforce_budgets(step);
             let free_nodes = std::mem::take(&mut step.free_nodes);
-            let jobs_to_schedule = std::mem::take(&mut step.jobs_to_schedule);
+            let mut jobs_to_schedule = std::mem::take(&mut step.jobs_to_schedule);
+            if !jobs_to_schedule.is_empty() {
+                jobs_to_schedule.extend(self.jobs_with_limited_depth());
+            }
             let mut queue = self.queue_snapshot();
             for node in free_nodes {
                 self.assign_to_node(node, &mut queue, step);

@@ -18,7 +18,7 @@ use std::{
 
 /// Among fewer parties the tasks of a batch agree together anyway. Among more, the groups that
 /// [`MAX_AHEAD`] tasks can form are too small to pay for the draws.
-const PARTIES: RangeInclusive<usize> = 8..=256;
+const PARTIES: RangeInclusive<usize> = 8..=128;
 const MAX_AHEAD: usize = 4_096;
 
 /// The next waiting tasks of a job that are not earmarked.
@@ -38,12 +38,12 @@ impl Work {
         self.wide_sweeps
     }
 
-    /// Begins to group the tasks of a job that was just drawn, if that can help it. With large
-    /// inputs, their place matters more.
+    /// Begins to group the tasks of a job that was just drawn, if that can help it. Jobs with large
+    /// inputs are not grouped, because locality matters more.
     pub(crate) fn begin_grouping(&mut self, job: &JobId, parties: usize) {
         let Some(record) = self.jobs.get(job) else { return };
         let order = &record.order.payload;
-        let is_helped = self.wide_sweeps
+        let should_group = self.wide_sweeps
             && PARTIES.contains(&parties)
             && order.verification.k == 2
             && record.progress.waiting as usize > parties
@@ -53,7 +53,7 @@ impl Work {
             && !self.locality.has_inputs(job);
         let Some(record) = self.jobs.get_mut(job) else { return };
         record.drawn_ahead =
-            is_helped.then(|| DrawnAhead { end: record.next, ..Default::default() });
+            should_group.then(|| DrawnAhead { end: record.next, ..Default::default() });
         self.draw_ahead(job);
     }
 
@@ -94,7 +94,8 @@ impl Work {
 }
 
 impl JobRecord {
-    /// The task that begins a node's next group: one of the other party with the most tasks to come.
+    /// The first task of a node's next group. It comes from the drawn node with the most waiting
+    /// tasks, outside the node's own party.
     pub(crate) fn start_of_group(&self, first: CandidateIndex) -> Option<TaskIndex> {
         let by_node = self.drawn_ahead.iter().flat_map(|ahead| &ahead.by_node);
         let of_others = by_node.filter(|(drawn, _)| self.party(**drawn) != self.party(first));
@@ -102,10 +103,10 @@ impl JobRecord {
     }
 
     /// The `count` tasks that agreed first, if more wait for a transaction. Taking them by their
-    /// numbers would split every group.
-    pub(crate) fn earliest_groups(&self, count: usize) -> Option<BTreeMap<TaskIndex, Settlement>> {
+    /// numbers would split every group, because a group lies scattered among many.
+    pub(crate) fn earliest_agreed(&self, count: usize) -> Option<BTreeMap<TaskIndex, Settlement>> {
         self.drawn_ahead.as_ref().filter(|_| self.agreed.len() > count)?;
-        let mut all: Vec<_> = self.agreed.iter().collect();
+        let mut all: Vec<_> = self.agreed.iter().take(2 * MAX_AHEAD).collect();
         all.sort_by_key(|(_, settlement)| settlement.reveals.last());
         Some(all.into_iter().take(count).map(|(task, it)| (*task, it.clone())).collect())
     }

@@ -3,7 +3,6 @@
 
 use crate::{
     Work,
-    queue::depth::SHORT_TASK_MS,
     state::{CandidateIndex, fault_weight},
 };
 use identity::PublicKey;
@@ -42,7 +41,6 @@ impl Work {
                 self.config.learned,
             );
         }
-        record.has_short_tasks |= self.wide_sweeps && took_ms < SHORT_TASK_MS;
         self.workers.record_run(node, program);
     }
 

@@ -74,7 +74,7 @@ pub struct JobRecord {
     /// `Some` if the job starts its tasks in groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) drawn_ahead: Option<DrawnAhead>,
-    /// Whether any replica has committed soon after its assignment.
+    /// Whether any task has succeeded soon after its assignment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_short_tasks: bool,
     /// Thousandths of the large inputs that nodes had when the job started.

@@ -81,6 +81,9 @@ impl Work {
             return Some(why);
         }
         match self.readiness_of(record, node) {
+            Readiness::Free if attempts.is_none() && self.has_its_share(record, node) => {
+                Some(Ineligible::Busy)
+            }
             Readiness::Free => None,
             Readiness::Wait if self.workers.is_up(node) => Some(Ineligible::Busy),
             Readiness::Wait if self.workers.is_unconnected(node) => {

@@ -5,7 +5,7 @@ use crate::{
     world::{Message, World},
 };
 use identity::PublicKey;
-use protocol::{JobId, Profile, TaskIndex, Time, ToWorker};
+use protocol::{JobId, Priority, Profile, TaskIndex, Time, ToWorker};
 use std::collections::{BTreeMap, BTreeSet};
 use work::{Config, Input};
 
@@ -116,4 +116,20 @@ fn long_tasks_keep_all_nodes_busy_until_the_end() {
         let [without, with] = [false, true].map(|it| share_of_ideal_rate(nodes, tasks, it));
         assert!(without < least && with >= least, "{nodes} nodes: {without}, {with}");
     }
+}
+
+#[test]
+fn slots_that_a_job_has_left_free_go_to_it_before_a_less_urgent_one() {
+    let mut world = world(true);
+    let running = |world: &World, job| world.work.job(&job).unwrap().progress().running;
+    let submit = |world: &mut World, priority| {
+        let mut order = world.order(60, "single".parse().unwrap()).payload;
+        order.terms.priority = priority;
+        world.submit_order(world.sign(order))
+    };
+    let urgent = submit(&mut world, Priority::High);
+    assert!(running(&world, urgent) < 60);
+    let later = submit(&mut world, Priority::Low);
+    assert_eq!(running(&world, urgent), 60);
+    assert!(running(&world, later) > 0);
 }
