@@ -257,10 +257,10 @@ pub struct NodeInfo {
     /// Round-trip time in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rtt_ms: Option<u64>,
-    /// Nodes within a round trip of 10 ms name the one with the lowest key. It proves nothing.
+    /// The lowest key among the nodes within a round trip of 10 ms of it, as it reports that itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<PublicKey>,
-    /// Whether the node that answered keeps a lasting connection to it.
+    /// Whether it is a neighbour of the node that answered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub neighbour: bool,
     /// Its work for the home that answered, if that home knows it.

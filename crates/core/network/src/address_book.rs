@@ -286,6 +286,11 @@ impl AddressBook {
         promising.map(|(peer, _)| *peer).collect()
     }
 
+    /// Whether the last dial of a peer has failed.
+    pub(crate) fn has_failed(&self, peer: &PublicKey) -> bool {
+        self.entries.get(peer).is_some_and(|entry| !entry.connected && entry.failures > 0)
+    }
+
     /// The addresses over relays in a peer's latest record.
     pub(crate) fn signed_relays(&self, peer: &PublicKey) -> Vec<Multiaddr> {
         let signed = self.entries.get(peer).into_iter().flat_map(|entry| &entry.signed);

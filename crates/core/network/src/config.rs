@@ -31,8 +31,8 @@ pub struct Config {
 
     /// Minimum number of members to stay connected to. The maximum is 1.5 times this. Default: 8.
     pub neighbours: usize,
-    /// How often this node measures the round trips to its neighbours and relays, and looks for a
-    /// neighbour that one of its groups lacks, in milliseconds. Default: 60000.
+    /// How often this node measures the round trips to its peers, dials one unmeasured member, and
+    /// looks for a neighbour that one of its groups lacks, in milliseconds. Default: 60000.
     pub measure_interval_ms: u64,
     /// Any other connection closes after this time without a stream, in milliseconds. Default: 60000.
     pub idle_connection_ms: u64,

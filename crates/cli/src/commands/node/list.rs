@@ -27,8 +27,8 @@ COUNTS AS  the owner itself, or the owner who invited it, until another owner
            task.
 VOTES      whether the node is a validator, which votes on the ledger
 TASKS      whether the node may get tasks of other owners
-LOCATION   the same for nodes within 10 ms of each other, and named after one
-           of them. Inputs come from a node in the same location if possible.
+LOCATION   nodes within 10 ms of each other share a location, named after one
+           of them. A node fetches inputs from its own location if it can.
 LABELS     what the node's owner set as labels in config.toml
 NAME       the name of the owner, which also stands for its node if it has one
 

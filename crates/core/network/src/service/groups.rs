@@ -54,14 +54,12 @@ impl Driver {
         }
         self.groups_reviewed_at = now;
         self.round_trips.forget_old(now);
-        self.forget_locations_of_former_members();
+        self.forget_locations_of_lost_members();
         if !lock(&self.shared.book).is_sparse() || !self.may_dial() {
             return;
         }
-        let mut members = BTreeSet::from_iter(lock(&self.shared.book).promising_members());
-        self.linked_locations = self
-            .locations
-            .to_link(|peer| self.contacts.contains_key(peer) || members.contains(peer));
+        self.linked_locations = self.locations.assigned_locations();
+        let mut members = lock(&self.shared.book).promising_members();
         members.retain(|peer| {
             self.may_be_neighbour(peer)
                 && !self.neighbours.wants(peer)
@@ -74,7 +72,7 @@ impl Driver {
         let mut open = self.group_places();
         open.retain(|(group, places)| self.neighbours_in(*group).count() < *places);
         let fitting = open.iter().find_map(|(group, _)| any(&|peer| self.is_in(*group, peer)));
-        let in_doubt = self.locations.in_doubt();
+        let in_doubt = self.locations.members_to_remeasure();
         let doubted = any(&|peer| in_doubt.contains(peer));
         let unmeasured = any(&|peer| self.round_trips.of(peer).is_none());
         if let Some(peer) = fitting {

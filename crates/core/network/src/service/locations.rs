@@ -26,28 +26,29 @@ impl Locations {
         self.local.first().map_or(self.me, |lowest| self.me.min(*lowest))
     }
 
+    /// A peer that is not local cannot join this node's location by naming it.
     pub(super) fn of(&self, peer: &PublicKey) -> Option<PublicKey> {
-        self.stated.get(peer).copied()
+        let stated = *self.stated.get(peer)?;
+        Some(if stated == self.own() && !self.local.contains(peer) { *peer } else { stated })
     }
 
-    /// The members after which local peers name their location, although this node has not found
-    /// them local. It may not have met them yet, or may have measured them under load.
-    pub(super) fn in_doubt(&self) -> BTreeSet<PublicKey> {
+    /// If a local peer names another location, one of the two nodes is wrong about the lower key. It
+    /// may not have met that member, may have measured it under load, or may have missed its death.
+    pub(super) fn members_to_remeasure(&self) -> BTreeSet<PublicKey> {
         let named = self.local.iter().filter_map(|peer| self.of(peer));
-        named.filter(|node| *node < self.own()).collect()
+        named.filter(|node| *node != self.own()).map(|node| node.min(self.own())).collect()
     }
 
-    /// The other locations of several nodes to which this node keeps the link. The nodes of one
-    /// location agree on that without a message, as far as they agree on who `is_alive`.
-    pub(super) fn to_link(&self, is_alive: impl Fn(&PublicKey) -> bool) -> Vec<PublicKey> {
+    /// The other locations in which this node must keep a neighbour, without those of one node. Local
+    /// nodes reach the same assignment without messages if they agree on which nodes are alive.
+    pub(super) fn assigned_locations(&self) -> Vec<PublicKey> {
         let is_far = |node: &PublicKey| *node != self.me && !self.local.contains(node);
-        let others = self.stated.iter().filter(|(peer, location)| {
-            peer != location && is_far(peer) && is_far(location) && is_alive(peer)
-        });
+        let others =
+            self.stated.iter().filter(|(peer, to)| peer != to && is_far(peer) && is_far(to));
         let others: BTreeSet<_> = others.map(|(_, location)| *location).collect();
         let rank = |node: &PublicKey, to: &PublicKey| Digest::of("polity link", &[&node.0, &to.0]);
-        let mates: Vec<_> = self.local.iter().filter(|peer| is_alive(peer)).collect();
-        let is_mine = |to: &PublicKey| mates.iter().all(|it| rank(&self.me, to) < rank(it, to));
+        let is_mine =
+            |to: &PublicKey| self.local.iter().all(|it| rank(&self.me, to) < rank(it, to));
         let mut mine: Vec<_> = others.into_iter().filter(is_mine).collect();
         mine.sort_by_cached_key(|to| rank(&self.me, to));
         mine
@@ -55,7 +56,7 @@ impl Locations {
 }
 
 impl Driver {
-    /// Sorts a member by its latest round trips.
+    /// Marks a member as local or not, from its latest round trips.
     pub(super) fn locate(&mut self, peer: PublicKey) {
         match self.round_trips.is_local(&peer) {
             Some(true) => self.locations.local.insert(peer),
@@ -63,21 +64,29 @@ impl Driver {
             None => return,
         };
         self.publish_own_location();
+        self.publish_location_of(peer);
     }
 
     pub(super) fn on_location(&mut self, peer: PublicKey, location: PublicKey) {
         if self.shared.gate.admits(&peer) {
             self.locations.stated.insert(peer, location);
-            lock(&self.shared.locations).insert(peer, location);
+            self.publish_location_of(peer);
         }
     }
 
-    pub(super) fn forget_locations_of_former_members(&mut self) {
-        let is_member = |node: &PublicKey| self.shared.gate.admits(node);
-        self.locations.local.retain(is_member);
-        self.locations.stated.retain(|node, _| is_member(node));
-        lock(&self.shared.locations).retain(|node, _| *node == self.shared.me || is_member(node));
+    /// Forgets the nodes that have left the network, or cannot be dialled.
+    pub(super) fn forget_locations_of_lost_members(&mut self) {
+        let book = lock(&self.shared.book);
+        let stays = |node: &PublicKey| self.shared.gate.admits(node) && !book.has_failed(node);
+        self.locations.local.retain(stays);
+        self.locations.stated.retain(|node, _| stays(node));
+        lock(&self.shared.locations).retain(|node, _| *node == self.shared.me || stays(node));
+        drop(book);
         self.publish_own_location();
+    }
+
+    fn publish_location_of(&self, peer: PublicKey) {
+        lock(&self.shared.locations).extend(self.locations.of(&peer).map(|it| (peer, it)));
     }
 
     fn publish_own_location(&self) {
@@ -118,8 +127,11 @@ mod tests {
     #[test]
     fn one_living_node_of_a_city_links_it_to_each_other_city() {
         let linking = |to: u8, dead: u8| -> Vec<u8> {
-            let is_alive = |node: &PublicKey| *node != key(dead);
-            let links = |me: &u8| *me != dead && view_of(*me).to_link(is_alive).contains(&key(to));
+            let links = |me: &u8| {
+                let mut view = view_of(*me);
+                view.local.remove(&key(dead));
+                *me != dead && view.assigned_locations().contains(&key(to))
+            };
             (20..24).filter(links).collect()
         };
         for to in [10, 30] {
@@ -130,10 +142,19 @@ mod tests {
     }
 
     #[test]
-    fn a_node_doubts_the_member_after_which_its_local_peers_name_their_location() {
+    fn both_sides_of_a_disagreement_measure_the_lower_key_again() {
         let mut view = view_of(22);
-        assert_eq!((view.own(), view.in_doubt()), (key(20), BTreeSet::new()));
+        assert_eq!(view.members_to_remeasure(), BTreeSet::new());
+        view.stated.insert(key(23), key(21));
+        assert_eq!(view.members_to_remeasure(), BTreeSet::from([key(20)]));
         view.local.remove(&key(20));
-        assert_eq!((view.own(), view.in_doubt()), (key(21), BTreeSet::from([key(20)])));
+        assert_eq!((view.own(), view.members_to_remeasure()), (key(21), BTreeSet::from([key(20)])));
+    }
+
+    #[test]
+    fn a_far_peer_cannot_claim_this_location() {
+        let mut view = view_of(22);
+        view.stated.insert(key(31), key(20));
+        assert_eq!([21, 31].map(|peer| view.of(&key(peer))), [20, 31].map(|it| Some(key(it))));
     }
 }

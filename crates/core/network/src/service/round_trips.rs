@@ -9,7 +9,7 @@ use std::{
 
 /// The median counts, because a stall can delay a pong, and a pong may also come unasked.
 const SAMPLES: usize = 3;
-/// A location must outlast some minutes in which a transfer fills the link.
+/// Enough that a transfer which fills the link for minutes changes no location.
 const KEPT_SAMPLES: usize = 9;
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_AGE: Duration = Duration::from_millis(DAY_MS);
@@ -73,7 +73,7 @@ impl RoundTrips {
         self.of(peer).map(|round_trip| Distance::of(round_trip.as_millis() as u64))
     }
 
-    /// Whether a third of the samples are local, and at least two. `None` until it is measured.
+    /// Whether at least a third of the samples, and at least two, are local. `None` until measured.
     pub(super) fn is_local(&self, peer: &PublicKey) -> Option<bool> {
         let samples = &self.0.get(peer).filter(|it| it.samples.len() >= SAMPLES)?.samples;
         let is_local =
