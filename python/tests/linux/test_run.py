@@ -152,6 +152,7 @@ def test_bad_options_and_inputs_are_refused_before_any_download(new_user, tmp_pa
     [
         ("a.R", "read.csv('https://data.invalid/a.csv')", [], "The script needs the network"),
         ("a.R", "read.csv('raw/x.csv')", [], "Add: --input raw"),
+        ("a.R", "read.csv(file.path(getwd(), 'raw/x.csv'))", [], "Add: --input raw"),
         ("a.R", "readRDS('raw/x.csv')", [], "Add: --input raw"),
         ("a.R", "read.csv('../raw/x.csv')", [], "outside the task's working directory"),
         ("a.R", "pdf('figures/a.pdf')", [], "the script must create it"),
@@ -170,6 +171,32 @@ def test_a_failed_task_gets_true_advice(user, project, script, code, options, ex
     done = user.polity("run", script, *options, cwd=project, code=None)
     assert done.returncode != 0
     assert expected in done.stderr
+
+
+def test_a_job_file_finds_its_lock_and_its_sources_from_another_directory(user, project):
+    write(project, {"scripts/a.sh": ". lib/greet.sh", "lib/greet.sh": "echo hello"})
+    user.polity("run", "scripts/a.sh", "-o", "out", "--save", "job.toml", cwd=project)
+    again = user.polity("run", project / "job.toml", "--json", cwd=project.parent)
+    assert json.loads(again.stdout)["known"] == 1
+    assert not (project.parent / "polity.lock").exists()
+
+
+def test_silent_mistakes_get_a_note(user, project):
+    script = 'print(list.files("raw")); file.create("a"); file.symlink("a", "latest")'
+    write(project, {"a.R": script, "raw/x.csv": "1", "data/a.csv": "1", "data/b.csv": "2"})
+    notes = user.polity("run", "a.R", "--each=data/*", "--arg=9", "-o", "out", cwd=project).stderr
+    assert "--input raw" in notes
+    assert "the same random numbers" in " ".join(notes.split())
+    assert "2 tasks printed warnings" in notes
+    assert '"latest"' in (project / "out/.polity/stderr/a.csv").read_text()
+    options = ["--each=data/*", "--arg=9", "--arg={}", "--input=raw", "--dry-run"]
+    notes = user.polity("run", "a.R", *options, cwd=project).stderr
+    assert "--input raw" not in notes
+    assert "random" not in notes
+
+    write(project, {"r.Rmd": "---\nparams:\n  cutoff: 1\n---\n"})
+    notes = user.polity("run", "r.Rmd", "--param=cutof=2", "--dry-run", cwd=project).stderr
+    assert "the parameter cutof." in notes
 
 
 def test_a_sourced_secret_travels_only_as_an_input(user, project):

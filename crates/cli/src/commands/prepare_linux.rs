@@ -30,7 +30,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    let (script, mut wanted) = linux_job::open_program(&args.program)?;
+    let (script, mut wanted) = linux_job::open_program(&args.program, "".as_ref())?;
     wanted.as_of = args.as_of;
     wanted.requirements.clone_from(&args.requirements);
     let lock = linux_job::prepare(&wanted, false, context)?;

@@ -153,6 +153,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         (plan, Some(wanted))
     } else {
         interpreters::offer(&options.program, context)?;
+        interpreters::require_python(&options.program)?;
         (sweep::check(&options, context.launch, out)?, None)
     };
     if let Some(path) = &args.flags.save {

@@ -109,8 +109,13 @@ pub(crate) fn look_up(
 }
 
 pub(crate) fn project() -> Result<Project, Failure> {
-    let directory = env::current_dir().map_err(|error| Failure::file(".".as_ref(), &error))?;
-    Ok(Project::around(&directory))
+    project_around(Path::new(""))
+}
+
+pub(crate) fn project_around(directory: &Path) -> Result<Project, Failure> {
+    let directory = Path::new(".").join(directory);
+    let whole = directory.canonicalize().map_err(|error| Failure::file(&directory, &error))?;
+    Ok(Project::around(&whole))
 }
 
 pub(crate) fn archives() -> Result<Archives, Failure> {

@@ -35,6 +35,19 @@ pub(crate) fn offer(program: &Path, context: &Context<'_>) -> Result<(), Failure
     Ok(())
 }
 
+/// Refuses a Python script whose interpreter is not installed, and names the way that needs none.
+pub(crate) fn require_python(program: &Path) -> Result<(), Failure> {
+    let is_missing = |it: &&Interpreter| it.name == "python" && it.can_be_installed();
+    let Some(python) = Interpreter::of(program).filter(|it| program.is_file() && is_missing(it))
+    else {
+        return Ok(());
+    };
+    let mut failure = python.missing();
+    let other = "\n  for Python from conda-forge, with compiled packages, add --linux instead";
+    failure.next.get_or_insert_default().push_str(other);
+    Err(failure)
+}
+
 /// Does what is missing, and returns the file of the program.
 pub(crate) fn install(name: &str, context: &Context<'_>) -> Result<PathBuf, Failure> {
     let installer = Installer::named(name);

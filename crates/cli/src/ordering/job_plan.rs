@@ -55,7 +55,8 @@ pub(crate) fn plan_of(
         Script::add_packages(&mut inputs, wheels);
     }
     if let Some(script) = script {
-        let warnings = script.javascript_warnings(&inputs, &tasks.args.0)?;
+        let mut warnings = script.javascript_warnings(&inputs, &tasks.args.0)?;
+        warnings.extend(script.linux_warnings(&inputs, tasks.lists.start())?);
         let warnings =
             warnings.into_iter().chain(inputs.path_warning()).chain(inputs.split_warning());
         for note in script.withheld_notes(&inputs).into_iter().chain(warnings) {

@@ -23,6 +23,7 @@ use client::{
         argument::Argument,
         linux,
         order::Plan,
+        param_warnings,
         script::{Script, ScriptKind},
     },
     text,
@@ -33,8 +34,12 @@ use std::path::Path;
 /// The maximum number of packages that one command adds because tasks missed them.
 const MAX_ADDED: usize = 10;
 
-/// The script, or `None` for a command, and what it asks of the environment.
-pub(crate) fn open_program(program: &Path) -> Result<(Option<Script>, Wanted), Failure> {
+/// The script, or `None` for a command, and what it asks of the environment. Relative paths in the
+/// script begin in `start`.
+pub(crate) fn open_program(
+    program: &Path,
+    start: &Path,
+) -> Result<(Option<Script>, Wanted), Failure> {
     if let Some(command) = command_name(program) {
         return Ok((None, Wanted { command: Some(command.into()), ..Wanted::default() }));
     }
@@ -49,7 +54,7 @@ pub(crate) fn open_program(program: &Path) -> Result<(Option<Script>, Wanted), F
              --input {file} --arg {file}"
         )));
     };
-    let script = Script::for_linux(program, kind)?;
+    let script = Script::for_linux(program, kind, start)?;
     let scripts = script.files().values().cloned().collect();
     Ok((Some(script), Wanted { scripts, ..Wanted::default() }))
 }
@@ -57,7 +62,9 @@ pub(crate) fn open_program(program: &Path) -> Result<(Option<Script>, Wanted), F
 /// Checks all that needs neither a node nor a download. The plan has no lock yet.
 pub(crate) fn check(options: &RunOptions, out: Out) -> Result<(Plan, Wanted), Failure> {
     linux_options::check_supported(&options.execution, &options.result_options, options.private)?;
-    let (script, mut wanted) = open_program(&options.program)?;
+    let start = options.tasks.lists.start();
+    let (script, mut wanted) = open_program(&options.program, start)?;
+    wanted.project = Some(environment::project_around(start)?);
     wanted.as_of = options.linux.as_of;
     let given_scripts = options.tasks.input.iter().filter(|path| ScriptKind::of(path).is_some());
     wanted.scripts.extend(given_scripts.cloned());
@@ -67,7 +74,11 @@ pub(crate) fn check(options: &RunOptions, out: Out) -> Result<(Plan, Wanted), Fa
     if let Some(command) = &wanted.command {
         signed.tasks.args.0.insert(0, Argument::Literal(command.clone()));
     }
-    Ok((plan_of(&signed, Kind::Linux, Bytes::new().into(), script, out)?, wanted))
+    let plan = plan_of(&signed, Kind::Linux, Bytes::new().into(), script, out)?;
+    if let Some(warning) = param_warnings::of_equal_seeds(&plan.table) {
+        out.print_message(warning);
+    }
+    Ok((plan, wanted))
 }
 
 pub(crate) fn order_and_wait(

@@ -105,7 +105,8 @@ pub(crate) struct TaskOptions {
     pub(crate) requirements: Option<PathBuf>,
     /// Text that seeds the program's random numbers, together with the script's bytes and each
     /// task's files, arguments and variables. For numbers that survive an edit, seed in the script:
-    /// default_rng(N). Default: none, so every run gets the same random numbers
+    /// default_rng(N). In Linux tasks, only this text, the arguments and the parameters count.
+    /// Default: none, so every run gets the same random numbers
     #[arg(long, value_name = "TEXT")]
     pub(crate) seed: Option<String>,
     /// The directory of relative patterns in `--each`, if not the working directory.

@@ -39,7 +39,9 @@ impl Error {
                 "to let the locked versions change, run this, with your --add if you gave one: \
                  polity install environment --update"
             }
-            Self::Conflict { .. } => "loosen or remove one of the stated versions",
+            Self::Conflict { .. } => {
+                "loosen or remove a version requirement, or choose another date with --as-of"
+            }
             Self::Download { .. } => {
                 "check the network and your settings for mirrors and proxies, and try again; \
                  finished downloads are kept"

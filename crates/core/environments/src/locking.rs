@@ -77,6 +77,12 @@ impl Session<'_> {
         write(project, &lock)?;
         if let Some(old) = &old {
             self.report_changes(&old.packages, &lock.packages);
+            if *old != lock {
+                self.note(
+                    "Results of the previous lock stay valid, but 'polity run' will not reuse them."
+                        .into(),
+                );
+            }
         }
         self.note(format!("Locked {} packages in {}.", lock.packages.len(), Lock::FILE_NAME));
         Ok(lock)

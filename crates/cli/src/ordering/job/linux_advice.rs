@@ -126,6 +126,8 @@ fn command_advice(printed: &str) -> Option<String> {
 
 /// Programs report a failed read and a failed write in the same words.
 fn file_advice(path: &str, script_dir: &Path) -> Option<String> {
+    // `here()` and `normalizePath()` begin a path with the task's working directory.
+    let path = path.strip_prefix("/out/").unwrap_or(path);
     let is_in_subdirectory = !path.starts_with('/') && path.trim_start_matches("./").contains('/');
     match missing_input::advice_for(path, script_dir) {
         Some(advice) if is_in_subdirectory => {

@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const WARNINGS: usize = 5;
 /// The maximum number of characters of a value that a warning shows.
 const SHOWN_CHARS: usize = 40;
+/// The maximum number of tasks that are compared for equal seeds.
+const COMPARED_TASKS: usize = 4_096;
+
 /// Warnings about values of `--param`: ranges in the notation of other programs, and a comma at the
 /// end.
 pub fn of_options(params: &[String]) -> Vec<String> {
@@ -52,6 +55,22 @@ pub fn of_table(table: &TaskTable) -> Vec<String> {
             .or_else(|| look_alikes(name, values))
     });
     warnings.take(WARNINGS).collect()
+}
+
+/// The warning about Linux tasks that differ only in their files, which do not count for the seed.
+pub fn of_equal_seeds(table: &TaskTable) -> Option<String> {
+    let mut seen = BTreeMap::new();
+    let mut tasks = (0..table.len().min(COMPARED_TASKS)).filter_map(|at| table.row_of(at));
+    let (first, second) = tasks.find_map(|task| {
+        let first = seen.insert((table.args_of(&task), task.params.clone()), task.name.clone())?;
+        Some((first, task.name.clone()))
+    })?;
+    Some(format!(
+        "Tasks such as {} and {} have the same arguments, so they draw the same random numbers. To \
+         give each its own, add: --arg '{{}}'",
+        text::escape(&first),
+        text::escape(&second)
+    ))
 }
 
 /// The warning about parameters that reached no task of a Python script.

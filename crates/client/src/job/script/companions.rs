@@ -10,10 +10,16 @@ use std::{
 };
 
 /// Code in other languages, and what documents name in their headers. Data needs `--input`.
-const OTHER_ENDINGS: [&str; 9] = ["awk", "bib", "cpp", "csl", "css", "jl", "m", "pl", "stan"];
+const OTHER_ENDINGS: [&str; 11] =
+    ["awk", "bib", "cpp", "csl", "css", "h", "hpp", "jl", "m", "pl", "stan"];
 
-/// The script and all code that it names directly or indirectly, by their paths in the task.
-pub(super) fn of(script: &Path, name: &str) -> Result<Modules, Failure> {
+/// The calls of R and Python that list a directory.
+const LISTINGS: [&str; 7] =
+    ["list.files(", "list.dirs(", "dir_ls(", "glob(", "listdir(", "scandir(", "os.walk("];
+
+/// The script and all code that it names directly or indirectly, by their paths in the task. The
+/// user starts it in the directory `start`.
+pub(super) fn of(script: &Path, name: &str, start: &Path) -> Result<Modules, Failure> {
     let mut found = Modules::default();
     let mut next = vec![(name.to_string(), script.to_path_buf())];
     // Python looks for modules beside the file that it started with, not beside other modules.
@@ -24,7 +30,7 @@ pub(super) fn of(script: &Path, name: &str) -> Result<Modules, Failure> {
         }
         found.files.insert(name.clone(), file.clone());
         let (code, modules) = match ScriptKind::of(&file) {
-            None => continue,
+            None => (includes(&read(&file)?), Modules::default()),
             Some(ScriptKind::Notebook) => of_notebook(&file)?,
             Some(ScriptKind::Python) if !imported.contains(&name) => {
                 let own = name.rsplit('/').next().unwrap_or_default();
@@ -41,7 +47,7 @@ pub(super) fn of(script: &Path, name: &str) -> Result<Modules, Failure> {
         }
         for path in named_paths(&code) {
             let candidates = [
-                (path.clone(), PathBuf::from(&path)),
+                (path.clone(), start.join(&path)),
                 (path.clone(), script.with_file_name(&path)),
                 beside((path.clone(), file.with_file_name(&path))),
             ];
@@ -56,8 +62,23 @@ pub(super) fn of(script: &Path, name: &str) -> Result<Modules, Failure> {
     Ok(found)
 }
 
+/// The names in the `#include` lines of C++ or Stan, each on a line.
+fn includes(code: &str) -> String {
+    let named = code.lines().filter_map(|line| line.trim_start().strip_prefix("#include"));
+    named.filter(|name| !name.contains('<')).flat_map(|name| [name, "\n"]).collect()
+}
+
+/// The top-level directories that the code lists. If one was not sent, its listing is silently empty.
+pub(super) fn listed_directories(code: &str) -> BTreeSet<&str> {
+    let lines = code.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let calls = lines.flat_map(|line| LISTINGS.iter().flat_map(|call| line.split(call).skip(1)));
+    let paths = calls.filter_map(|arguments| arguments.split(['"', '\'']).nth(1));
+    let firsts = paths.filter_map(|path| path.trim_start_matches("./").split('/').next());
+    firsts.filter(|name| !name.is_empty() && !name.starts_with('.')).collect()
+}
+
 /// Older scripts are often not in UTF-8.
-fn read(file: &Path) -> Result<String, Failure> {
+pub(super) fn read(file: &Path) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     open_file(file)
         .and_then(|opened| opened.take(FILE_BYTES).read_to_end(&mut bytes))
@@ -123,9 +144,26 @@ mod tests {
         ] {
             std::fs::write(dir.path().join(name), code).unwrap();
         }
-        let found = of(&dir.path().join("all.sh"), "all.sh").unwrap();
+        let found = of(&dir.path().join("all.sh"), "all.sh", Path::new("")).unwrap();
         let expected = ["R/a b.R", "R/c.R", "all.sh", "fit.R", "lib.sh", "py/a.py", "py/helper.py"];
         assert_eq!(Vec::from_iter(found.files.keys()), expected);
         assert_eq!(Vec::from_iter(found.withheld.keys()), ["secrets.R"]);
+    }
+
+    #[test]
+    fn paths_begin_where_the_user_starts_and_headers_come_with_their_source() {
+        let dir = dir_with(&["scripts/fit.R", "src/f.cpp", "src/k.h", "src/vector.h"]);
+        let write = |name, code| std::fs::write(dir.path().join(name), code).unwrap();
+        write("scripts/fit.R", "Rcpp::sourceCpp('src/f.cpp')");
+        write("src/f.cpp", "#include <vector.h>\n#include \"k.h\"\n// scripts/fit.R");
+        let found = of(&dir.path().join("scripts/fit.R"), "fit.R", dir.path()).unwrap();
+        assert_eq!(Vec::from_iter(found.files.keys()), ["fit.R", "src/f.cpp", "src/k.h"]);
+    }
+
+    #[test]
+    fn listed_directories_are_found() {
+        let code = "list.files('data', 'csv$'); Sys.glob(\"./raw/*.csv\")\n# list.files('old')\n\
+                    list.files(here('fits', 'a')); os.listdir('.'); list.files()";
+        assert_eq!(Vec::from_iter(listed_directories(code)), ["data", "fits", "raw"]);
     }
 }

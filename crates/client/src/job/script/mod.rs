@@ -94,18 +94,19 @@ impl Script {
         Ok(Self { interpreter: program, command, name, files, withheld, notebook })
     }
 
-    /// The script of a Linux task. A notebook travels as it is.
+    /// The script of a Linux task. A notebook travels as it is. Relative paths in the script begin
+    /// in `start`.
     ///
     /// # Errors
     /// What cannot be read or sent.
-    pub fn for_linux(path: &Path, kind: ScriptKind) -> Result<Self, Failure> {
+    pub fn for_linux(path: &Path, kind: ScriptKind, start: &Path) -> Result<Self, Failure> {
         let name = name_of(path)?.to_string();
         let command = kind.command(&name);
         if ScriptCommand::recognize(&command).is_none() {
             let message = format!("{}: its interpreter would misread this name", text::path(path));
             return Err(Failure::usage(message).next("begin the name with a letter or a digit"));
         }
-        let Modules { files, withheld } = companions::of(path, &name)?;
+        let Modules { files, withheld } = companions::of(path, &name, start)?;
         Ok(Self { interpreter: PathBuf::new(), command, name, files, withheld, notebook: None })
     }
 
@@ -174,6 +175,40 @@ impl Script {
             )
         };
         self.withheld.iter().filter(|(name, _)| !is_given(name)).map(note).collect()
+    }
+
+    /// Warnings from the text of a Linux task's script, whose interpreter reports nothing.
+    ///
+    /// # Errors
+    /// If one of its files cannot be read.
+    pub fn linux_warnings(&self, inputs: &Inputs, start: &Path) -> Result<Vec<String>, Failure> {
+        let Some(kind) = self.linux_kind() else { return Ok(Vec::new()) };
+        let source = self.files.values().map(|file| companions::read(file));
+        let source = source.collect::<Result<Vec<_>, _>>()?.join("\n");
+        let places = inputs.places();
+        let is_sent = |dir: &str| {
+            let given = inputs.tasks.iter().flat_map(|task| &task.inputs).chain(&inputs.common);
+            let moved = places.iter().filter_map(|place| place.path.as_ref());
+            given.map(|(name, _)| name).chain(moved).any(|path| path.split('/').next() == Some(dir))
+        };
+        let listed = companions::listed_directories(&source).into_iter();
+        let unsent = listed.filter(|dir| start.join(dir).is_dir() && !is_sent(dir)).map(|dir| {
+            format!(
+                "The script lists the directory {}, but gets none of its files. If it needs them, \
+                 add: --input {}",
+                text::escape(dir),
+                text::shell_quote(&text::path(&start.join(dir)))
+            )
+        });
+        // A report falls back on the value in its header.
+        let is_report = matches!(kind, ScriptKind::RMarkdown | ScriptKind::Quarto);
+        let words = || source.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let unread = inputs.parameters().filter(|name| is_report && words().all(|it| it != *name));
+        // With no arguments, this only drops the built-in parameters.
+        let unread = param_warnings::not_in_arguments(unread, &[]).into_iter().map(|name| {
+            format!("The report does not mention the parameter {name}. Check its spelling.")
+        });
+        Ok(unsent.chain(unread).collect())
     }
 
     /// Warnings from the text of a script in JavaScript, whose interpreter reports nothing.

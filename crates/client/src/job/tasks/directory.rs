@@ -61,7 +61,14 @@ pub(super) fn files_where(
                 continue;
             }
             let name = format!("{name}/{own}");
-            let kind = entry.metadata().map_err(|error| Failure::file(&entry, &error))?;
+            let kind = entry.metadata().map_err(|error| match entry.is_symlink() {
+                true => Failure::usage(format!(
+                    "{} is a broken symbolic link: {error}",
+                    text::path(&entry)
+                ))
+                .next("repair or remove the link"),
+                false => Failure::file(&entry, &error),
+            })?;
             if kind.is_dir() {
                 next.push((name, entry, depth + 1));
             } else if kind.is_file() {

@@ -73,6 +73,17 @@ fn find_line(line: &[u8], base: &ListBase) -> Result<PathBuf, Failure> {
 }
 
 impl ListBase {
+    /// The directory in which a script's relative paths begin. Empty for the working directory.
+    pub fn start(&self) -> &Path {
+        match self {
+            Self::Here => Path::new(""),
+            Self::HereOrIn(_) if Path::new(protocol::linux::Lock::FILE_NAME).exists() => {
+                Path::new("")
+            }
+            Self::In(dir) | Self::HereOrIn(dir) => dir,
+        }
+    }
+
     /// Finds the file with this name.
     fn find(&self, name: &[u8]) -> Result<PathBuf, Failure> {
         let path = PathBuf::from(OsStr::from_bytes(name));

@@ -36,6 +36,7 @@ pub(super) fn collect(
     code: Option<u8>,
     limit_bytes: u64,
     may_spill: bool,
+    is_recorded: bool,
 ) -> io::Result<RunOutput> {
     let [stdout, stderr, upper] = [STDOUT, STDERR, UPPER].map(|name| dir.path.join(name));
     let printed_bytes = fs::metadata(&stdout)?.len() + fs::metadata(&stderr)?.len();
@@ -50,6 +51,14 @@ pub(super) fn collect(
         && printed_bytes + problem.len() as u64 <= limit_bytes
     {
         File::options().append(true).open(&stderr)?.write_all(problem.as_bytes())?;
+    }
+    // The links of a recorded project are among its inputs.
+    if !is_recorded
+        && problem.is_none()
+        && let Some(warning) = link_warning(&upper)?
+        && total_bytes.saturating_add(warning.len() as u64) <= limit_bytes
+    {
+        File::options().append(true).open(&stderr)?.write_all(warning.as_bytes())?;
     }
     let end = match code {
         Some(code) if total_bytes <= limit_bytes && problem.is_none() => End::Exit(code.into()),
@@ -85,6 +94,23 @@ pub(super) fn collect(
         }
     }
     Ok(output)
+}
+
+/// A warning if a task has left a symbolic link, which no outcome can list.
+fn link_warning(upper: &Path) -> io::Result<Option<String>> {
+    let mut first: Option<PathBuf> = None;
+    state::walk(upper, |path, metadata| {
+        let name = path.strip_prefix(upper).map_err(io::Error::other)?;
+        if metadata.is_symlink() && first.as_deref().is_none_or(|first| name < first) {
+            first = Some(name.into());
+        }
+        Ok(())
+    })?;
+    Ok(first.map(|name| {
+        format!(
+            "Warning: symbolic links such as {name:?} are not saved as results; copy the file\n"
+        )
+    }))
 }
 
 /// Their sizes by their relative paths; at most one more than an outcome can have.

@@ -104,6 +104,7 @@ impl LinuxTasks {
         let mut task = task_box(args, environment, conditions);
         task.variables.extend(env);
         let home = environment.home();
+        let is_recorded = inputs.recording.is_some();
         let stage = move || {
             let dir = scratch.child()?;
             let user = BoxUser::find()?;
@@ -119,7 +120,9 @@ impl LinuxTasks {
         let bounds = Bounds::new(limits, &self.0.machine, reserve_bytes);
         let code = task.run(&dir.path, bounds, watcher.as_deref()).await?;
         let may_spill = stored.is_some();
-        on_thread(move || Ok(outputs::collect(dir, code, limits.output_bytes, may_spill)?)).await
+        let collect =
+            move || Ok(outputs::collect(dir, code, limits.output_bytes, may_spill, is_recorded)?);
+        on_thread(collect).await
     }
 }
 

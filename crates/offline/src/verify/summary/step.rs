@@ -38,7 +38,7 @@ impl Step {
             kinds.entry(input.name).or_insert(match input.role {
                 Role::Script => FileKind::Script,
                 // Projects in R keep their tables and fits in such files. The doubt remains.
-                Role::Pickle if computation.recording.is_some() => FileKind::Data,
+                Role::Pickle if computation.environment.is_some() => FileKind::Data,
                 Role::Module
                 | Role::Settings
                 | Role::Pickle
