@@ -5,7 +5,7 @@
 //! the real draw. `m` parties can be drawn, `c` of them collude, and `k` replicas must agree.
 //! Colluders lie about a task only if they have all its replicas, and then all claim the same
 //! outcome. No replica disagrees, so only an audit can detect the lie. (With one honest replica
-//! there is a dispute, and the lie is always refuted: see "When outcomes differ" in ARCHITECTURE.)
+//! there is a dispute, and the lie is always refuted: see "Disputes" in docs/dev/code-map.md.)
 
 /// The parameters of the calculation.
 #[derive(Clone, Copy, Debug, PartialEq)]

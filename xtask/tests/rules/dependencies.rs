@@ -57,7 +57,8 @@ fn may_depend(from: &str, to: &str) -> bool {
         },
         // The program shows a simulated network, too.
         Layer::Node => !matches!(other, Layer::Node | Layer::Tools),
-        Layer::Tools => to == "xtask",
+        // A bench reads receipts.
+        Layer::Tools => to == "xtask" || (from == "bench" && to == "protocol"),
         Layer::TestTools => false,
     }
 }

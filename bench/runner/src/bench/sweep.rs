@@ -35,7 +35,7 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    /// How many transactions of the receipt carry a commitment, in the mean.
+    /// How many transactions of the receipt carry a commitment, on average.
     pub(super) fn copies_of_a_commitment(&self) -> anyhow::Result<f64> {
         let receipt = Receipt::decode(&fs::read(self.out.join("receipt.polity"))?)?;
         let batches = receipt.body.parts.iter().flat_map(|part| &part.agreements.commits);

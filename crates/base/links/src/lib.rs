@@ -40,7 +40,7 @@ pub enum Profile {
     Far,
     /// As `Near`, but the first host sends only 5 Mbit/s.
     Home,
-    /// As `Near`, but each [`CITY_HOSTS`] hosts in a row share a city.
+    /// As `Near`, but every [`CITY_HOSTS`] consecutive hosts share a city.
     Cities,
 }
 

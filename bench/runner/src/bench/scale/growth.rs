@@ -1,4 +1,5 @@
-//! The bench `growth`: sweeps on ever more nodes, whose tasks take a second and no processor.
+//! The bench `growth`: sweeps on growing numbers of nodes. Each task takes a second, and uses no
+//! processor time.
 
 use super::{FEW_NODES, START_UP, VALIDATORS, namespace::Namespace};
 use crate::bench::{
@@ -34,7 +35,7 @@ fn measure(env: &BenchEnv, namespace: &Namespace, nodes: usize) -> anyhow::Resul
         |seconds: &[f64]| seconds.iter().sum::<f64>() * 1e3 / seconds.len() as f64 / tasks as f64;
     let (home, others) = sweep.cpu_seconds.split_at(1);
     let (validators, workers) = others.split_at(VALIDATORS - 1);
-    Ok(Figure::new(format!("2of3 sweep of {tasks} tasks of a second on {nodes} nodes"))
+    Ok(Figure::new(format!("2of3 sweep of {tasks} one-second tasks on {nodes} nodes"))
         .with("rate", rate, Unit::PerS)
         .with(SHARE, rate / nodes as f64, Unit::Ratio)
         .with("processor time of a task at its home", task_ms(home), Unit::Ms)

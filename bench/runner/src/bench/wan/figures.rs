@@ -78,7 +78,7 @@ pub(super) fn cities(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     Ok(vec![
         timed(Figure::new(title), took)
             .with("copies into a city", copies(1).midpoint(copies(2)), Unit::Count)
-            .with("into that of the home", copies(0), Unit::Count)
+            .with("into the home's city", copies(0), Unit::Count)
             .goal("copies into a city", Goal::AtMost(1.2))
             .compared_with(&tcp),
     ])

@@ -360,7 +360,7 @@ impl Worker {
             return self.decline_all(home, job, replicas, reason);
         }
         let from = self.sources(home, &order.payload);
-        // All replicas are in one table. A quarantined party's downloads count as its running time.
+        // All replicas are in one table. Without a prefetch, a quarantined party pays for downloads.
         if let Some(source) = first.source().filter(|_| self.quarantined_party(first).is_none()) {
             let tasks: Vec<_> = replicas.iter().filter_map(Replica::index).collect();
             let prefetched = self.parts.executor.prefetch(&order, &source, &tasks, &from).await;

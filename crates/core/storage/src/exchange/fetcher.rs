@@ -185,7 +185,7 @@ impl Fetcher {
     }
 
     /// A clone whose [`Self::fetch`] also returns a blob that the store does not take.
-    pub fn reading_without_room(&self) -> Self {
+    pub fn ignoring_store_errors(&self) -> Self {
         Self { must_store: false, ..self.clone() }
     }
 

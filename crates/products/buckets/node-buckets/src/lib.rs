@@ -126,7 +126,7 @@ impl Buckets {
         // Fetched blocks are the owner's, so they can move to a tier even if no name reaches them.
         let store = Arc::new(context.home.store.with_access(storage::Access::Owner));
         let exchange = context.objects.exchange.with_blobs(store);
-        context.objects.exchange = exchange.reading_without_room();
+        context.objects.exchange = exchange.ignoring_store_errors();
         let objects = Arc::new(context.objects.clone());
         let trees = Trees::new(move |cid| {
             let objects = objects.clone();
