@@ -8,17 +8,23 @@ use crate::bench::{
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
     local_network::LocalNetwork,
+    process,
     sample::Sample,
     scale::{SETTLE_S, WINDOW_S},
     sweep, trivial,
 };
 use anyhow::{Context as _, ensure};
 use links::{CITY_HOSTS, Link, Links, Namespace, Profile};
-use std::{thread, time::Duration};
+use std::{
+    collections::BTreeSet,
+    thread,
+    time::{Duration, Instant},
+};
 
 const MB: u64 = 1_000_000;
 const DAY_S: f64 = 86_400.0;
 const LONG_TASK: Duration = Duration::from_secs(30);
+const MAX_LOCATING: Duration = Duration::from_secs(600);
 const BEFORE_OUTAGE: Duration = Duration::from_secs(12);
 const OUTAGE: Duration = Duration::from_secs(8);
 /// Rounds of `spin.wat` that take a few seconds.
@@ -65,6 +71,16 @@ pub(super) fn cities(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let (size_mb, hosts) = (env.full_or_quick(60, 20), 3 * CITY_HOSTS);
     let tcp = tcp(Profile::Near, env.wan.seed, size_mb * MB)?;
     let wan = Wan::start_with(env, Profile::Cities, &vec![&*env.polity; hosts], &env.polity)?;
+    let start = Instant::now();
+    process::until("the nodes to find their cities", MAX_LOCATING, || {
+        // Frequent questions would delay the pings.
+        thread::sleep(Duration::from_secs(5));
+        let nodes = wan.network.home().query(env, &["node", "list"])?;
+        let nodes = nodes.as_array().context("polity node list: no list")?;
+        let locations = BTreeSet::from_iter(nodes.iter().map(|node| node["location"].as_str()));
+        Ok((locations.len() == 3 && !locations.contains(&None)).then_some(()))
+    })?;
+    let note = format!("the nodes found their cities in {} s", start.elapsed().as_secs());
     let client = Client::new(&wan)?;
     client.write_files(1, size_mb * MB)?;
     trivial::write_empty_program(client.dir())?;
@@ -76,7 +92,7 @@ pub(super) fn cities(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     };
     let title = format!("100 tasks in three cities of four nodes share {size_mb} MB");
     Ok(vec![
-        timed(Figure::new(title), took)
+        timed(Figure::new(title).note(note), took)
             .with("copies into a city", copies(1).midpoint(copies(2)), Unit::Count)
             .with("into the home's city", copies(0), Unit::Count)
             .goal("copies into a city", Goal::AtMost(1.2))
