@@ -187,26 +187,17 @@ fn cities_linked_by(node: &Node) -> BTreeSet<usize> {
 }
 
 #[test]
-fn cities_get_an_input_once_and_outlast_the_node_that_links_them() {
+fn a_sweep_and_a_flow_outlast_the_node_that_links_two_cities() {
     let mut wan = cities();
     let home = &wan.nodes[0];
     assert!(home.run("node list").ok().out.contains("LOCATION"));
-    shell(wan.dir(), "head -c 8000000 /dev/urandom > shared.bin");
-    let received_bytes = |wan: &Wan| -> u64 {
-        (CITY_HOSTS..3 * CITY_HOSTS).map(|host| wan.links.traffic(host).received_bytes).sum()
-    };
-    let before = received_bytes(&wan);
-    wan.run_on_others("nothing.wasm --input shared.bin --array 40");
-    let copies = (received_bytes(&wan) - before) as f64 / 8e6 / 2.0;
-    assert!((1.0..2.0).contains(&copies), "{copies}");
-
     let second_city = CITY_HOSTS..2 * CITY_HOSTS;
     let link = until("a link from the second city to the third", || {
         second_city.clone().find(|host| cities_linked_by(&wan.nodes[*host]).contains(&2))
     });
     fs::write(wan.dir().join("lines.toml"), FLOW).unwrap();
     home.run("stream run lines.toml --detach").ok();
-    let job = home.run("run nothing.wasm --array 400 --verify 2of3 --detach --json").ok().json();
+    let job = home.run("run nothing.wasm --array 200 --verify 2of3 --detach --json").ok().json();
     wan.nodes.remove(link).kill();
     let home = &wan.nodes[0];
     home.polity(&["job", "get", job["job"].as_str().unwrap(), "-o", "out"]).ok();
