@@ -289,7 +289,7 @@ pub enum Input {
     /// All executors are in the home's process, so none does better with a slow task than another.
     /// This is an input, not a setting, so that older logs replay to the same state.
     OneProcess,
-    /// From here on, wide sweeps start their tasks in groups, and long tasks wait at the home. Earlier
-    /// versions cannot read this, so the leader waits for rules that they cannot follow either.
+    /// From here on, wide sweeps start their tasks in groups, and long tasks wait at the home.
+    /// Earlier versions cannot read this, so the leader waits for rules that they cannot follow.
     WideSweeps,
 }

@@ -68,7 +68,7 @@ fn includes(code: &str) -> String {
     named.filter(|name| !name.contains('<')).flat_map(|name| [name, "\n"]).collect()
 }
 
-/// The top-level directories that the code lists. If one was not sent, its listing is silently empty.
+/// The top-level directories that the code lists. One that was not sent looks empty.
 pub(super) fn listed_directories(code: &str) -> BTreeSet<&str> {
     let lines = code.lines().filter(|line| !line.trim_start().starts_with('#'));
     let calls = lines.flat_map(|line| LISTINGS.iter().flat_map(|call| line.split(call).skip(1)));

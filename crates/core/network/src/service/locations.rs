@@ -26,7 +26,7 @@ impl Locations {
         self.local.first().map_or(self.me, |lowest| self.me.min(*lowest))
     }
 
-    /// A peer that is not local cannot join this node's location by naming it.
+    /// The location of a peer. One that is not local cannot join this node's by naming it.
     pub(super) fn of(&self, peer: &PublicKey) -> Option<PublicKey> {
         let stated = *self.stated.get(peer)?;
         Some(if stated == self.own() && !self.local.contains(peer) { *peer } else { stated })
@@ -39,8 +39,8 @@ impl Locations {
         named.filter(|node| *node != self.own()).map(|node| node.min(self.own())).collect()
     }
 
-    /// The other locations in which this node must keep a neighbour, without those of one node. Local
-    /// nodes reach the same assignment without messages if they agree on which nodes are alive.
+    /// The other locations in which this node must keep a neighbour. Locations of one node are left
+    /// out. Local nodes reach the same assignment if they agree on which nodes are alive.
     pub(super) fn assigned_locations(&self) -> Vec<PublicKey> {
         let is_far = |node: &PublicKey| *node != self.me && !self.local.contains(node);
         let others =

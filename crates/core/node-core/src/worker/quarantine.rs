@@ -110,7 +110,7 @@ impl Worker {
         is_quarantined.then(|| self.roster().party_of_node(&replica.home).unwrap_or(replica.home))
     }
 
-    /// Runs a replica. Returns `Busy` if its quarantined party has no time left, so the home retries.
+    /// Runs a replica. Returns `Busy` if its quarantined party has no time left.
     pub(super) async fn outcome_within_allowance(
         &self,
         replica: &Replica,

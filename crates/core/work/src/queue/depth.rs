@@ -22,7 +22,7 @@ impl Work {
             && !self.jobs.values().any(competes)
     }
 
-    /// These may have left slots free, and must compete for them before another job takes them.
+    /// The jobs that may have left slots free. They compete for those before another job takes them.
     pub(crate) fn jobs_with_limited_depth(&self) -> impl Iterator<Item = JobId> {
         let is_limited = |record: &&JobRecord| {
             self.limits_depth(record) && record.progress.running > 0 && wants_slots(record)
