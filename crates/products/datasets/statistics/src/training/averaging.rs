@@ -134,5 +134,5 @@ impl Model {
 }
 
 fn norm(vector: &[f64]) -> f64 {
-    vector.iter().fold(0.0, |length, value| value.hypot(length))
+    vector.iter().fold(0.0, |length, value| libm::hypot(*value, length))
 }
