@@ -10,12 +10,13 @@ use client::{
     machine, text,
     verify::{OnProgress, RerunOrder, Runner},
 };
+use protocol::linux::linux_engine;
 use std::{
     cell::Cell,
     fs,
     num::NonZeroUsize,
     path::PathBuf,
-    sync::Mutex,
+    sync::{Mutex, OnceLock},
     thread,
     time::{Duration, Instant},
 };
@@ -57,7 +58,7 @@ pub(crate) fn with_engine(
         }
         bar.set(done as u64, Some(all as u64));
     };
-    let compiling = Mutex::new(());
+    let (compiling, self_test) = (Mutex::new(()), OnceLock::new());
     let run_task = |order: RerunOrder| {
         let one_at_a_time = compiling.lock();
         let compiled = bar.hide_during(|| {
@@ -67,7 +68,13 @@ pub(crate) fn with_engine(
         });
         drop(one_at_a_time);
         compiled.map_err(|error| format!("{error:#}"))?;
-        rerun(context.launch, order)
+        let is_wasm = order.engine != linux_engine();
+        let outcome = rerun(context.launch, order)?;
+        // A faulty machine must not blame the receipt for its own result.
+        if is_wasm && let Err(error) = self_test.get_or_init(|| context.launch.self_test()) {
+            return Err(format!("{error:#}"));
+        }
+        Ok(outcome)
     };
     let threads = threads.map_or_else(default_threads, usize::from);
     let result = repeat(Runner::Parallel { run_task: &run_task, threads }, &on_progress);

@@ -49,7 +49,7 @@ fn settings_that_cannot_be_read_are_a_problem() {
 #[test]
 fn a_failed_self_test_is_a_problem() {
     let world = World::new();
-    let launch = FakeLaunch { engine: Engine::Wrong, ..FakeLaunch::default() };
+    let launch = FakeLaunch { engine: Engine::Faulty, ..FakeLaunch::default() };
     assert_eq!(world.run_with_launch(&launch, "doctor"), Exit::Internal);
 }
 

@@ -310,6 +310,16 @@ fn all_or_only_named_tasks_run_again() {
 }
 
 #[test]
+fn a_faulty_machine_calls_no_result_different() {
+    let world = world_with_lies();
+    let line = "verify @out --rerun --program @program.wasm --inputs @in";
+    for (engine, exit) in [(Engine::Wrong, Exit::Unverified), (Engine::Faulty, Exit::Internal)] {
+        let launch = FakeLaunch { engine, ..FakeLaunch::default() };
+        assert_eq!(world.run_with_launch(&launch, line), exit, "{engine:?}");
+    }
+}
+
+#[test]
 fn a_successful_rerun_does_not_hide_changed_files_or_missing_pins() {
     let world = world_with_lies();
     let line = "--rerun --program @program.wasm --inputs @in";

@@ -35,6 +35,8 @@ pub(crate) enum Engine {
     Right,
     /// The outcome that the liar claims.
     Wrong,
+    /// The same, on a machine that fails the self-test.
+    Faulty,
     /// The true outcome, under the fingerprint of another engine.
     Another,
     /// No outcome, because the task takes too long.
@@ -138,7 +140,7 @@ impl Launch for FakeLaunch {
         self.rerun.lock().unwrap().push(order);
         match self.engine {
             Engine::Right => Ok(truth),
-            Engine::Wrong => Ok(lies::wrong(&truth)),
+            Engine::Wrong | Engine::Faulty => Ok(lies::wrong(&truth)),
             Engine::Another => Ok(Outcome { fingerprint: Digest([9; 32]), ..truth }),
             Engine::Slow => anyhow::bail!("wall time"),
         }
@@ -170,10 +172,8 @@ impl Launch for FakeLaunch {
     }
 
     fn self_test(&self) -> anyhow::Result<Digest> {
-        match self.engine {
-            Engine::Right => Ok(Digest([8; 32])),
-            _ => anyhow::bail!("'float' gave something else"),
-        }
+        anyhow::ensure!(self.engine != Engine::Faulty, "'float' gave something else");
+        Ok(Digest([8; 32]))
     }
 }
 
