@@ -1,6 +1,6 @@
 """Measures llama.wasm beside llama.cpp, with one thread and in processor time. Prints JSON.
 
-It needs gguf, huggingface_hub, numpy, and llama-cpp-python built with llama_cpp.cmake.
+It needs SmolLM2-135M-Instruct, gguf, numpy, and llama-cpp-python built with llama_cpp.cmake.
 """
 
 import argparse
@@ -17,14 +17,13 @@ from typing import Any
 import gguf
 import llama_cpp
 import numpy as np
-from huggingface_hub import snapshot_download
 from numpy.typing import NDArray
 
-MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
 PROMPT_TOKENS = 128
 GENERATED_TOKENS = 128
 PROMPTS = 4
-QUANTIZED = {"int8": llama_cpp.LLAMA_FTYPE_MOSTLY_Q8_0, "int4": llama_cpp.LLAMA_FTYPE_MOSTLY_Q4_0}
+# Enough of the text for a prompt and the tokens after it.
+WORDS = 1600
 
 
 @dataclass
@@ -107,10 +106,10 @@ def write_gguf(source: Path, path: Path) -> None:
     writer.close()
 
 
-def quantize(source: Path, path: Path, file_type: int) -> None:
+def quantize(source: Path, path: Path) -> None:
     """Quantises with llama.cpp's defaults."""
     settings = llama_cpp.llama_model_quantize_default_params()
-    settings.ftype = file_type
+    settings.ftype = llama_cpp.LLAMA_FTYPE_MOSTLY_Q8_0
     if llama_cpp.llama_model_quantize(bytes(source), bytes(path), settings) != 0:
         raise SystemExit(f"llama.cpp cannot quantise {source}")
 
@@ -157,33 +156,20 @@ def speeds(task: Task, peer_file: Path, text: str, rounds: int) -> dict[str, dic
 
 
 def main() -> None:
-    """Measures every precision."""
+    """Measures both sides with 8-bit weights."""
     parser = argparse.ArgumentParser(description=__doc__)
-    for name in ("runner", "importer", "program", "work"):
+    for name in ("runner", "importer", "program", "model", "work"):
         parser.add_argument(name, type=Path)
-    parser.add_argument("--model", type=Path, help=f"a folder with {MODEL}")
     parser.add_argument("--text", type=Path, default="/usr/share/common-licenses/GPL-3")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--words", type=int, default=1600, help="of the text, for the perplexity")
-    parser.add_argument("--summary", action="store_true", help="only the speed of int8")
     args = parser.parse_args()
-    source = args.model or Path(
-        snapshot_download(MODEL, allow_patterns=["*.json", "*.safetensors"])
-    )
-    text = " ".join(args.text.read_text(encoding="utf-8").split()[: args.words])
-    args.work.mkdir(parents=True, exist_ok=True)
-    write_gguf(source, args.work / "fp32.gguf")
-    figures: dict[str, dict[str, object]] = {}
-    for precision in ("int8",) if args.summary else ("fp32", "fp16", "bf16", "int8", "int4"):
-        task = Task(args.runner, args.program, args.work / precision)
-        command = [args.importer, source, task.directory / "in/model", precision]
-        subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-        figures[precision] = {} if args.summary else task.run([text], form="perplexity")[1]
-        if precision in QUANTIZED:
-            peer_file = args.work / f"{precision}.gguf"
-            quantize(args.work / "fp32.gguf", peer_file, QUANTIZED[precision])
-            figures[precision].update(speeds(task, peer_file, text, args.rounds))
-    print(json.dumps(figures))
+    text = " ".join(args.text.read_text(encoding="utf-8").split()[:WORDS])
+    task = Task(args.runner, args.program, args.work / "task")
+    command = [args.importer, args.model, task.directory / "in/model", "int8"]
+    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+    write_gguf(args.model, args.work / "fp32.gguf")
+    quantize(args.work / "fp32.gguf", args.work / "int8.gguf")
+    print(json.dumps(speeds(task, args.work / "int8.gguf", text, args.rounds)))
 
 
 if __name__ == "__main__":

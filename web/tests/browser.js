@@ -1,4 +1,4 @@
-// What tests and benches share: Chromium without network, and the command `polity`.
+// What the tests share: Chromium without network, and the command `polity`.
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";

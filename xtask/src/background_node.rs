@@ -31,12 +31,12 @@ impl BackgroundNode {
         self.home.join("polity-embedded")
     }
 
-    /// The content of `/proc/PID/stat` for the running node.
-    pub fn stat(&self) -> anyhow::Result<String> {
+    /// A file in the running node's directory of `/proc`.
+    pub fn proc_file(&self, name: &str) -> anyhow::Result<String> {
         let path = self.data().join("api.json");
         let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         let pid = &serde_json::from_str::<Value>(&text)?["run"]["process"]["pid"];
-        let path = format!("/proc/{pid}/stat");
+        let path = format!("/proc/{pid}/{name}");
         fs::read_to_string(&path).context(path)
     }
 }

@@ -36,7 +36,7 @@ mod small_interpreters;
 pub mod steps;
 mod test;
 mod wasm_compiler;
-pub mod web;
+mod web;
 mod wheels;
 
 use anyhow::{Context as _, bail};
@@ -89,7 +89,7 @@ Every project command.
                                 kills the leader of a cluster repeatedly; prints the delay of tasks
     cargo xtask live [--minutes N] [--nodes N] [--seed S] [--no-build] [--dir DIR]
                                 runs ten nodes for an hour under mixed load and faults; draws a chart
-    cargo xtask bench [NAME]… [--summary] [--quick] [--debug] [--nodes N] [--no-build] [--dir DIR]
+    cargo xtask bench [NAME]… [--prepare] [--quick] [--debug] [--nodes N] [--no-build] [--dir DIR]
                                 measures performance; bench/README.md has the options and figures
     cargo xtask fuzz [--minutes N] [--no-build]
                                 runs the fuzzer on every decoder, for an hour in all

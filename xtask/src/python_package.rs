@@ -19,16 +19,12 @@ const PYTHON: (u32, u32) = (3, 10);
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
-const SCRIPTS: [&str; 19] = [
+const SCRIPTS: [&str; 15] = [
     "../bench/large",
     "../bench/models",
     "../bench/programs",
-    "../bench/runner/src/bench/baselines/hyperqueue_tasks.py",
-    "../bench/runner/src/bench/fleet",
-    "../bench/runner/src/bench/privacy",
-    "../bench/runner/src/bench/s3.py",
+    "../bench/runner/src/bench/pool.py",
     "../bench/runner/src/bench/scale",
-    "../bench/runner/src/bench/streams",
     "../crates/client/src/training",
     "../crates/base/links/src",
     "../crates/node/tests/grpc",

@@ -10,13 +10,13 @@ const SOURCES: [&str; 6] =
     [".prettierignore", "verify", "view", "tests", "eslint.config.js", "tsconfig.json"];
 
 /// Node.js and the packages of `web/package.json`, with a copy of the sources beside them.
-pub struct WebTools {
+pub(crate) struct WebTools {
     pub(crate) node: PathBuf,
     pub(crate) directory: PathBuf,
 }
 
 impl WebTools {
-    pub fn find_or_install(project: &Project, steps: &mut Steps) -> anyhow::Result<Self> {
+    pub(crate) fn find_or_install(project: &Project, steps: &mut Steps) -> anyhow::Result<Self> {
         debian::install_missing(steps, debian::CHROMIUM)?;
         let source = project.root.join("web");
         let directory = project.target.join(DIRECTORY);
@@ -37,7 +37,7 @@ impl WebTools {
         Ok(Self { node: helia::node(&directory.join("node_modules"))?, directory })
     }
 
-    pub fn node(&self, steps: &Steps, args: &str) -> Command {
+    fn node(&self, steps: &Steps, args: &str) -> Command {
         let mut command = steps.command(&self.node);
         command.args(args.split(' ')).current_dir(&self.directory);
         command

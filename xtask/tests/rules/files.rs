@@ -18,11 +18,7 @@ const TUNED_KERNELS: &str =
 const REPLACEMENTS: &str =
     "in a guest: replaces C functions of the interpreter, which pass pointers";
 /// The only files that may use `unsafe`, with the reason.
-pub(crate) const UNSAFE_FILES: [(&str, &str); 24] = [
-    (
-        "bench/erasure/src/isal.rs",
-        "calls ISA-L, a C library, for a comparison; no released program contains this file",
-    ),
+pub(crate) const UNSAFE_FILES: [(&str, &str); 23] = [
     (
         "crates/core/execution/src/aot.rs",
         "wasmtime loads compiled programs only through an unsafe function; the keyed digest of each \

@@ -1,7 +1,7 @@
 //! The environment that all benches share: the programs under test, temporary directories, and the
 //! number of repetitions.
 
-use super::{parts::ChosenParts, wan::WanOptions};
+use super::wan::WanOptions;
 use anyhow::{Context as _, ensure};
 use links::Namespace;
 use std::{
@@ -21,23 +21,17 @@ pub(crate) struct BenchEnv {
     pub(crate) polity: PathBuf,
     /// The directory with the builds of examples.
     pub(crate) examples: PathBuf,
-    /// Whether `polity` finds the Python interpreter.
-    pub(crate) has_python: bool,
-    /// The scripts of the bench `programs`.
-    pub(super) scripts: PathBuf,
     /// A directory that stays from one run to the next.
     pub(crate) cache: PathBuf,
     /// A temporary directory for the output of short commands.
     pub(crate) scratch: PathBuf,
     /// Whether benches repeat their measurements less often.
     pub(crate) quick: bool,
-    /// Whether benches skip the loads that the summary does not show.
-    pub(crate) summary: bool,
     /// The size of the large network in `scale` and `crowd`, if the user chose one.
     pub(crate) nodes: Option<usize>,
+    /// The size of the sweep in `large`, if the user chose one.
+    pub(super) tasks: Option<u64>,
     pub(super) wan: WanOptions,
-    pub(super) large: ChosenParts,
-    pub(super) linux: ChosenParts,
     /// Ports that no further node gets.
     pub(crate) used_ports: RefCell<BTreeSet<u16>>,
     dir: TempDir,
@@ -75,16 +69,12 @@ impl BenchEnv {
         Ok(Self {
             polity,
             examples: release.join("examples"),
-            has_python: project.interpreters().join("python.wasm").is_file(),
-            scripts: project.root.join("bench/programs"),
             cache: project.target.join("bench"),
             scratch,
             quick,
-            summary: false,
+            tasks: None,
             nodes: None,
             wan: WanOptions::default(),
-            large: ChosenParts::default(),
-            linux: ChosenParts::default(),
             used_ports: RefCell::default(),
             dir,
             next_number: Cell::new(0),
@@ -97,15 +87,7 @@ impl BenchEnv {
         let project = Project::find()?;
         let env = Self::with_binary(self.polity.clone(), &project, self.dir.path(), self.quick)?;
         let examples = self.examples.clone();
-        Ok(Self {
-            examples,
-            summary: self.summary,
-            nodes: self.nodes,
-            wan: self.wan.clone(),
-            large: self.large.clone(),
-            linux: self.linux.clone(),
-            ..env
-        })
+        Ok(Self { examples, tasks: self.tasks, nodes: self.nodes, wan: self.wan.clone(), ..env })
     }
 
     /// Writes a script that becomes `polity` inside a namespace, with the same process id.
@@ -176,6 +158,17 @@ impl BenchEnv {
         Ok(kept)
     }
 
+    /// An interpreter or a model program, in the place where `polity` looks for it.
+    pub(super) fn installed(&self, name: &str) -> PathBuf {
+        self.polity.with_file_name("../share/polity").join(name)
+    }
+
+    pub(super) fn require_python(&self) -> anyhow::Result<()> {
+        let path = self.installed("python.wasm");
+        ensure!(path.is_file(), "{} is missing; run: cargo xtask python", path.display());
+        Ok(())
+    }
+
     /// The build of an example.
     pub(crate) fn example(&self, name: &str) -> anyhow::Result<PathBuf> {
         let path = self.examples.join(name);
@@ -191,9 +184,14 @@ pub(crate) fn build_binaries(
 ) -> anyhow::Result<()> {
     let mut polity = steps.cargo("build --locked --release --package polity --bin polity");
     steps.run("polity, release", &mut polity)?;
-    for (package, example) in examples {
-        let line = format!("build --locked --release --package {package} --example {example}");
-        steps.run(&format!("{example}, release"), &mut steps.cargo(&line))?;
+    let examples: Vec<_> = examples.collect();
+    if examples.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    // In one command the examples share their libraries.
+    let mut build = steps.cargo("build --locked --release");
+    for (package, example) in examples {
+        build.args(["--package", package, "--example", example]);
+    }
+    steps.run("examples, release", &mut build)
 }

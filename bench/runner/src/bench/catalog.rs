@@ -1,67 +1,25 @@
-//! The bench `catalog`: how soon a write is visible on seven nodes, and queries and a reconciliation
-//! with a million entries.
+//! The bench `catalog`: how soon a write is visible on seven nodes.
 
 use super::{
     bench_env::BenchEnv,
     cluster::api_address,
     figure::{Figure, Goal, Unit},
     local_network::LocalNetwork,
-    process,
     sample::Sample,
 };
-use anyhow::{Context as _, ensure};
-use serde::Deserialize;
+use anyhow::ensure;
 use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
-    process::Command,
     time::{Duration, Instant},
 };
 use xtask_lib::steps::Steps;
 
-pub(crate) const EXAMPLE: (&str, &str) = ("catalog", "catalog_bench");
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_secs(60);
 const NODES: usize = 7;
 
-/// What the example prints.
-#[derive(Deserialize)]
-struct Report {
-    entry_bytes: f64,
-    all_bytes: f64,
-    query_ms: Vec<f64>,
-    scan_ms: Vec<f64>,
-    reconcile_ms: f64,
-    reconcile_bytes: f64,
-}
-
-pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let entries = env.full_or_quick(1_000_000, 100_000);
-    let mut example = Command::new(env.example(EXAMPLE.1)?);
-    let output = process::run(&env.scratch, example.arg(entries.to_string()), LIMIT)?;
-    let report: Report = serde_json::from_str(&output.stdout).context(EXAMPLE.1)?;
-    let queries = Sample::new(report.query_ms)?;
-    let scans = Sample::new(report.scan_ms)?;
-    Ok(vec![
-        measure_writes(env)?,
-        Figure::new(format!("two replicas of {entries} entries that differ in 100, reconciled"))
-            .with("time", report.reconcile_ms, Unit::Ms)
-            .with("sent", report.reconcile_bytes, Unit::Bytes)
-            .goal("time", Goal::AtMost(2_000.0))
-            .goal("sent", Goal::AtMost(200e3))
-            .compared_with(&Figure::new("all records").with("sent", report.all_bytes, Unit::Bytes))
-            .note("in one process; both directions, with the records"),
-        Figure::new(format!("a page of up to 100 of {entries} entries, six kinds of queries"))
-            .with("p50", queries.median(), Unit::Ms)
-            .with("p99", queries.percentile(99), Unit::Ms)
-            .with("memory for each entry", report.entry_bytes, Unit::Bytes)
-            .goal("p99", Goal::AtMost(2.0))
-            .compared_with(&Figure::new("a scan").with("p50", scans.median(), Unit::Ms))
-            .note("without HTTP"),
-    ])
-}
-
 /// Writes a name on each node in turn, and asks the others until they have it.
-fn measure_writes(env: &BenchEnv) -> anyhow::Result<Figure> {
+pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let network = LocalNetwork::start(env, NODES, 4)?;
     let apis = network.nodes.iter().map(|node| api_address(&node.data));
     let apis = apis.collect::<anyhow::Result<Vec<_>>>()?;
@@ -87,9 +45,11 @@ fn measure_writes(env: &BenchEnv) -> anyhow::Result<Figure> {
         let figure = Figure::new(title).with("p50", sample.median(), Unit::Ms);
         anyhow::Ok(figure.with("p99", sample.percentile(99), Unit::Ms))
     };
-    Ok(figure(format!("a write visible on {NODES} nodes ({writes} times)"), &visible)?
-        .goal("p99", Goal::AtMost(500.0))
-        .compared_with(&figure("durable on its own node".into(), &written)?))
+    Ok(vec![
+        figure(format!("a write visible on {NODES} nodes, {writes} times"), &visible)?
+            .goal("p99", Goal::AtMost(500.0))
+            .compared_with(&figure("durable on its own node".into(), &written)?),
+    ])
 }
 
 pub(super) fn send(

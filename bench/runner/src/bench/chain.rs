@@ -35,12 +35,10 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     let delays: Delays = serde_json::from_str(&output.stdout).context(SCRIPT)?;
 
     let node = figure("the chain's node alone", delays.node_ms)?;
-    let title = format!("live index of a Litecoin node with a block every {INTERVAL_MS} ms");
+    let title = format!("{blocks} blocks of {TRANSACTIONS_PER_BLOCK} transactions in {seconds} s");
     let index = figure(&title, delays.index_ms)?
-        .relative_goal("rate", &node, Goal::AtLeast(0.99))
-        .compared_with(&node)
-        .note(format!("{blocks} blocks of {TRANSACTIONS_PER_BLOCK} transactions in {seconds} s"))
-        .note("a Python stage with `2of3`; every transaction is in the index once");
+        .ratio_goal("rate", Goal::AtLeast(0.99))
+        .compared_with(&node);
     Ok(vec![index])
 }
 

@@ -1,14 +1,12 @@
-//! The bench `cluster`: the time of a replicated decision, the rate of trivial tasks, and the
-//! interruption after the death of a leader, with three machines of one owner.
+//! The bench `cluster`: the time of a replicated decision, and the interruption after the death of a
+//! leader, with three machines of one owner.
 
 use super::{
-    baselines,
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
     local_network::{LocalNetwork, Node},
-    process::{self, until},
+    process::until,
     sample::Sample,
-    trivial,
 };
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
@@ -21,16 +19,15 @@ use std::{
 };
 use xtask_lib::steps::Steps;
 
-/// How long one sweep, or one change of the leader, may take.
+/// How long one change of the leader, may take.
 const LIMIT: Duration = Duration::from_secs(900);
 /// How long the answer to one request may take.
 const MAX_ANSWER: Duration = Duration::from_secs(30);
 
 /// Measures a cluster of three machines.
-pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let mut cluster = OwnerCluster::start(env, 2, 3)?;
     let mut figures = vec![cluster.measure_decisions()?];
-    figures.extend(cluster.measure_sweeps(steps)?);
     figures.extend(cluster.measure_leader_failures()?);
     Ok(figures)
 }
@@ -103,37 +100,11 @@ impl<'a> OwnerCluster<'a> {
             ensure!(change_cluster(&address, &change)?, "the leader refused a change");
             took.push(start.elapsed());
         }
-        let title = "a decision of three processes, with the request for it";
+        let title = "a decision, with the request for it";
         let sample = Sample::of_times(&took)?;
         let figure =
             Figure::new(title).with_times(&sample).with("p99", sample.percentile(99), Unit::Ms);
         Ok(figure.goal("p99", Goal::AtMost(10.0)))
-    }
-
-    /// Measures jobs of many tasks that do nothing.
-    fn measure_sweeps(&self, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-        let tasks = self.env.full_or_quick(10_000, 1_000);
-        let program = trivial::write_empty_program(&self.env.new_dir("program")?)?;
-        let (leader, _) = self.leader()?;
-        let mut figures = Vec::new();
-        for wait in ["agreed", "final"] {
-            let sweep = |tasks: u64| {
-                let out = self.env.unused_path("out");
-                let mut command = self.machines[leader].polity(&["run"]);
-                command.arg(&program).args(["--fresh", "--verify", "single", "--wait", wait]);
-                command.arg("--array").arg(tasks.to_string()).arg("-o").arg(out);
-                process::run(&self.env.scratch, &mut command, LIMIT)
-            };
-            sweep(50)?;
-            let took = sweep(tasks)?.took;
-            let title = format!("{tasks} trivial tasks on 3 machines of one owner, to {wait}");
-            let rate = tasks as f64 / took.as_secs_f64();
-            let figure = Figure::new(title).with("", rate, Unit::PerS);
-            figures.push(figure.goal("", Goal::AtLeast(5_000.0)));
-        }
-        let baselines = baselines::many(self.env, steps, tasks)?;
-        let compare = |figure| baselines.iter().fold(figure, Figure::compared_with);
-        Ok(figures.into_iter().map(compare).collect())
     }
 
     /// Starts a killed machine again, and waits until it has applied the whole log.

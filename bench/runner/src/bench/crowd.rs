@@ -3,12 +3,12 @@
 use super::{
     bench_env::BenchEnv,
     figure::{Figure, Unit},
-    fleet::nodes::{run_command, wait_for_devices},
-    idle::memory_bytes,
+    fleet::{run_command, wait_for_devices},
     local_network::{LocalNetwork, Node},
     process,
     scale::{FEW_NODES, VALIDATORS},
     sweep,
+    usage::memory_bytes,
 };
 use anyhow::Context as _;
 use std::{
@@ -40,14 +40,14 @@ heartbeat_ms = 500
 election_ms = 2000
 ";
 
-/// A title, the measurement that the summary shows, and the function that measures.
-type Step = (&'static str, &'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure>);
+/// A title, and the function that measures.
+type Step = (&'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure>);
 
 /// The command comes first, because followers still apply the blocks of a sweep after its receipt.
 const STEPS: [Step; 3] = [
-    ("one command to all of", "", measure_command),
-    ("2of3 sweep on", "", measure_sweep),
-    ("memory of a node after both, among", "mean resident", measure_memory),
+    ("one command to all of", measure_command),
+    ("2of3 sweep on", measure_sweep),
+    ("memory of a node after both, among", measure_memory),
 ];
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
@@ -58,10 +58,10 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     check_no_bans(&few)?;
     drop(few);
     let network = start(env, nodes)?;
-    let figures = STEPS.iter().zip(&baselines).map(|((title, shown, measure), few)| {
+    let figures = STEPS.iter().zip(&baselines).map(|((title, measure), few)| {
         let title = format!("{title} {nodes} nodes");
         let figure = measure(env, &network)?.titled(&title).compared_with(few);
-        Ok(figure.headline(title, shown, few, None).printed())
+        Ok(figure.printed())
     });
     let figures = figures.collect();
     // A ban comes first, because it explains a failed step.
@@ -145,7 +145,7 @@ fn measure_sweep(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figur
 }
 
 fn measure_command(env: &BenchEnv, network: &LocalNetwork) -> anyhow::Result<Figure> {
-    let took = run_command(env, network.home(), &[], network.nodes.len())?;
+    let took = run_command(env, network.home(), network.nodes.len())?;
     Ok(figure(network).with("", took.as_secs_f64() * 1e3, Unit::Ms))
 }
 

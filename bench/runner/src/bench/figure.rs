@@ -1,8 +1,11 @@
-//! One row of the table of figures: measurements, their goals, and a comparison with other software
+//! One row of a table: measurements, their goals, and a comparison with other software
 //! or with the bare hardware.
 
 use super::sample::Sample;
 use anyhow::ensure;
+use std::time::Duration;
+
+pub(super) const COLUMNS: [&str; 5] = ["what", "Polity", "compared with", "ratio", "goal"];
 
 /// The unit of a value, which decides how the value is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +22,6 @@ pub(crate) enum Unit {
     Percent,
     Ratio,
     Count,
-    Minutes,
 }
 
 impl Unit {
@@ -36,7 +38,6 @@ impl Unit {
             Self::Percent => format!("{}%", digits(value)),
             Self::Ratio => format!("{value:.3}"),
             Self::Count => digits(value),
-            Self::Minutes => format!("{} min", digits(value)),
         }
     }
 }
@@ -68,78 +69,56 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
-    fn text(self, unit: Unit) -> String {
+    fn is_met(self, value: f64) -> bool {
         match self {
-            Self::AtMost(bound) => format!("≤ {}", unit.text(bound)),
-            Self::AtLeast(bound) => format!("≥ {}", unit.text(bound)),
+            Self::AtMost(bound) => value <= bound,
+            Self::AtLeast(bound) => value >= bound,
         }
     }
 
-    /// By how much a value misses the goal; `None` if it meets the goal.
-    fn missed_by(self, value: f64) -> Option<f64> {
-        let difference = match self {
-            Self::AtMost(bound) => value - bound,
-            Self::AtLeast(bound) => bound - value,
-        };
-        (difference > 0.0).then_some(difference)
-    }
-
-    fn times(self, factor: f64) -> Self {
+    /// The bound, and whether the value meets it.
+    fn verdict(self, value: f64, format: impl Fn(f64) -> String) -> String {
+        let result = if self.is_met(value) { "met" } else { "**missed**" };
         match self {
-            Self::AtMost(bound) => Self::AtMost(bound * factor),
-            Self::AtLeast(bound) => Self::AtLeast(bound * factor),
-        }
-    }
-
-    fn bound(self) -> f64 {
-        match self {
-            Self::AtMost(bound) | Self::AtLeast(bound) => bound,
+            Self::AtMost(bound) => format!("≤ {}, {result}", format(bound)),
+            Self::AtLeast(bound) => format!("≥ {}, {result}", format(bound)),
         }
     }
 }
 
 /// One measured value.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Measurement {
+struct Measurement {
     name: &'static str,
     value: f64,
     unit: Unit,
     goal: Option<Goal>,
+    /// The goal for this value divided by that of the first baseline.
+    ratio_goal: Option<Goal>,
 }
 
-/// The same measurements of other software or of the hardware, from the same run.
-#[derive(Clone, Debug, PartialEq)]
-struct Baseline {
-    name: String,
-    measurements: Vec<Measurement>,
-}
-
-/// One row of the table.
-#[derive(Clone, Debug, PartialEq)]
+/// One row of a table.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Figure {
     title: String,
     measurements: Vec<Measurement>,
-    baselines: Vec<Baseline>,
+    /// The same measurements of other software or of the hardware, from the same run.
+    baselines: Vec<Figure>,
     notes: Vec<String>,
-    /// The cells of its row in the summary.
-    headline: Option<[String; 5]>,
-    /// The ratio of its headline, or of its first relative goal.
-    ratio: Option<f64>,
+    /// The lowest and the highest main value of several runs.
+    range: Option<(f64, f64)>,
     is_printed: bool,
 }
 
 impl Figure {
     /// A row without measurements.
     pub(crate) fn new(title: impl Into<String>) -> Self {
-        Self {
-            title: title.into(),
-            measurements: Vec::new(),
-            baselines: Vec::new(),
-            notes: Vec::new(),
-            headline: None,
-            ratio: None,
-            is_printed: false,
-        }
+        Self { title: title.into(), ..Self::default() }
+    }
+
+    /// A row with one time.
+    pub(crate) fn of_time(title: impl Into<String>, took: Duration) -> Self {
+        Self::new(title).with_time("", took)
     }
 
     /// Replaces the title.
@@ -149,8 +128,17 @@ impl Figure {
 
     /// Adds a measurement without a goal. The name is empty if the row has only one.
     pub(crate) fn with(mut self, name: &'static str, value: f64, unit: Unit) -> Self {
-        self.measurements.push(Measurement { name, value, unit, goal: None });
+        self.measurements.push(Measurement { name, value, unit, goal: None, ratio_goal: None });
         self
+    }
+
+    pub(crate) fn with_time(self, name: &'static str, took: Duration) -> Self {
+        self.with(name, took.as_secs_f64() * 1e3, Unit::Ms)
+    }
+
+    /// Adds the median and p95 of times in milliseconds.
+    pub(crate) fn with_times(self, sample: &Sample) -> Self {
+        self.with("p50", sample.median(), Unit::Ms).with("p95", sample.p95(), Unit::Ms)
     }
 
     /// Sets the goal of a measurement.
@@ -161,16 +149,17 @@ impl Figure {
         self
     }
 
-    /// Adds the median and p95 of times in milliseconds.
-    pub(crate) fn with_times(self, sample: &Sample) -> Self {
-        self.with("p50", sample.median(), Unit::Ms).with("p95", sample.p95(), Unit::Ms)
+    /// Sets the goal for a measurement divided by that of the first baseline.
+    pub(crate) fn ratio_goal(mut self, name: &str, goal: Goal) -> Self {
+        for measurement in self.measurements.iter_mut().filter(|m| m.name == name) {
+            measurement.ratio_goal = Some(goal);
+        }
+        self
     }
 
-    /// Adds a comparison with `other`, whose measurements have the same names and units.
+    /// Adds a baseline, whose measurements have the same names and units.
     pub(crate) fn compared_with(mut self, other: &Self) -> Self {
-        let (name, measurements) = (other.title.clone(), other.measurements.clone());
-        self.baselines.push(Baseline { name, measurements });
-        self.notes.extend(other.notes.iter().cloned());
+        self.baselines.push(other.clone());
         self
     }
 
@@ -178,57 +167,6 @@ impl Figure {
     pub(crate) fn note(mut self, note: impl Into<String>) -> Self {
         self.notes.push(note.into());
         self
-    }
-
-    /// Removes the remarks, which a comparison would repeat.
-    pub(crate) fn without_notes(self) -> Self {
-        Self { notes: Vec::new(), ..self }
-    }
-
-    /// Sets the goal of a measurement as a multiple of that of `other`, if that is available.
-    pub(crate) fn relative_goal(mut self, name: &str, other: &Self, ratio: Goal) -> Self {
-        self.ratio = self.ratio.or(self.ratio_to(name, other));
-        match other.measurement(name) {
-            Some(theirs) => self.goal(name, ratio.times(theirs.value)),
-            None => self,
-        }
-    }
-
-    /// Shows a measurement in the summary, as a ratio to that of `other`. `goal` bounds the ratio.
-    pub(crate) fn headline(
-        mut self,
-        title: impl Into<String>,
-        name: &str,
-        other: &Self,
-        goal: Option<Goal>,
-    ) -> Self {
-        let (ours, theirs) = (self.measurement(name), other.measurement(name));
-        let text = |measurement: Option<&Measurement>| {
-            measurement.map_or("not available".into(), |m| m.unit.text(m.value))
-        };
-        let ratio = self.ratio_to(name, other);
-        let verdict = goal.zip(ratio).map(|(goal, ratio)| {
-            let sign = if matches!(goal, Goal::AtMost(_)) { "≤" } else { "≥" };
-            let result = if goal.missed_by(ratio).is_some() { "missed" } else { "met" };
-            format!("{sign} {}, {result}", (goal.bound() * 100.0).round() / 100.0)
-        });
-        self.headline = Some([
-            title.into(),
-            text(ours),
-            format!("{}: {}", other.title, text(theirs)),
-            ratio.map_or("–".into(), |ratio| format!("**{}**", digits(ratio))),
-            verdict.unwrap_or_else(|| "–".into()),
-        ]);
-        self.ratio = ratio;
-        match goal {
-            Some(goal) => self.relative_goal(name, other, goal),
-            None => self,
-        }
-    }
-
-    /// The cells of its row in the summary: title, our value, theirs, ratio, goal.
-    pub(crate) fn headline_cells(&self) -> Option<&[String; 5]> {
-        self.headline.as_ref()
     }
 
     /// Takes each row from the run in which it was the median, so that both sides of its ratios come
@@ -240,112 +178,78 @@ impl Figure {
     }
 
     fn median(mut runs: Vec<&Self>) -> Self {
-        let value = |run: &Self| run.main_value().map_or(0.0, |main| main.value);
-        runs.sort_by(|one, other| value(one).total_cmp(&value(other)));
-        let mut median = runs[runs.len() / 2].clone();
-        let ([low, .., high], Some(main)) = (&runs[..], median.main_value()) else { return median };
-        let (low, high) = (value(low), value(high));
-        if let Some([.., ratio, _]) = &mut median.headline {
-            *ratio = format!("{ratio} ({} to {})", digits(low), digits(high));
+        runs.sort_by(|one, other| one.main_value().total_cmp(&other.main_value()));
+        let median = runs[runs.len() / 2].clone();
+        let [low, .., high] = runs[..] else { return median };
+        Self { range: Some((low.main_value(), high.main_value())), is_printed: false, ..median }
+    }
+
+    /// What the runs of a row are ordered by: its first ratio, or else its first measurement.
+    fn main_value(&self) -> f64 {
+        match self.ratios().first() {
+            Some((_, ratio)) => *ratio,
+            None => self.measurements.first().map_or(0.0, |first| first.value),
         }
-        let range = format!("{} {} to {}", main.name, main.unit.text(low), main.unit.text(high));
-        median.notes.push(format!("median of {} runs, {}", runs.len(), range.trim_start()));
-        let missed = runs.iter().filter(|run| run.misses_a_goal()).count();
-        if missed > 0 && !median.misses_a_goal() {
-            median.notes.push(format!("{missed} of them missed a goal"));
-        }
-        Self { is_printed: false, ..median }
     }
 
-    /// What the runs of a row are ordered by.
-    fn main_value(&self) -> Option<Measurement> {
-        let ratio = |value| Measurement { name: "ratio", value, unit: Unit::Ratio, goal: None };
-        let with_goal = self.measurements.iter().find(|measurement| measurement.goal.is_some());
-        self.ratio.map(ratio).or(with_goal.or(self.measurements.first()).cloned())
+    /// The ratios that have a goal, or else the first one.
+    fn ratios(&self) -> Vec<(&Measurement, f64)> {
+        let theirs = self.baselines.first().map_or(&[][..], |first| &first.measurements);
+        let ratios = self.measurements.iter().filter_map(|ours| {
+            Some((ours, ours.value / theirs.iter().find(|m| m.name == ours.name)?.value))
+        });
+        let with_goal: Vec<_> = ratios.clone().filter(|(m, _)| m.ratio_goal.is_some()).collect();
+        if with_goal.is_empty() { ratios.take(1).collect() } else { with_goal }
     }
 
-    fn misses_a_goal(&self) -> bool {
-        self.measurements.iter().any(|m| m.goal.and_then(|goal| goal.missed_by(m.value)).is_some())
-    }
-
-    pub(super) fn ratio_to(&self, name: &str, other: &Self) -> Option<f64> {
-        Some(self.measurement(name)?.value / other.measurement(name)?.value)
-    }
-
-    fn measurement(&self, name: &str) -> Option<&Measurement> {
-        self.measurements.iter().find(|measurement| measurement.name == name)
-    }
-
-    /// The cells of the row: title, goals, measurements, verdict, comparisons.
+    /// The cells of the row, in the order of [`COLUMNS`].
     pub(crate) fn cells(&self) -> [String; 5] {
         let mut title = self.title.clone();
         if !self.notes.is_empty() {
             title = format!("{title} ({})", self.notes.join("; "));
         }
-        let goals = self.measurements.iter().filter_map(|measurement| {
-            let goal = measurement.goal?.text(measurement.unit);
-            Some(format!("{} {goal}", measurement.name).trim_start().to_string())
-        });
-        let goals: Vec<_> = goals.collect();
-        let comparisons: Vec<_> = self.baselines.iter().map(|other| self.compare(other)).collect();
-        let or_none = |texts: Vec<String>| match texts.is_empty() {
-            true => "–".to_string(),
-            false => texts.join(", "),
-        };
-        let measured = list(&self.measurements);
-        let verdict = or_none(self.verdict());
-        [title, or_none(goals), or_none(vec![measured]), verdict, or_none(comparisons)]
+        let mut values = self.values();
+        let mut ratios = Vec::new();
+        let mut goals = Vec::new();
+        for (Measurement { name, ratio_goal, .. }, ratio) in self.ratios() {
+            ratios.push(named(name, &digits(ratio)));
+            if let Some(goal) = ratio_goal {
+                let verdict = goal.verdict(ratio, |bound| bound.to_string());
+                goals.push(named(name, &format!("ratio {verdict}")));
+            }
+        }
+        for Measurement { name, value, unit, goal, .. } in &self.measurements {
+            if let Some(goal) = goal {
+                goals.push(named(name, &goal.verdict(*value, |bound| unit.text(bound))));
+            }
+        }
+        if let Some((low, high)) = self.range {
+            if let Some(ratio) = ratios.first_mut() {
+                *ratio += &format!(" ({} to {})", digits(low), digits(high));
+            } else if let Some(Measurement { unit, .. }) = self.measurements.first() {
+                values[0] += &format!(" ({} to {})", unit.text(low), unit.text(high));
+            }
+        }
+        let describe = |other: &Self| format!("{}: {}", other.title, other.values().join(", "));
+        let baselines: Vec<_> = self.baselines.iter().map(describe).collect();
+        [title, values.join(", "), baselines.join("; "), ratios.join(", "), goals.join("; ")]
+    }
+
+    fn values(&self) -> Vec<String> {
+        self.measurements.iter().map(|m| named(m.name, &m.unit.text(m.value))).collect()
     }
 
     /// Prints the row, at most once. A long bench calls this as soon as a row is complete.
     pub(crate) fn printed(self) -> Self {
         if !self.is_printed {
-            let [title, goal, measured, verdict, comparisons] = self.cells();
-            println!("{title}: {measured} | goal {goal}: {verdict} | beside: {comparisons}");
+            println!("| {} |", self.cells().join(" | "));
         }
         Self { is_printed: true, ..self }
     }
-
-    fn verdict(&self) -> Vec<String> {
-        let mut missed = Vec::new();
-        let mut goals = 0;
-        for Measurement { name, value, unit, goal } in &self.measurements {
-            let Some(goal) = goal else { continue };
-            goals += 1;
-            if let Some(by) = goal.missed_by(*value) {
-                let percent = by / goal.bound() * 100.0;
-                let text = format!("{name} missed by {} ({percent:.0}%)", unit.text(by));
-                missed.push(text.trim_start().to_string());
-            }
-        }
-        match (goals, missed.is_empty()) {
-            (0, _) => Vec::new(),
-            (_, true) => vec!["met".into()],
-            (_, false) => missed,
-        }
-    }
-
-    fn compare(&self, other: &Baseline) -> String {
-        let ratios = other.measurements.iter().filter_map(|theirs| {
-            let ours = self.measurements.iter().find(|m| m.name == theirs.name)?;
-            let ratio = ours.value / theirs.value;
-            ratio.is_finite().then(|| format!("{} {ratio:.2}", theirs.name).trim().to_string())
-        });
-        let ratios: Vec<_> = ratios.collect();
-        let numbers = list(&other.measurements);
-        match ratios.is_empty() {
-            true => format!("{}: {numbers}", other.name),
-            false => format!("{}: {numbers} (ours/theirs {})", other.name, ratios.join(", ")),
-        }
-    }
 }
 
-fn list(measurements: &[Measurement]) -> String {
-    let text = |m: &Measurement| format!("{} {}", m.name, m.unit.text(m.value)).trim().to_string();
-    match measurements.is_empty() {
-        true => "not available".into(),
-        false => measurements.iter().map(text).collect::<Vec<_>>().join(", "),
-    }
+fn named(name: &str, text: &str) -> String {
+    format!("{name} {text}").trim_start().into()
 }
 
 #[cfg(test)]
@@ -353,44 +257,33 @@ mod tests {
     use super::{Figure, Goal, Unit, digits};
 
     #[test]
-    fn a_row_shows_missed_goals_and_comparisons() {
+    fn a_row_shows_comparisons_and_missed_goals() {
         let baseline = Figure::new("baseline").with("p50", 60.0, Unit::Ms);
-        let figure = Figure::new("warm")
+        let figure = Figure::new("call")
             .with("p50", 45.0, Unit::Ms)
             .with("p95", 64.0, Unit::Ms)
-            .goal("p50", Goal::AtMost(30.0))
+            .ratio_goal("p50", Goal::AtMost(0.5))
             .goal("p95", Goal::AtMost(65.0))
             .compared_with(&baseline)
             .note("idle");
-        let [title, goal, measured, verdict, comparisons] = figure.cells();
-        assert_eq!(title, "warm (idle)");
-        assert_eq!(goal, "p50 ≤ 30.0 ms, p95 ≤ 65.0 ms");
+        let [title, measured, comparisons, ratio, goals] = figure.cells();
+        assert_eq!(title, "call (idle)");
         assert_eq!(measured, "p50 45.0 ms, p95 64.0 ms");
-        assert_eq!(verdict, "p50 missed by 15.0 ms (50%)");
-        assert_eq!(comparisons, "baseline: p50 60.0 ms (ours/theirs p50 0.75)");
+        assert_eq!(comparisons, "baseline: p50 60.0 ms");
+        assert_eq!(ratio, "p50 0.75");
+        assert_eq!(goals, "p50 ratio ≤ 0.5, **missed**; p95 ≤ 65.0 ms, met");
     }
 
     #[test]
     fn a_row_comes_from_the_run_with_the_median_ratio() {
         let rate = |title: &str, value| Figure::new(title).with("", value, Unit::PerS);
         let runs = [(200.0, 200.0), (300.0, 100.0), (100.0, 50.0)].map(|(ours, theirs)| {
-            vec![rate("a", ours).headline("a", "", &rate("peer", theirs), Some(Goal::AtLeast(1.5)))]
+            vec![rate("a", ours).compared_with(&rate("peer", theirs)), rate("alone", ours)]
         });
         let rows = Figure::medians(&runs).expect("the runs have the same rows");
-        let cells = rows[0].headline_cells().expect("a headline");
-        assert_eq!(cells[1..4], ["100/s", "peer: 50.0/s", "**2.00** (1.00 to 3.00)"]);
-        let title = "a (median of 3 runs, ratio 1.000 to 3.000; 1 of them missed a goal)";
-        assert_eq!(rows[0].cells()[0], title);
+        assert_eq!(rows[0].cells(), ["a", "100/s", "peer: 50.0/s", "2.00 (1.00 to 3.00)", ""]);
+        assert_eq!(rows[1].cells(), ["alone", "200/s (100/s to 300/s)", "", "", ""]);
         assert_eq!(Figure::medians(&runs[..1]).expect("one run"), runs[0]);
-    }
-
-    #[test]
-    fn only_a_figure_with_a_goal_has_a_verdict() {
-        let figure = Figure::new("rate").with("", 3100.0, Unit::PerS);
-        assert_eq!(figure.cells(), ["rate", "–", "3,100/s", "–", "–"]);
-        let [.., verdict, comparisons] =
-            figure.goal("", Goal::AtLeast(3000.0)).compared_with(&Figure::new("absent")).cells();
-        assert_eq!((verdict.as_str(), comparisons.as_str()), ("met", "absent: not available"));
     }
 
     #[test]

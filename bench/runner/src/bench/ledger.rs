@@ -1,4 +1,4 @@
-//! The bench `ledger`: signed transactions of many keys, submitted to four validators over real
+//! The bench `ledger`: signed orders of many keys, submitted to four validators over real
 //! connections as a node submits them, until they are final.
 
 use super::{
@@ -20,6 +20,8 @@ use xtask_lib::steps::Steps;
 
 /// Package and name of the example that submits them; see `crates/node/examples/ledger_load`.
 pub(crate) const EXAMPLE: (&str, &str) = ("polity", "ledger_load");
+/// The number of keys that sign the orders.
+const OWNERS: u32 = 100;
 /// How long one load may take.
 const LIMIT_S: u64 = 120;
 /// How long it may take to found the polity.
@@ -50,9 +52,6 @@ enum Halfway {
 #[derive(Clone, Copy)]
 struct Load {
     title: &'static str,
-    /// `order` or `agree`.
-    kind: &'static str,
-    owners: u32,
     /// Transactions in a second; 0 for as many as the validators accept.
     rate: u64,
     /// The duration in seconds if there is a rate, else the number of transactions.
@@ -62,77 +61,44 @@ struct Load {
 }
 
 /// A load without incidents for four validators.
-const CALM: Load = Load {
-    title: "flat out",
-    kind: "order",
-    owners: 100,
-    rate: 0,
-    amount: 80_000,
-    validators: 4,
-    halfway: Halfway::Nothing,
-};
+const CALM: Load =
+    Load { title: "flat out", rate: 0, amount: 80_000, validators: 4, halfway: Halfway::Nothing };
 
-const ALONE: Load = Load { title: "flat out, one validator", validators: 1, ..CALM };
-
-const OTHER_LOADS: [Load; 5] = [
-    Load { title: "at the goal", rate: 10_000, amount: 8, ..CALM },
-    Load { title: "at an eighth", rate: 1_000, amount: 15, ..CALM },
-    Load { owners: 1_000, amount: 40_000, ..CALM },
-    Load { kind: "agree", amount: 20_000, ..CALM },
-    Load { title: "a validator killed", rate: 500, amount: 20, halfway: Halfway::Kill, ..CALM },
+const LOADS: [Load; 5] = [
+    CALM,
+    Load { title: "flat out, one validator", validators: 1, ..CALM },
+    Load { title: "1,000 a second", rate: 1_000, amount: 15, ..CALM },
+    Load { title: "500 a second, a validator killed", halfway: Halfway::Kill, ..LIGHT },
+    Load {
+        title: "500 a second, one of seven validators replaced",
+        validators: 7,
+        halfway: Halfway::Change,
+        ..LIGHT
+    },
 ];
+const LIGHT: Load = Load { rate: 500, amount: 20, ..CALM };
 
 /// The results that the example prints.
 #[derive(Deserialize)]
 struct Report {
     count: u64,
-    size_bytes: f64,
     #[serde(rename = "final")]
     finals: u64,
     rate: f64,
     p50_ms: Option<f64>,
     p95_ms: Option<f64>,
     gap_ms: f64,
-    blocks: u64,
-    refused: u64,
 }
 
-/// Measures all loads.
-pub(crate) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let mut figures = Vec::new();
-    for (load, title, rate) in [
-        (CALM, "signed orders that 4 validators make final", RATE_GOAL),
-        (ALONE, "signed orders that one validator makes final", ALONE_RATE_GOAL),
-    ] {
-        let target = Figure::new("the design's target").with("rate", rate, Unit::PerS);
-        let goal = Some(Goal::AtLeast(1.0));
-        figures.push(measure(env, load)?.headline(title, "rate", &target, goal).printed());
-    }
-    if !env.summary {
-        for load in OTHER_LOADS {
-            figures.push(measure(env, load)?.printed());
-        }
-    }
-    Ok(figures)
-}
-
-/// Measures a load while one of the validators is replaced.
-pub(super) fn with_change(
-    env: &BenchEnv,
-    title: &'static str,
-    validators: usize,
-) -> anyhow::Result<Figure> {
-    measure(
-        env,
-        Load { title, rate: 500, amount: 20, validators, halfway: Halfway::Change, ..CALM },
-    )
+pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
+    LOADS.into_iter().map(|load| measure(env, load).map(Figure::printed)).collect()
 }
 
 /// Measures one load with a new polity, so that earlier transactions have no influence.
 fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
     let program = env.example(EXAMPLE.1)?;
     let dir = env.new_dir("ledger")?;
-    let (owners, validators) = (load.owners.to_string(), load.validators.to_string());
+    let (owners, validators) = (OWNERS.to_string(), load.validators.to_string());
     let mut found = Command::new(&program);
     found.arg("found").arg(&dir).args([&owners, &validators]);
     process::run(&env.scratch, &mut found, MAX_FOUND)?;
@@ -143,7 +109,7 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
     let amount = env.full_or_quick(load.amount, (load.amount / 4).max(4));
     let count = if load.rate == 0 { amount } else { load.rate * amount };
     let mut command = Command::new(&program);
-    command.arg("load").arg(&dir).args([&owners, &validators]).arg(load.kind);
+    command.arg("load").arg(&dir).args([&owners, &validators]).arg("order");
     command.args([count, load.rate, LIMIT_S].map(|number| number.to_string()));
     let halfway = Duration::from_secs(amount / 2);
     let mut cpu_before_s = 0.0;
@@ -165,7 +131,7 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
         return Ok(figure);
     }
     let cpu_us = (mean_cpu_seconds(&network)? - cpu_before_s) * 1e6 / report.finals as f64;
-    Ok(figure.with("processor time of one validator for each", cpu_us, Unit::Us))
+    Ok(figure.with("a validator's processor time for each", cpu_us, Unit::Us))
 }
 
 fn mean_cpu_seconds(network: &LocalNetwork) -> anyhow::Result<f64> {
@@ -193,26 +159,18 @@ fn replace_validator(env: &BenchEnv, network: &LocalNetwork, by: &Node) -> anyho
 }
 
 fn figure(load: Load, report: &Report) -> Figure {
-    let transactions = if load.kind == "order" { "orders" } else { "agreements (3 signatures)" };
-    let bytes = report.size_bytes;
-    let Load { title, owners, rate, .. } = load;
-    let asked = if rate == 0 { String::new() } else { format!(", {rate}/s asked") };
-    let mut figure = Figure::new(format!("signed {transactions}, {owners} keys, {title}{asked}"))
-        .with("rate", report.rate, Unit::PerS);
+    let mut figure = Figure::new(load.title).with("rate", report.rate, Unit::PerS);
     if let (Some(p50), Some(p95)) = (report.p50_ms, report.p95_ms) {
         figure = figure.with("finality p50", p50, Unit::Ms).with("p95", p95, Unit::Ms);
     }
-    figure = figure
-        .with("longest time without a block", report.gap_ms, Unit::Ms)
-        .note(format!("{} of {bytes:.0} B in {} blocks", report.count, report.blocks));
+    if load.halfway != Halfway::Nothing {
+        figure = figure.with("longest time without a block", report.gap_ms, Unit::Ms);
+    }
     if report.finals < report.count {
         let lost = report.count - report.finals;
         figure = figure.note(format!("{lost} not final after {LIMIT_S} s"));
     }
-    if report.refused > 0 {
-        figure = figure.note(format!("{} times a pool was full", report.refused));
-    }
-    match (load.halfway, rate) {
+    match (load.halfway, load.rate) {
         (Halfway::Change, _) => {
             figure.goal("longest time without a block", Goal::AtMost(CHANGE_GOAL_MS))
         }

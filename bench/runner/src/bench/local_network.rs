@@ -2,8 +2,8 @@
 
 use super::{
     bench_env::BenchEnv,
-    idle::{cpu_seconds, memory_bytes},
     process::{self, tail, until},
+    usage::{cpu_seconds, memory_bytes},
 };
 use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
@@ -125,7 +125,7 @@ impl LocalNetwork {
     /// Starts another machine of the last owner, which joins the owner's cluster.
     pub(crate) fn start_machine(&self, env: &BenchEnv) -> anyhow::Result<Node> {
         let first = self.nodes.last().context("the network has no nodes")?;
-        let node = Self::join(env, first.polity(&["cluster", "add"]), 2, None)?;
+        let node = Self::join(env, first.polity(&["cluster", "add"]), 2)?;
         // Benches submit jobs on every machine, which needs the owner's key.
         let (from, to) = (first.data.join("owner.key"), node.data.join("owner.key"));
         fs::copy(&from, &to).with_context(|| to.display().to_string())?;
@@ -134,12 +134,7 @@ impl LocalNetwork {
 
     /// Starts the node of a new owner, which the first one invites.
     pub(crate) fn start_guest(&self, env: &BenchEnv) -> anyhow::Result<Node> {
-        Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64, None)
-    }
-
-    /// Starts another machine of the first owner, outside of a cluster.
-    pub(crate) fn start_device(&self, env: &BenchEnv) -> anyhow::Result<Node> {
-        Self::join(env, self.home().polity(&["invite", "--mine"]), 1, None)
+        Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64)
     }
 
     /// Starts `count` machines of the first owner with its settings, and does not wait for them. They
@@ -152,39 +147,9 @@ impl LocalNetwork {
         lines.iter().map(|line| Self::start_joining(env, line, &files)).collect()
     }
 
-    /// Starts a polity of one owner, like that of the background node, with `count` processes.
-    /// Each has these settings, and the first is the only validator.
-    pub(crate) fn start_alone(env: &BenchEnv, count: usize, config: &str) -> anyhow::Result<Self> {
-        let data_home = env.new_dir("alone")?;
-        for args in [&["node", "describe"][..], &["down"]] {
-            let mut command = Command::new(&env.polity);
-            command.args(args).env("XDG_DATA_HOME", &data_home).env_remove("POLITY_DATA");
-            process::run(&env.scratch, &mut command, MAX_COMMAND)?;
-        }
-        let data = data_home.join("polity-embedded");
-        fs::write(data.join("config.toml"), config)?;
-        let listen = listen_args(env)?;
-        let mut first = Node::start(&env.polity, &data, &listen.clone(), listen)?;
-        first.wait_until_ready(env, 1)?;
-        let mut network = Self { nodes: vec![first], genesis: data.join("genesis.polity") };
-        for _ in 1..count {
-            let invite = network.home().polity(&["invite", "--mine"]);
-            network.nodes.push(Self::join(env, invite, 1, Some(&data))?);
-        }
-        Ok(network)
-    }
-
     /// Starts a node with the line that a command prints, and waits until it sees `parties`.
-    /// The node gets the settings and the owner's key of the data directory `like`.
-    fn join(
-        env: &BenchEnv,
-        invite: Command,
-        parties: u64,
-        like: Option<&Path>,
-    ) -> anyhow::Result<Node> {
-        let files = like.map(|like| vec![like.join("config.toml"), like.join("owner.key")]);
-        let line = write_line(env, invite)?;
-        let mut node = Self::start_joining(env, &line, &files.unwrap_or_default())?;
+    fn join(env: &BenchEnv, invite: Command, parties: u64) -> anyhow::Result<Node> {
+        let mut node = Self::start_joining(env, &write_line(env, invite)?, &[])?;
         node.wait_until_ready(env, parties)?;
         Ok(node)
     }
@@ -385,11 +350,6 @@ impl Node {
     }
 
     /// Stops the node in an orderly way, and waits for its end.
-    pub(crate) fn stop(mut self) -> anyhow::Result<()> {
-        self.shut_down()
-    }
-
-    /// Like [`Node::stop`], for a node that starts again later.
     pub(crate) fn shut_down(&mut self) -> anyhow::Result<()> {
         self._stdin = None;
         until("a node to stop", MAX_START, || Ok(self.child.try_wait()?)).map(drop)

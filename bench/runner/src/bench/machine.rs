@@ -10,16 +10,12 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// The sources of the measured programs.
-const SOURCES: [&str; 4] = ["crates", "python", "Cargo.toml", "Cargo.lock"];
+/// The sources of the measured programs, and of the benches.
+const SOURCES: [&str; 6] =
+    ["crates", "python", "bench", ":!bench/README.md", "Cargo.toml", "Cargo.lock"];
 const IDLE_WINDOW: Duration = Duration::from_secs(3);
 const IDLE_ATTEMPTS: u32 = 200;
 const MAX_BUSY_SHARE: f64 = 0.05;
-
-/// A description of this machine at this moment, and of the sources in `root`.
-pub(crate) fn describe(root: &Path) -> anyhow::Result<String> {
-    Ok(format!("{}, {}", today()?, origin(root)?))
-}
 
 /// Writes the page cache to the disk, and waits until processors and disks have little to do.
 pub(super) fn wait_until_idle() -> anyhow::Result<()> {
@@ -48,33 +44,31 @@ fn busy_and_idle_ticks(stat: &str) -> Option<(f64, f64)> {
     Some((ticks.iter().sum::<f64>() - idle, idle))
 }
 
-/// The part of the description that is the same for comparable measurements.
+/// Names the commit and the machine.
 pub(crate) fn origin(root: &Path) -> anyhow::Result<String> {
     let cores = std::thread::available_parallelism().context("processors")?;
     let model = value_of("/proc/cpuinfo", "model name")?;
     let memory = value_of("/proc/meminfo", "MemTotal")?;
     let kib: u64 = memory.trim_end_matches("kB").trim().parse().context("/proc/meminfo")?;
     let gib = (kib + (1 << 19)) >> 20;
-    let sources = sources(root).map(|name| format!(", sources {name}")).unwrap_or_default();
-    Ok(format!("{cores} cores ({model}), {gib} GiB{sources}"))
+    Ok(format!("commit {}, on {cores} cores ({model}) with {gib} GiB", commit(root)?))
 }
 
-/// The last commit that changed the sources, and whether the working tree differs from it; `None`
-/// outside of a git checkout.
-fn sources(root: &Path) -> Option<String> {
+/// The last commit that changed the sources. Nobody could repeat a measurement of other sources.
+fn commit(root: &Path) -> anyhow::Result<String> {
     let git = |args: &[&str]| {
-        let output = Command::new("git")
-            .args(args)
-            .arg("--")
-            .args(SOURCES)
-            .current_dir(root)
-            .output()
-            .ok()?;
-        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
+        let mut git = Command::new("git");
+        let output = git.args(args).arg("--").args(SOURCES).current_dir(root).output()?;
+        ensure!(output.status.success(), "git: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8_lossy(&output.stdout).trim().to_string())
     };
-    let commit = git(&["log", "-1", "--format=%h", "--abbrev=8"])?;
     let changed = git(&["status", "--porcelain", "--untracked-files=no"])?;
-    Some(if changed.is_empty() { commit } else { format!("{commit} with changes") })
+    ensure!(
+        changed.is_empty(),
+        "a table names its commit; commit these files, or only print the figures with --busy:\n\
+         {changed}"
+    );
+    git(&["log", "-1", "--format=%h", "--abbrev=8"])
 }
 
 /// The value of a line `key: value`.
@@ -88,7 +82,7 @@ fn value_of(path: &str, key: &str) -> anyhow::Result<String> {
 }
 
 /// Today's date in UTC, as `YYYY-MM-DD`.
-fn today() -> anyhow::Result<String> {
+pub(super) fn today() -> anyhow::Result<String> {
     let seconds = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let (year, month, day) = civil_from_days(seconds / 86_400);
     Ok(format!("{year}-{month:02}-{day:02}"))
@@ -110,8 +104,8 @@ fn civil_from_days(days: u64) -> (u64, u64, u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::{busy_and_idle_ticks, civil_from_days, describe};
-    use std::path::Path;
+    use super::{busy_and_idle_ticks, civil_from_days, origin};
+    use std::{fs, process::Command};
 
     #[test]
     fn only_the_fourth_counter_is_idle_time_and_guests_count_once() {
@@ -128,8 +122,17 @@ mod tests {
     }
 
     #[test]
-    fn the_description_contains_the_number_of_cores() {
-        let text = describe(Path::new("/")).expect("files of /proc");
-        assert!(text.contains("cores"), "{text}");
+    fn only_committed_sources_have_an_origin() -> anyhow::Result<()> {
+        let root = tempfile::tempdir()?;
+        let script = "git init -q && mkdir bench && touch Cargo.toml bench/README.md && git add . && \
+                      git -c user.name=a -c user.email=a@b -c commit.gpgsign=false commit -qm a";
+        assert!(Command::new("sh").args(["-c", script]).current_dir(&root).status()?.success());
+        fs::write(root.path().join("bench/README.md"), "an earlier table")?;
+        let text = origin(root.path())?;
+        assert!(text.starts_with("commit ") && text.contains(" cores "), "{text}");
+        fs::write(root.path().join("Cargo.toml"), "changed")?;
+        let error = origin(root.path()).expect_err("a source has changed");
+        assert!(error.to_string().contains("Cargo.toml"), "{error}");
+        Ok(())
     }
 }

@@ -38,17 +38,15 @@ fn figure(report: &Report) -> anyhow::Result<Figure> {
     let times = report.ms.len();
     if report.what == "admission" {
         let memory_per_job = report.mib * f64::from(1 << 20) / times as f64;
-        return Ok(Figure::new("a job of 1,000,000 tasks is taken, with 1,000 nodes")
+        return Ok(Figure::new("accepting a job of 1,000,000 tasks")
             .with("longest", sample.percentile(100), Unit::Ms)
             .goal("longest", Goal::AtMost(1_000.0))
             .with("memory", memory_per_job, Unit::Memory)
-            .goal("memory", Goal::AtMost(f64::from(50 << 20)))
-            .note(format!("{times} times")));
+            .goal("memory", Goal::AtMost(f64::from(50 << 20))));
     }
-    let title = format!("decision, 1,000 nodes, 100,000 tasks that wait, {}", report.what);
+    let title = format!("a decision, {}", report.what);
     Ok(Figure::new(title)
         .with("p50", sample.median(), Unit::Ms)
         .with("p99", sample.percentile(99), Unit::Ms)
-        .goal("p99", Goal::AtMost(1.0))
-        .note(format!("{times} times")))
+        .goal("p99", Goal::AtMost(1.0)))
 }

@@ -10,8 +10,9 @@ use super::{
     cluster::api_address,
     figure::{Figure, Goal, Unit},
     local_network::LocalNetwork,
-    process, receipt,
+    process,
     seaweed::{ACCESS_KEY, BUCKET, SECRET_KEY, Seaweed},
+    sweep,
     trivial::write_wasm,
 };
 use anyhow::{Context as _, ensure};
@@ -35,7 +36,7 @@ pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
             .ok()
             .filter(|mib| *mib >= 5)
             .context("BENCH_TIERS_MIB must be 5 or more")?,
-        Err(_) => env.full_or_quick(5_120, 320),
+        Err(_) => env.full_or_quick(2_560, 320),
     };
     let mut figures: Vec<_> = transfers(env, steps, mib / 5)?.map(Figure::printed).into();
     figures.push(beyond_the_quota(env, steps, mib)?.printed());
@@ -64,7 +65,7 @@ fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure;
         let rclone = Figure::new("rclone copy").with("", rate(mib, theirs), Unit::BytesPerS);
         Figure::new(format!("{mib} MiB {title}"))
             .with("", rate(mib, ours), Unit::BytesPerS)
-            .relative_goal("", &rclone, Goal::AtLeast(0.8))
+            .ratio_goal("", Goal::AtLeast(0.8))
             .compared_with(&rclone)
     };
     Ok([
@@ -75,8 +76,7 @@ fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure;
             .with("fetching alone", down * 1e3, Unit::Ms)
             .with("computing alone", hot * 1e3, Unit::Ms)
             .with("over the longer", cold / down.max(hot), Unit::Ratio)
-            .goal("over the longer", Goal::AtMost(1.2))
-            .note("SeaweedFS shares the processors"),
+            .goal("over the longer", Goal::AtMost(1.2)),
     ])
 }
 
@@ -208,7 +208,7 @@ impl<'a> Lab<'a> {
     fn sweep(&self, out: &str) -> anyhow::Result<f64> {
         let line = "run checksum.wasm --each data/*.bin --arg {} --verify single";
         let seconds = self.polity(&format!("{line} --seed {out} -o {out}"))?;
-        receipt::verify(self.env, &self.dir.join(out), &self.network.genesis, 1)?;
+        sweep::verify(self.env, &self.dir.join(out), &self.network.genesis)?;
         Ok(seconds)
     }
 

@@ -1,10 +1,10 @@
 //! The bench `trust`: liars, honest nodes and ranks, in the simulation.
 
 use super::{
-    baselines::interpreter_with,
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
     process,
+    python::interpreter_with,
     sample::Sample,
 };
 use anyhow::Context as _;
@@ -28,6 +28,10 @@ struct Report {
     gain: f64,
 }
 
+pub(super) fn prepare(env: &BenchEnv, steps: &Steps) -> anyhow::Result<()> {
+    interpreter_with(env, steps, "numpy").map(drop)
+}
+
 pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let (seeds, ranks) = (env.full_or_quick(1_000, 20), env.scratch.join("ranks.json"));
     let mut example = Command::new(env.example(EXAMPLE.1)?);
@@ -41,12 +45,11 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     for (at, period) in ["30 days", "90 days", "a year"].into_iter().enumerate() {
         let (with, without) = (report.wrong_with[at], report.wrong_without[at]);
         figures.push(
-            Figure::new(format!("wrong results in {period} with `single`; a node lies in 2%"))
+            Figure::new(format!("wrong results in {period}"))
                 .with("with levels", with / seeds as f64, Unit::Count)
                 .with("without", without / seeds as f64, Unit::Count)
                 .with("ratio", with / without, Unit::Ratio)
-                .goal("ratio", Goal::AtMost(0.2))
-                .note(format!("mean of {seeds} seeds; tasks of 10 s; audits are modelled")),
+                .goal("ratio", Goal::AtMost(0.2)),
         );
     }
     for (kind, [all, observed, excluded]) in
@@ -63,8 +66,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     figures.extend([
         Figure::new("from an order that a node answers wrongly to its quarantine on all others")
             .with("longest", Sample::new(report.detection_ms)?.percentile(100), Unit::Ms)
-            .goal("longest", Goal::AtMost(5_000.0))
-            .note("simulated time"),
+            .goal("longest", Goal::AtMost(5_000.0)),
         Figure::new("ranks of 1,000 owners with 20 opinions each")
             .with_times(&Sample::new(report.ranking_ms)?)
             .goal("p95", Goal::AtMost(50.0))

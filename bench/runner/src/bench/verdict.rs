@@ -4,26 +4,25 @@ use super::{
     bench_env::BenchEnv,
     figure::{Figure, Goal, Unit},
     local_network::{LocalNetwork, Node},
+    process,
     sample::Sample,
-    trivial, warm,
+    trivial,
 };
 use anyhow::{Context as _, bail, ensure};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use xtask_lib::steps::Steps;
 
-const TARGET_MS: f64 = 5_000.0;
+const LIMIT: Duration = Duration::from_secs(120);
 /// The liar gets about every fourth task, and lies about the first.
 const MAX_TASKS: usize = 500;
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
     let lies = env.full_or_quick(5, 1);
     let times = Sample::new((0..lies).map(|_| measure_ms(env)).collect::<anyhow::Result<_>>()?)?;
-    let title = format!("from a lie to its verdict, the slowest of {lies}");
-    let target = Figure::new("the design's target").with("slowest", TARGET_MS, Unit::Ms);
-    let figure = Figure::new(format!("from a lie to its verdict ({lies} times)"))
+    let figure = Figure::new(format!("from a lie to its verdict, {lies} times"))
         .with("p50", times.median(), Unit::Ms)
         .with("slowest", times.percentile(100), Unit::Ms);
-    Ok(vec![figure.headline(title, "slowest", &target, Some(Goal::AtMost(1.0)))])
+    Ok(vec![figure.goal("slowest", Goal::AtMost(5_000.0))])
 }
 
 /// Uses a new network, because a sanctioned owner gets no more tasks.
@@ -32,9 +31,10 @@ fn measure_ms(env: &BenchEnv) -> anyhow::Result<f64> {
     Node::misbehave(&homes[4], "wrong-result")?;
     let network = LocalNetwork::start_founded(env, &homes, genesis)?;
     let liar = network.nodes[4].query(env, &["node", "describe"])?;
-    let program = trivial::write_program(&env.new_dir("program")?)?;
+    let program = trivial::write_empty_program(&env.new_dir("program")?)?;
     for _ in 0..MAX_TASKS {
-        warm::run_to_final(env, &network, &program, &[])?;
+        let mut run = network.home().polity(&["run", "--fresh", "--verify", "2of3"]);
+        process::run(&env.scratch, run.arg(&program).arg("-o").arg(env.unused_path("out")), LIMIT)?;
         let sanctions = network.home().query(env, &["ledger", "sanctions"])?;
         let seen_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64() * 1e3;
         let Some(first) = sanctions.get(0) else { continue };

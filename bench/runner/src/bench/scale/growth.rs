@@ -1,7 +1,7 @@
 //! The bench `growth`: sweeps on growing numbers of nodes. Each task takes a second, and uses no
 //! processor time.
 
-use super::{FEW_NODES, START_UP, VALIDATORS, namespace::Namespace};
+use super::{FEW_NODES, VALIDATORS, namespace::Namespace};
 use crate::bench::{
     bench_env::BenchEnv,
     crowd::check_no_bans,
@@ -9,11 +9,13 @@ use crate::bench::{
     local_network::LocalNetwork,
     sweep,
 };
-use std::{fs, thread};
+use std::{fs, thread, time::Duration};
 use xtask_lib::steps::Steps;
 
 /// A paced node runs two replicas in a second, and a task has two.
 const CONFIG: &str = "misbehave = 'paced'\n[execution]\nthreads = 2\n";
+/// New nodes measure their speed and choose neighbours, which must not count for a sweep.
+const START_UP: Duration = Duration::from_secs(15);
 const SHARE: &str = "share of the ideal rate";
 
 pub(in crate::bench) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
@@ -35,10 +37,10 @@ fn measure(env: &BenchEnv, namespace: &Namespace, nodes: usize) -> anyhow::Resul
         |seconds: &[f64]| seconds.iter().sum::<f64>() * 1e3 / seconds.len() as f64 / tasks as f64;
     let (home, others) = sweep.cpu_seconds.split_at(1);
     let (validators, workers) = others.split_at(VALIDATORS - 1);
-    Ok(Figure::new(format!("2of3 sweep of {tasks} one-second tasks on {nodes} nodes"))
+    Ok(Figure::new(format!("{tasks} tasks on {nodes} nodes"))
         .with("rate", rate, Unit::PerS)
         .with(SHARE, rate / nodes as f64, Unit::Ratio)
-        .with("processor time of a task at its home", task_ms(home), Unit::Ms)
+        .with("cost at the home", task_ms(home), Unit::Ms)
         .with("at a validator", task_ms(validators), Unit::Ms)
         .with("at another node", task_ms(workers), Unit::Ms)
         .goal(SHARE, Goal::AtLeast(0.9)))

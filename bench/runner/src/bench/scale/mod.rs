@@ -24,10 +24,8 @@ pub(super) const VALIDATORS: usize = 4;
 pub(super) const SETTLE_S: u64 = 65;
 /// An idle ledger makes one block in this time.
 pub(super) const WINDOW_S: u64 = 60;
-/// New nodes measure their speed and choose neighbours, which must not count for a sweep.
-const START_UP: Duration = Duration::from_secs(15);
-const HOME_CPU: &str = "processor time of a task at its home";
-const OTHERS_CPU: &str = "at all others";
+const HOME_CPU: &str = "cost at the home";
+const OTHERS_CPU: &str = "cost at all others";
 const IDLE_GOAL: Goal = Goal::AtMost(1.3);
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {
@@ -42,12 +40,7 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         LocalNetwork::start_with_binary(env, &namespace.polity, &homes, genesis)
     };
     let (few, many) = (start(FEW_NODES, false)?, start(nodes, false)?);
-    let mut figures = if env.summary {
-        thread::sleep(START_UP);
-        Vec::new()
-    } else {
-        measure_idle(env, &namespace, &few, &many)?
-    };
+    let mut figures = measure_idle(env, &namespace, &few, &many)?;
 
     // Each network ends with its sweep. The large one goes first, so that it slows no other.
     let measure_sweep = |title: String, network: LocalNetwork| {
@@ -56,28 +49,24 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         let task_ms = |seconds: &[f64]| seconds.iter().sum::<f64>() * 1e3 / tasks as f64;
         let figure = Figure::new(title)
             .with("rate", tasks as f64 / seconds, Unit::PerS)
-            .with("time", seconds * 1e3, Unit::Ms)
             .with(HOME_CPU, task_ms(&sweep.cpu_seconds[..1]), Unit::Ms)
             .with(OTHERS_CPU, task_ms(&sweep.cpu_seconds[1..]), Unit::Ms)
             .with("copies of a commitment", sweep.copies_of_a_commitment()?, Unit::Ratio);
         anyhow::Ok(figure)
     };
-    let title = format!("2of3 sweep of {tasks} tasks on {nodes} nodes");
-    let on_many = measure_sweep(title.clone(), many)?;
+    let on_many = measure_sweep(format!("a sweep of {tasks} tasks on {nodes} nodes"), many)?;
     let on_few = measure_sweep(format!("on {FEW_NODES} nodes"), few)?;
     let without_loss = on_many.clone().titled("without loss");
     let on_many = on_many
         .compared_with(&on_few)
-        .relative_goal(HOME_CPU, &on_few, Goal::AtMost(1.3))
-        .relative_goal(OTHERS_CPU, &on_few, Goal::AtMost(3.0));
-    figures.push(on_many.headline(title, "rate", &on_few, Some(Goal::AtLeast(0.5))).printed());
-    if env.summary {
-        return Ok(figures);
-    }
+        .ratio_goal("rate", Goal::AtLeast(0.5))
+        .ratio_goal(HOME_CPU, Goal::AtMost(1.3))
+        .ratio_goal(OTHERS_CPU, Goal::AtMost(3.0));
+    figures.push(on_many.printed());
 
     let title = "the same sweep while 10% of the messages are lost";
     let lossy = measure_sweep(title.into(), start(nodes, true)?)?.compared_with(&without_loss);
-    figures.push(lossy.headline(title, "time", &without_loss, Some(Goal::AtMost(3.0))));
+    figures.push(lossy.ratio_goal("rate", Goal::AtLeast(0.33)));
     Ok(figures)
 }
 
@@ -118,5 +107,5 @@ fn idle_figure(what: &str, values: &[f64], unit: Unit) -> Figure {
     let (few, many) = values.split_at(FEW_NODES);
     let few = figure(&format!("among {FEW_NODES}"), few);
     let title = format!("an idle node among {}: {what}", many.len());
-    figure(&title, many).compared_with(&few).headline(title, "mean", &few, Some(IDLE_GOAL))
+    figure(&title, many).compared_with(&few).ratio_goal("mean", IDLE_GOAL)
 }

@@ -62,22 +62,19 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     fs::write(client.dir().join("lines.toml"), FLOW)?;
     client.polity("stream run lines.toml --detach")?;
     client.polity(&format!("service run echo.wasm {OTHER_OWNERS}"))?;
-    let ((), sent) = chaos.wan.count(|| {
-        thread::scope(|scope| {
-            for (name, pause_s, job) in JOBS {
-                scope.spawn(move || chaos.repeat_job(name, pause_s, job));
-            }
-            scope.spawn(|| chaos.record("the flow", chaos.feed_flow(&client)));
-            chaos.cut_links(env);
-        });
-        chaos.record("trust", chaos.wan.check_nobody_is_blamed(env));
-        let failed = chaos.failed.load(Relaxed);
-        ensure!(failed == 0, "{failed} checks failed with --seed {}", env.wan.seed);
-        Ok(())
-    })?;
+    thread::scope(|scope| {
+        for (name, pause_s, job) in JOBS {
+            scope.spawn(move || chaos.repeat_job(name, pause_s, job));
+        }
+        scope.spawn(|| chaos.record("the flow", chaos.feed_flow(&client)));
+        chaos.cut_links(env);
+    });
+    chaos.record("trust", chaos.wan.check_nobody_is_blamed(env));
+    let failed = chaos.failed.load(Relaxed);
+    ensure!(failed == 0, "{failed} checks failed with --seed {}", env.wan.seed);
     let title = format!("{minutes} minutes of outages with the seed {}", env.wan.seed);
     let passed = chaos.passed.load(Relaxed).into();
-    Ok(vec![chaos.wan.figure(&title, sent).with("passed checks", passed, Unit::Count)])
+    Ok(vec![chaos.wan.figure(&title).with("passed checks", passed, Unit::Count)])
 }
 
 impl Chaos {

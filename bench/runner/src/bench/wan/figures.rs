@@ -32,8 +32,8 @@ const TRIAL_ROUNDS: u64 = 2_000_000_000;
 /// A node that uses this much processor time during a long task has run it.
 const MIN_RUN_S: f64 = 3.0;
 
-pub(super) fn timed(figure: Figure, took: Duration) -> Figure {
-    figure.with("time", took.as_secs_f64() * 1e3, Unit::Ms)
+fn timed(figure: Figure, took: Duration) -> Figure {
+    figure.with_time("time", took)
 }
 
 /// Sends one copy from the home to another host, on links that carry nothing else.
@@ -44,26 +44,20 @@ fn tcp(profile: Profile, seed: u64, size_bytes: u64) -> anyhow::Result<Figure> {
     Ok(timed(figure, links.time_tcp(HOME, 1, size_bytes)?))
 }
 
-pub(super) fn shared_input(env: &BenchEnv, profile: Profile) -> anyhow::Result<Vec<Figure>> {
+pub(super) fn shared_input(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let size_mb = env.full_or_quick(60, 20);
-    let tcp = tcp(profile, env.wan.seed, size_mb * MB)?;
-    let wan = Wan::start(env, profile)?;
+    let tcp = tcp(Profile::Far, env.wan.seed, size_mb * MB)?;
+    let wan = Wan::start(env, Profile::Far)?;
     let client = Client::new(&wan)?;
     client.write_files(1, size_mb * MB)?;
     trivial::write_empty_program(client.dir())?;
     let (took, sent) = wan.count(|| client.run("nothing.wasm --input 00.bin --array 20"))?;
-    let figure = timed(wan.figure(&format!("20 tasks share {size_mb} MB"), sent), took)
+    let figure = timed(wan.figure(&format!("20 tasks share {size_mb} MB")), took)
         .with("copies from the home", sent[HOME] / (size_mb * MB) as f64, Unit::Count)
-        .compared_with(&tcp);
-    Ok(vec![match profile {
-        Profile::Far => {
-            let title = format!("20 tasks share {size_mb} MB over far links, to the receipt");
-            figure.headline(title, "time", &tcp, Some(Goal::AtMost(3.0)))
-        }
-        _ => figure
-            .relative_goal("time", &tcp, Goal::AtMost(2.5))
-            .goal("copies from the home", Goal::AtMost(1.3)),
-    }])
+        .compared_with(&tcp)
+        .ratio_goal("time", Goal::AtMost(3.0))
+        .goal("copies from the home", Goal::AtMost(1.3));
+    Ok(vec![figure])
 }
 
 /// Counts what enters the two cities that the home is not in.
@@ -106,10 +100,10 @@ pub(super) fn slow_uplink(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     thread::scope(|scope| {
         let tcp = scope.spawn(|| tcp(Profile::Home, seed, tasks * 3 * MB));
         let wan = Wan::start(env, Profile::Home)?;
-        let (took, sent) = wan.count(|| Client::new(&wan)?.separate_inputs(tasks, 3 * MB))?;
+        let took = Client::new(&wan)?.separate_inputs(tasks, 3 * MB)?;
         let tcp = tcp.join().expect("the transfer does not panic")?;
-        let figure = timed(wan.figure(&format!("{tasks} inputs of 3 MB"), sent), took);
-        Ok(vec![figure.compared_with(&tcp).relative_goal("time", &tcp, Goal::AtMost(1.4))])
+        let figure = timed(wan.figure(&format!("{tasks} inputs of 3 MB")), took);
+        Ok(vec![figure.compared_with(&tcp).ratio_goal("time", Goal::AtMost(1.4))])
     })
 }
 
@@ -126,12 +120,12 @@ pub(super) fn outages(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     ensure!(trial > overhead, "the machine is too busy to choose the length of the task");
     let rounds = (TRIAL_ROUNDS as f64 * LONG_TASK.div_duration_f64(trial - overhead)) as u64;
     drop(wan);
-    let calm = long_task(env, rounds, None)?.printed().titled("calm").without_notes();
+    let calm = long_task(env, rounds, None)?.printed().titled("calm");
     let measure = |outage| {
         let figure = long_task(env, rounds, Some(outage))?
             .compared_with(&calm)
-            .relative_goal("time", &calm, Goal::AtMost(1.1))
-            .relative_goal("processor time", &calm, Goal::AtMost(1.1));
+            .ratio_goal("time", Goal::AtMost(1.1))
+            .ratio_goal("processor time", Goal::AtMost(1.1));
         anyhow::Ok(figure.printed())
     };
     [Outage::Worker, Outage::Home].map(measure).into_iter().collect()
@@ -144,8 +138,8 @@ fn long_task(env: &BenchEnv, rounds: u64, outage: Option<Outage>) -> anyhow::Res
         nodes.map(|(node, before)| Ok(node.cpu_seconds()? - before)).collect()
     };
     let before = cpu_since(&[0.0; OWNERS])?;
-    let (took, sent) = thread::scope(|scope| {
-        let job = scope.spawn(|| wan.count(|| Client::new(&wan)?.long_task(rounds)));
+    let took = thread::scope(|scope| {
+        let job = scope.spawn(|| Client::new(&wan)?.long_task(rounds));
         if let Some(outage) = outage {
             thread::sleep(BEFORE_OUTAGE);
             let used = cpu_since(&before)?;
@@ -168,7 +162,7 @@ fn long_task(env: &BenchEnv, rounds: u64, outage: Option<Outage>) -> anyhow::Res
         Some(Outage::Worker) => "a task of 30 s, with a worker's link down for 8 s",
         Some(Outage::Home) => "a task of 30 s, with the home's link down for 8 s",
     };
-    Ok(timed(wan.figure(title, sent), took)
+    Ok(timed(wan.figure(title), took)
         .with("processor time", used.iter().sum::<f64>() * 1e3, Unit::Ms)
         .note(format!("{workers} nodes ran it")))
 }
@@ -178,9 +172,8 @@ pub(super) fn latency(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     // Every node gets and compiles the program first.
     Client::new(&wan)?.small_tasks(30)?;
     let runs = (0..env.full_or_quick(21, 7)).map(|_| Client::new(&wan)?.small_tasks(1));
-    let (times, sent) = wan.count(|| runs.collect::<anyhow::Result<Vec<_>>>())?;
-    let times = Sample::of_times(&times)?;
-    let figure = wan.figure("one small task to its receipt", sent).with_times(&times);
+    let times = Sample::of_times(&runs.collect::<anyhow::Result<Vec<_>>>()?)?;
+    let figure = wan.figure("one small task to its receipt").with_times(&times);
     let round_trips = times.median() / Link::FAR.round_trip_ms as f64;
     let figure = figure.with("round trips", round_trips, Unit::Count);
     Ok(vec![figure.goal("round trips", Goal::AtMost(5.0))])
@@ -189,7 +182,7 @@ pub(super) fn latency(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
 pub(super) fn small_tasks(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let tasks = env.full_or_quick(2_000, 500);
     let measure = |network: &LocalNetwork| {
-        let took = sweep::run_sweep(env, network, tasks, (&["--verify", "2of3"], "final"))?.took;
+        let took = sweep::run_sweep(env, network, tasks, &sweep::TWO_OF_THREE)?.took;
         anyhow::Ok(tasks as f64 / took.as_secs_f64())
     };
     let namespace = Namespace::network()?;
@@ -198,9 +191,9 @@ pub(super) fn small_tasks(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let rate = measure(&LocalNetwork::start_with_binary(env, &launcher, &homes, genesis)?)?;
     let loopback = Figure::new("on loopback").with("", rate, Unit::PerS);
     let wan = Wan::start(env, Profile::Far)?;
-    let (rate, sent) = wan.count(|| measure(&wan.network))?;
-    let figure = wan.figure(&format!("sweep of {tasks}"), sent).with("", rate, Unit::PerS);
-    Ok(vec![figure.compared_with(&loopback).relative_goal("", &loopback, Goal::AtLeast(0.4))])
+    let rate = measure(&wan.network)?;
+    let figure = wan.figure(&format!("a sweep of {tasks} tasks")).with("", rate, Unit::PerS);
+    Ok(vec![figure.compared_with(&loopback).ratio_goal("", Goal::AtLeast(0.4))])
 }
 
 pub(super) fn second_sweep(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
@@ -210,12 +203,12 @@ pub(super) fn second_sweep(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let measure = |name: &str| {
         let options = format!("--each *.bin --arg {{}} --verify single -o {name}");
         let (took, sent) = wan.count(|| client.checksums(&options, &sums))?;
-        let figure = wan.figure(&format!("a {name} `single` sweep over 40 inputs of 2 MB"), sent);
+        let figure = wan.figure(&format!("a {name} `single` sweep over 40 inputs of 2 MB"));
         anyhow::Ok(timed(figure, took).with("sent", sent.iter().sum(), Unit::Bytes))
     };
-    let first = measure("first")?.printed().titled("the first").without_notes();
+    let first = measure("first")?.printed().titled("the first");
     let second = measure("second")?.compared_with(&first);
-    Ok(vec![second.relative_goal("sent", &first, Goal::AtMost(0.1))])
+    Ok(vec![second.ratio_goal("sent", Goal::AtMost(0.1))])
 }
 
 pub(super) fn idle(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
@@ -227,7 +220,7 @@ pub(super) fn idle(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     })?;
     let daily = Sample::new(sent.map(|bytes| bytes * DAY_S / WINDOW_S as f64).into())?;
     let figure = wan
-        .figure("what an idle node sends in a day", sent)
+        .figure("what an idle node sends in a day")
         .with("least", daily.percentile(0), Unit::Bytes)
         .with("most", daily.percentile(100), Unit::Bytes);
     Ok(vec![figure.goal("most", Goal::AtMost(30e6))])

@@ -4,12 +4,10 @@ mod chaos;
 mod client;
 mod figures;
 mod network;
-mod scenarios;
 mod update;
 
 use super::{bench_env::BenchEnv, figure::Figure};
 use anyhow::{Context as _, ensure};
-use links::Profile::{Far, Home, Near};
 use std::{fs, path::PathBuf, thread};
 use xtask_lib::steps::Steps;
 
@@ -17,8 +15,7 @@ type Row = (&'static str, fn(&BenchEnv) -> anyhow::Result<Vec<Figure>>);
 
 /// The rows of one group mostly wait, so they run side by side. Each has its own network.
 const GROUPS: &[&[Row]] = &[
-    &[("shared-near", |env| figures::shared_input(env, Near))],
-    &[("shared-far", |env| figures::shared_input(env, Far))],
+    &[("shared", figures::shared_input)],
     &[("cities", figures::cities)],
     &[("uplink", figures::slow_uplink), ("idle", figures::idle)],
     &[("outage", figures::outages)],
@@ -26,24 +23,7 @@ const GROUPS: &[&[Row]] = &[
     &[("sweep", figures::small_tasks)],
     &[("second", figures::second_sweep)],
 ];
-const ONLY_IF_NAMED: &[&[Row]] = &[
-    &[
-        ("readme-near", |env| scenarios::readme(env, Near)),
-        ("readme-far", |env| scenarios::readme(env, Far)),
-        ("readme-home", |env| scenarios::readme(env, Home)),
-    ],
-    &[
-        ("model-near", |env| scenarios::model(env, Near)),
-        ("model-far", |env| scenarios::model(env, Far)),
-        ("model-home", |env| scenarios::model(env, Home)),
-    ],
-    &[
-        ("mixed-old-home", |env| scenarios::mixed_versions(env, &[0, 1])),
-        ("mixed-new-home", |env| scenarios::mixed_versions(env, &[1, 2])),
-    ],
-    &[("update", update::run)],
-    &[("chaos", chaos::run)],
-];
+const ONLY_IF_NAMED: &[&[Row]] = &[&[("update", update::run)], &[("chaos", chaos::run)]];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct WanOptions {
@@ -119,8 +99,8 @@ mod tests {
     fn the_start_of_a_name_selects_rows() -> anyhow::Result<()> {
         let mut options = WanOptions::default();
         assert!(options.includes("idle") && !options.includes("chaos"));
-        options.select("model")?;
-        assert!(options.includes("model-far") && !options.includes("idle"));
+        options.select("cha")?;
+        assert!(options.includes("chaos") && !options.includes("idle"));
         assert!(options.select("moon").is_err());
         Ok(())
     }

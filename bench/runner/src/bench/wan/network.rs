@@ -79,9 +79,9 @@ impl Wan {
         Ok((result.with_context(|| describe(sent))?, sent))
     }
 
-    pub(super) fn figure(&self, title: &str, sent: SentBytes) -> Figure {
+    pub(super) fn figure(&self, title: &str) -> Figure {
         let profile = format!("{:?}", self.profile).to_lowercase();
-        Figure::new(format!("{title}, *{profile}*")).note(describe(sent))
+        Figure::new(format!("{title}, *{profile}*"))
     }
 
     /// Fails if a node has ever banned a peer, or knows of a sanction, or distrusts a node now.
