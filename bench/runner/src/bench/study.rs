@@ -56,9 +56,11 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
         COMMANDS.into_iter().map(record).sum()
     };
     let new_node = || anyhow::Ok(BackgroundNode::new(&env.polity, &env.new_dir("home")?));
-    // Afterwards both sides have their packages in memory, as after an installation.
-    record_all(&copy(env)?.installed()?, &new_node()?)?;
-    time_plain(&COMMANDS)?;
+    if !env.quick {
+        // Afterwards both sides have their packages in memory, as after an installation.
+        record_all(&copy(env)?.installed()?, &new_node()?)?;
+        time_plain(&COMMANDS)?;
+    }
 
     let node = new_node()?;
     let row = |title: &str, ours: Duration, commands: &[&[&str]]| {
