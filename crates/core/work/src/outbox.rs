@@ -88,7 +88,8 @@ impl Work {
         pending.sent = step.now;
         let Some(record) = self.jobs.get_mut(&job) else { return };
         self.timers.remove(record.gather_until, Timer::Gather(job));
-        let gather_ms = record.flow_period_ms.unwrap_or(self.config.gather_ms);
+        let usual_ms = self.config.gather_ms.max(record.wide_gather_ms());
+        let gather_ms = record.flow_period_ms.unwrap_or(usual_ms);
         record.gather_until = step.now.after_ms(gather_ms);
         for task in pending.task_indexes() {
             record.agreed.remove(&task);

@@ -228,11 +228,15 @@ impl Work {
         may_start: bool,
         step: &mut StepContext<'_>,
     ) -> Option<Assignment> {
+        let mut tried = BTreeSet::new();
         while let Some((_, Reverse(node))) = ranked_nodes.nodes.pop() {
             let record = self.jobs.get(&job)?;
             if self.readiness_of(record, &node) != Readiness::Free
                 || self.prefers_to_dial(record, &node)
             {
+                continue;
+            }
+            if self.taker_of_groups(record, &node).is_some_and(|taker| !tried.insert(taker)) {
                 continue;
             }
             let assignment = match self.task_for(job, &node) {

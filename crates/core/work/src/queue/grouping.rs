@@ -9,6 +9,7 @@ use crate::{
     JobRecord, Work,
     state::{CandidateIndex, Settlement},
 };
+use identity::PublicKey;
 use protocol::{JobId, TaskIndex, draw, pairs};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -20,6 +21,9 @@ use std::{
 /// [`MAX_AHEAD`] tasks can form are too small to pay for the draws.
 const PARTIES: RangeInclusive<usize> = 8..=128;
 const MAX_AHEAD: usize = 4_096;
+/// Every node pays for every block, so the pause between a sweep's transactions grows with the nodes.
+const GATHER_MS_PER_NODE: u64 = 20;
+const MAX_GATHER_MS: u64 = 5_000;
 
 /// The next waiting tasks of a job that are not earmarked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +34,14 @@ pub(crate) struct DrawnAhead {
     /// By the first node of their draw.
     #[serde(with = "pairs")]
     by_node: BTreeMap<CandidateIndex, BTreeSet<TaskIndex>>,
+}
+
+/// A node that can only take tasks from the groups of others. Takers of one kind get the same task,
+/// so the search through all groups is made once for each kind.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Taker {
+    Idle,
+    Busy,
 }
 
 impl Work {
@@ -91,6 +103,17 @@ impl Work {
         }
         self.draw_ahead(job);
     }
+
+    pub(crate) fn taker_of_groups(&self, record: &JobRecord, node: &PublicKey) -> Option<Taker> {
+        let only_groups_wait = record.drawn_ahead.is_some()
+            && record.next == record.task_count()
+            && record.tasks_to_reassign.is_empty();
+        let is_taker = only_groups_wait
+            && !record.earmarked.contains_key(&record.candidate(node)?)
+            && !self.has_its_share(record, node);
+        let is_idle = || self.uncommitted(node, record).count() < self.cores(node);
+        is_taker.then(|| if is_idle() { Taker::Idle } else { Taker::Busy })
+    }
 }
 
 impl JobRecord {
@@ -100,6 +123,13 @@ impl JobRecord {
         let by_node = self.drawn_ahead.iter().flat_map(|ahead| &ahead.by_node);
         let of_others = by_node.filter(|(drawn, _)| self.party(**drawn) != self.party(first));
         of_others.map(|(_, tasks)| tasks).max_by_key(|tasks| tasks.len())?.first().copied()
+    }
+
+    /// How long the agreed tasks of a grouped job gather for a transaction, unless it is full or the
+    /// last one. Zero for other jobs.
+    pub(crate) fn wide_gather_ms(&self) -> u64 {
+        let drawn = self.draw.as_ref().filter(|_| self.drawn_ahead.is_some());
+        drawn.map_or(0, |drawn| MAX_GATHER_MS.min(GATHER_MS_PER_NODE * drawn.nodes.len() as u64))
     }
 
     /// The `count` tasks that agreed first, if more wait for a transaction. Taking them by their

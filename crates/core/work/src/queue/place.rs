@@ -7,7 +7,10 @@
 
 use crate::{
     JobRecord, Work,
-    state::{CandidateIndex, Readiness, Replica, TimeSpent, Timer, attempt_of, fault_weight},
+    state::{
+        CandidateIndex, Readiness, Replica, TaskAttempts, TimeSpent, Timer, attempt_of,
+        fault_weight,
+    },
     step::StepContext,
 };
 use identity::PublicKey;
@@ -78,7 +81,8 @@ impl Work {
             .get(&job)
             .and_then(|r| r.attempts(task))
             .is_some_and(|attempts| attempts.lacks_candidates);
-        if lacks_candidates && !self.jobs.get(&job).is_some_and(|record| record.paused) {
+        let is_paused = self.jobs.get(&job).is_some_and(|record| record.paused);
+        if lacks_candidates && !is_paused && !self.cannot_help(&job, task, readmission) {
             while !self.is_placed(&job, task) && self.readmit(job, task, readmission) {
                 if self.is_reassigned(&job, task) {
                     break;
@@ -87,6 +91,19 @@ impl Work {
             }
             self.advance(job, task, step);
         }
+    }
+
+    /// Whether the news is about a node whose party has its replica already. A new leader hears of
+    /// every machine of its cluster, and must not search all candidates of all tasks each time.
+    fn cannot_help(&self, job: &JobId, task: TaskIndex, readmission: Readmission) -> bool {
+        let (Readmission::Reconnected(node) | Readmission::Eligible(node)) = readmission else {
+            return false;
+        };
+        let Some(record) = self.jobs.get(job).filter(|_| self.wide_sweeps) else { return false };
+        let Some(attempts) = record.attempts(task) else { return false };
+        let is_placed = |it| placed_parties(record, task, attempts).contains(&record.party(it));
+        // After the last round, any change can show that the task is hopeless.
+        attempts.rounds < self.config.rounds && record.candidate(&node).is_some_and(is_placed)
     }
 
     /// Skips a candidate for this task, and releases its replica.
@@ -291,14 +308,9 @@ impl Work {
     fn readmit(&mut self, job: JobId, task: TaskIndex, readmission: Readmission) -> bool {
         let Some(record) = self.jobs.get(&job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
-        let assigned = record.tasks.assigned(task);
-        let live = attempts.live().into_iter().map(|attempt| assigned[usize::from(attempt.0)]);
-        let parties: BTreeSet<_> = live
-            .chain(attempts.waiting.iter().copied())
-            .map(|candidate| record.party(candidate))
-            .collect();
+        let parties = placed_parties(record, task, attempts);
         let rounds = self.config.rounds;
-        let mut skipped: Vec<_> = if attempts.candidate_order.is_empty() {
+        let skipped: Vec<_> = if attempts.candidate_order.is_empty() {
             attempts.skips.keys().collect()
         } else {
             attempts
@@ -307,8 +319,6 @@ impl Work {
                 .filter(|candidate| attempts.skips.contains_key(candidate))
                 .collect()
         };
-        // Otherwise an early candidate that never answers would keep all later ones from the task.
-        skipped.sort_by_key(|candidate| record.assignment_count(task, **candidate));
         let is_allowed = |candidate: &CandidateIndex| {
             let node = record.node(*candidate);
             let Some(reason) = attempts.skips.get(candidate) else { return false };
@@ -331,8 +341,10 @@ impl Work {
                 && !parties.contains(&record.party(*candidate))
                 && self.unmet_requirement(record, &node).is_none()
         };
-        let allowed: Vec<_> =
+        let mut allowed: Vec<_> =
             skipped.into_iter().filter(|candidate| is_allowed(candidate)).collect();
+        // Otherwise an early candidate that never answers would keep all later ones from the task.
+        allowed.sort_by_cached_key(|candidate| record.assignment_count(task, **candidate));
         let allowed: Vec<_> =
             allowed.into_iter().map(|candidate| (*candidate, record.node(*candidate))).collect();
         // Only a retry round is reason enough to ask a node that stopped answering.
@@ -435,6 +447,17 @@ impl Work {
         let Some(attempts) = record.attempts(task) else { return true };
         attempts.chosen() >= record.goal(task, attempts)
     }
+}
+
+/// The parties that run a replica of a task, or for which one waits.
+fn placed_parties(
+    record: &JobRecord,
+    task: TaskIndex,
+    attempts: &TaskAttempts,
+) -> BTreeSet<PublicKey> {
+    let assigned = record.tasks.assigned(task);
+    let live = attempts.live().into_iter().map(|attempt| assigned[usize::from(attempt.0)]);
+    live.chain(attempts.waiting.iter().copied()).map(|candidate| record.party(candidate)).collect()
 }
 
 /// Whether the home asks a candidate again after some time if it was skipped for this reason.

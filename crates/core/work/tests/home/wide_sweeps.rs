@@ -1,11 +1,11 @@
 //! The tasks of a wide sweep start in groups that share both executors, and long ones spread evenly.
 
 use crate::{
-    worker::Behaviour::Honest,
+    worker::Behaviour::{Failing, Honest, Silent},
     world::{Message, World},
 };
 use identity::PublicKey;
-use protocol::{JobId, Priority, Profile, TaskIndex, Time, ToWorker};
+use protocol::{Ineligible, JobId, Priority, Profile, TaskIndex, Time, ToWorker};
 use std::collections::{BTreeMap, BTreeSet};
 use work::{Config, Input};
 
@@ -132,4 +132,51 @@ fn slots_that_a_job_has_left_free_go_to_it_before_a_less_urgent_one() {
     let later = submit(&mut world, Priority::Low);
     assert_eq!(running(&world, urgent), 60);
     assert!(running(&world, later) > 0);
+}
+
+#[test]
+fn only_a_quick_success_lets_the_nodes_take_all_tasks() {
+    for (behaviour, took_ms, is_lifted) in
+        [(Honest, 999, true), (Honest, 1_000, false), (Failing, 999, false)]
+    {
+        let mut world = world(true);
+        world.workers.values_mut().for_each(|worker| worker.behaviour = behaviour);
+        let job = world.submit(60, "single");
+        let progress = |world: &World| world.work.job(&job).unwrap().progress();
+        world.now = world.now.after_ms(took_ms);
+        while progress(&world).agreed == 0 {
+            let message = world.messages.pop_front().unwrap();
+            world.deliver(message);
+        }
+        assert_eq!(progress(&world).waiting == 0, is_lifted, "{behaviour:?} in {took_ms} ms");
+    }
+}
+
+#[test]
+fn a_node_with_its_share_counts_as_busy_even_beside_a_paused_job() {
+    let mut world = world(true);
+    let paused = world.submit(60, "single");
+    world.step(Input::Pause { job: paused });
+    let job = world.submit(48, "single");
+    assert!(world.started().len() < 8 * usize::from(NODES), "some slots are free");
+    let view = world.work.placement(&job, TaskIndex(47)).unwrap();
+    assert_eq!((view.first, view.nodes.len(), view.passed.len()), (None, 0, NODES.into()));
+    assert!(view.passed.iter().all(|(_, why)| *why == Ineligible::Busy), "{:?}", view.passed);
+}
+
+#[test]
+fn the_pause_between_transactions_grows_with_the_nodes() {
+    for (has_rules, pause_ms) in [(false, 200), (true, 20 * u64::from(NODES))] {
+        let mut world = world(has_rules);
+        let me = world.me();
+        world.workers.iter_mut().find(|(node, _)| **node != me).unwrap().1.behaviour = Silent;
+        let job = world.submit(TASKS, "2of3");
+        world.deliver_all();
+        let (start, sent) = (world.now, world.ledger.accepted.len());
+        world.tick_until(start.after_ms(pause_ms - 1));
+        assert_eq!(world.ledger.accepted.len(), sent, "{pause_ms} ms");
+        world.tick_until(start.after_ms(pause_ms));
+        assert!(world.ledger.accepted.len() > sent, "{pause_ms} ms");
+        world.finish(job);
+    }
 }
