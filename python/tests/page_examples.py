@@ -46,8 +46,12 @@ def shows(expected, output):
 
 
 def blocks(page):
-    """The language, the file name and the text of each fenced block."""
-    return re.findall(r"^```(\w+) ?(.*)\n((?:.*\n)*?)```$", (DOCS / page).read_text(), re.MULTILINE)
+    """The language, file name and text of each fenced block. `PAGE#HEADING` is a section."""
+    path, _, heading = page.partition("#")
+    text = (DOCS / path).read_text()
+    if heading:
+        [text] = [part for part in text.split("\n## ") if part.startswith(f"{heading}\n")]
+    return re.findall(r"^```(\w+) ?(.*)\n((?:.*\n)*?)```$", text, re.MULTILINE)
 
 
 def session(block):

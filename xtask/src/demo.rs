@@ -1,4 +1,4 @@
-//! The command `demo`: builds `polity`, runs `polity demo`, and shows how to run a script next.
+//! The command `demo`: builds `polity`, runs `polity demo`, and shows how to use that program next.
 
 use crate::{
     debug_build, models,
@@ -6,7 +6,7 @@ use crate::{
     steps::{Steps, quoted},
 };
 use anyhow::Context as _;
-use std::{convert::Infallible, fs, os::unix::process::CommandExt as _, process::Command};
+use std::{convert::Infallible, os::unix::process::CommandExt as _, process::Command};
 
 /// Runs a command, and prints the first argument if it succeeds. After Ctrl-C the shell waits until
 /// the demonstration has cleaned up.
@@ -25,53 +25,38 @@ pub(crate) fn run(
     eprintln!("\n==> polity demo {}", args.join(" "));
     let demo = steps.command(polity);
     let mut shell = Command::new("sh");
-    shell.args(["-c", RUN_THEN_PRINT, "sh", &next_commands(project)?]);
+    shell.args(["-c", RUN_THEN_PRINT, "sh", &next_commands(project)]);
     shell.arg(demo.get_program()).args(demo.get_args()).arg("demo").args(args);
     Err(shell.exec()).context("sh cannot be run")
 }
 
-/// The commands that run the README's example with the debug build.
-fn next_commands(project: &Project) -> anyhow::Result<String> {
-    let readme = fs::read_to_string(project.root.join("README.md")).context("README.md")?;
-    let example = readme.lines().skip_while(|line| *line != "```console");
-    let example = example.take_while(|line| *line != "```");
-    let typed = example
-        .filter_map(|line| line.strip_prefix("$ ").or(line.starts_with("    ").then_some(line)));
+/// The commands that prepare the README's examples for the debug build.
+fn next_commands(project: &Project) -> String {
     let root = quoted(project.root.as_os_str());
     let programs = quoted(project.target.join("debug").as_os_str());
-    let start = format!(
-        "\n==> To run a Python script with the program that you have just built\n  \
+    format!(
+        "\n==> To follow the examples of README.md with the program that you have just built\n  \
          cd {root}\n  \
          export PATH={programs}:\"$PATH\"\n  \
          polity install python"
-    );
-    Ok(typed.fold(start, |text, line| text + "\n  " + line))
+    )
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Command, Project, fs, next_commands};
+    use super::{Command, Project, next_commands};
 
     #[test]
     fn the_next_commands_can_be_pasted_into_a_shell() -> anyhow::Result<()> {
         let mut project = Project::find()?;
         let dir = tempfile::tempdir()?;
         project.target = dir.path().join("Ann's $files");
-        fs::create_dir_all(project.target.join("debug"))?;
-        for (name, program) in [("polity", "/bin/echo"), ("head", "/bin/true")] {
-            std::os::unix::fs::symlink(program, project.target.join("debug").join(name))?;
-        }
-        let text = next_commands(&project)?;
+        std::fs::create_dir_all(project.target.join("debug"))?;
+        std::os::unix::fs::symlink("/bin/echo", project.target.join("debug/polity"))?;
+        let text = next_commands(&project);
         let (_heading, commands) = text.trim_start().split_once('\n').expect("several lines");
         let output = Command::new("sh").args(["-ec", commands]).output()?;
-        assert_eq!(
-            String::from_utf8(output.stdout)?,
-            "install python\n\
-             run examples/warmest.py --each examples/data/JFK-2013-W0*.csv \
-             --collect all.csv=warmest.csv --collect-header -o out\n\
-             verify out\n\
-             verify out --rerun\n"
-        );
+        assert_eq!(String::from_utf8(output.stdout)?, "install python\n");
         Ok(())
     }
 }

@@ -6,17 +6,30 @@ import shutil
 import zipfile
 
 import page_examples
+import pytest
 from test_confirmations import create_key
 from test_reruns import channel
 
 
-def test_the_guide_repeats_only_dependent_steps_and_a_colleague_confirms_them(
-    user, new_user, project, monkeypatch
-):
+@pytest.fixture
+def study(user, project, monkeypatch):
+    """A copy of the study, with the user's variables for the commands of a page."""
     shutil.copytree(page_examples.DOCS.parent / "examples/sea-breeze", project, dirs_exist_ok=True)
     for name in os.environ.keys() - user.env.keys() - {"PYTEST_CURRENT_TEST"}:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(user.home))
+    return project
+
+
+def test_the_readme_records_and_publishes_the_study(study):
+    page_examples.follow("../README.md#Record a project that you already have", study)
+    assert (study / "paper.zip").is_file()
+
+
+@pytest.mark.usefixtures("study")
+def test_the_guide_repeats_only_dependent_steps_and_a_colleague_confirms_them(
+    new_user, project, monkeypatch
+):
     printed = {}
     run = page_examples.run
 

@@ -1,8 +1,6 @@
-"""The README's example, and what every script can expect of the users' interpreter."""
+"""What every script can expect of the users' interpreter."""
 
 import os
-import shlex
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -12,32 +10,12 @@ import polity
 
 pytestmark = pytest.mark.scientific
 
-ROOT = Path(__file__).parents[3]
-
-
-def readme_example():
-    """The commands of the README's example, each with the lines that it shows."""
-    text = (ROOT / "README.md").read_text().split("```console\n")[1].split("```")[0]
-    for step in text.replace("\\\n", "").split("$ ")[1:]:
-        command, *shown = step.splitlines()
-        yield shlex.split(command), [line for line in shown if line != "…"]
-
 
 def run(words, directory):
     program = os.environ["POLITY"] if words[0] == "polity" else words[0]
     ran = subprocess.run([program, *words[1:]], cwd=directory, capture_output=True, text=True)
     assert ran.returncode == 0, ran.stderr
     return (ran.stdout + ran.stderr).splitlines()
-
-
-def test_the_example_of_the_readme_prints_what_it_shows(node, tmp_path):
-    shutil.copytree(ROOT / "examples/data", tmp_path / "examples/data")
-    shutil.copy(ROOT / "examples/warmest.py", tmp_path / "examples")
-    steps = list(readme_example())
-    assert ["--rerun" in words for words, _ in steps] == [False, False, False, True]
-    for words, shown in steps:
-        printed = run(words, tmp_path)
-        assert [line for line in shown if line not in printed] == [], printed
 
 
 def test_a_script_with_random_numbers_gives_the_same_bytes_again(node, tmp_path):

@@ -11,16 +11,6 @@ use std::{
 const COMPILED_PROGRAMS: &str = "docs/guides/compiled-programs.md";
 
 #[test]
-fn the_readme_commands_work() {
-    let newcomer = Newcomer::new();
-    // The README expects a checkout with the programs that `cargo xtask guests` builds.
-    symlink(root().join("examples"), newcomer.at("work/examples")).unwrap();
-    fs::create_dir(newcomer.at("work/target")).unwrap();
-    symlink(tools().parent().unwrap(), newcomer.at("work/target/guests")).unwrap();
-    newcomer.follow("README.md");
-}
-
-#[test]
 fn the_quickstart_works() {
     // This user's node compiles the interpreter itself. The other tests find it compiled ahead.
     Newcomer::with_own_program().follow("docs/start/quickstart.md");
