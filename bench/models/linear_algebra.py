@@ -29,6 +29,8 @@ def linear_algebra(polity: str, operation: str, rounds: int) -> dict[str, float]
     """The best time of one operation on each side, without that of an empty task."""
     repeats = REPEATS[operation]
     task = [polity, "run", PRODUCTS, *ONCE, "-o", operation, f"--arg={operation}"]
+    # The first task also starts the node.
+    timed(*task, "--arg=0")
     empty, ours, native = [], [], []
     for _ in range(rounds):
         empty.append(timed(*task, "--arg=0")[0])
