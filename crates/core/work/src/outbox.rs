@@ -88,12 +88,11 @@ impl Work {
         pending.sent = step.now;
         let Some(record) = self.jobs.get_mut(&job) else { return };
         self.timers.remove(record.gather_until, Timer::Gather(job));
-        let usual_ms = self.config.gather_ms.max(record.wide_gather_ms());
-        let gather_ms = record.flow_period_ms.unwrap_or(usual_ms);
-        record.gather_until = step.now.after_ms(gather_ms);
         for task in pending.task_indexes() {
             record.agreed.remove(&task);
         }
+        let usual_ms = self.config.gather_ms.max(record.wide_gather_ms(step.now));
+        record.gather_until = step.now.after_ms(record.flow_period_ms.unwrap_or(usual_ms));
         let agreements = Box::new(record.agreements(&pending));
         let tx = Tx::Agree(agreements.clone()).digest();
         record.pending_txs.insert(tx, pending);

@@ -10,7 +10,7 @@ use crate::{
     state::{CandidateIndex, Settlement},
 };
 use identity::PublicKey;
-use protocol::{JobId, TaskIndex, draw, pairs};
+use protocol::{JobId, TaskIndex, Time, draw, pairs};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +37,7 @@ pub(crate) struct DrawnAhead {
 }
 
 /// A node that can only take tasks from the groups of others. Takers of one kind get the same task,
-/// so the search through all groups is made once for each kind.
+/// because grouped jobs never follow their data. So all groups are searched once for each kind.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Taker {
     Idle,
@@ -125,10 +125,13 @@ impl JobRecord {
         of_others.map(|(_, tasks)| tasks).max_by_key(|tasks| tasks.len())?.first().copied()
     }
 
-    /// How long the agreed tasks of a grouped job gather for a transaction, unless it is full or the
-    /// last one. Zero for other jobs.
-    pub(crate) fn wide_gather_ms(&self) -> u64 {
-        let drawn = self.draw.as_ref().filter(|_| self.drawn_ahead.is_some());
+    /// The pause after a transaction of a grouped job. It is zero for other jobs, if the transaction
+    /// has left agreed tasks behind, and shortly before the ledger would refuse an expired order.
+    pub(crate) fn wide_gather_ms(&self, now: Time) -> u64 {
+        let may_pause = self.drawn_ahead.is_some()
+            && self.agreed.is_empty()
+            && now.after_ms(2 * MAX_GATHER_MS) < self.order.payload.expires;
+        let drawn = self.draw.as_ref().filter(|_| may_pause);
         drawn.map_or(0, |drawn| MAX_GATHER_MS.min(GATHER_MS_PER_NODE * drawn.nodes.len() as u64))
     }
 

@@ -82,7 +82,7 @@ impl Work {
             .and_then(|r| r.attempts(task))
             .is_some_and(|attempts| attempts.lacks_candidates);
         let is_paused = self.jobs.get(&job).is_some_and(|record| record.paused);
-        if lacks_candidates && !is_paused && !self.cannot_help(&job, task, readmission) {
+        if lacks_candidates && !is_paused && !self.is_about_placed_party(&job, task, readmission) {
             while !self.is_placed(&job, task) && self.readmit(job, task, readmission) {
                 if self.is_reassigned(&job, task) {
                     break;
@@ -95,15 +95,20 @@ impl Work {
 
     /// Whether the news is about a node whose party has its replica already. A new leader hears of
     /// every machine of its cluster, and must not search all candidates of all tasks each time.
-    fn cannot_help(&self, job: &JobId, task: TaskIndex, readmission: Readmission) -> bool {
+    fn is_about_placed_party(
+        &self,
+        job: &JobId,
+        task: TaskIndex,
+        readmission: Readmission,
+    ) -> bool {
         let (Readmission::Reconnected(node) | Readmission::Eligible(node)) = readmission else {
             return false;
         };
         let Some(record) = self.jobs.get(job).filter(|_| self.wide_sweeps) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
-        let is_placed = |it| placed_parties(record, task, attempts).contains(&record.party(it));
+        let has_replica = |it| placed_parties(record, task, attempts).contains(&record.party(it));
         // After the last round, any change can show that the task is hopeless.
-        attempts.rounds < self.config.rounds && record.candidate(&node).is_some_and(is_placed)
+        attempts.rounds < self.config.rounds && record.candidate(&node).is_some_and(has_replica)
     }
 
     /// Skips a candidate for this task, and releases its replica.

@@ -2,10 +2,10 @@
 
 use crate::{
     worker::Behaviour::{Failing, Honest, Silent},
-    world::{Message, World},
+    world::{Message, World, key},
 };
 use identity::PublicKey;
-use protocol::{Ineligible, JobId, Priority, Profile, TaskIndex, Time, ToWorker};
+use protocol::{Ineligible, Job, JobId, Priority, Profile, TaskIndex, Time, ToWorker};
 use std::collections::{BTreeMap, BTreeSet};
 use work::{Config, Input};
 
@@ -165,18 +165,39 @@ fn a_node_with_its_share_counts_as_busy_even_beside_a_paused_job() {
 }
 
 #[test]
-fn the_pause_between_transactions_grows_with_the_nodes() {
-    for (has_rules, pause_ms) in [(false, 200), (true, 20 * u64::from(NODES))] {
+fn the_pause_between_transactions_grows_with_the_nodes_unless_the_order_expires_soon() {
+    let long_ms = 20 * u64::from(NODES);
+    for (has_rules, life_ms, pause_ms) in
+        [(false, 3_600_000, 200), (true, 3_600_000, long_ms), (true, 9_000, 200)]
+    {
         let mut world = world(has_rules);
         let me = world.me();
         world.workers.iter_mut().find(|(node, _)| **node != me).unwrap().1.behaviour = Silent;
-        let job = world.submit(TASKS, "2of3");
+        let order = world.order(TASKS, "2of3".parse().unwrap()).payload;
+        let job =
+            world.submit_order(world.sign(Job { expires: world.now.after_ms(life_ms), ..order }));
         world.deliver_all();
         let (start, sent) = (world.now, world.ledger.accepted.len());
         world.tick_until(start.after_ms(pause_ms - 1));
         assert_eq!(world.ledger.accepted.len(), sent, "{pause_ms} ms");
         world.tick_until(start.after_ms(pause_ms));
         assert!(world.ledger.accepted.len() > sent, "{pause_ms} ms");
-        world.finish(job);
+        assert!(world.work.job(&job).unwrap().progress().running > 0, "it was not the last one");
     }
+}
+
+#[test]
+fn tasks_without_a_partner_go_on_when_another_party_connects() {
+    let mut world = World::scored(&[Honest; 3], &[0, 0, 1], Config::default());
+    world.step(Input::WideSweeps);
+    let [own, other] = [1, 2].map(|n| key(2, n).public());
+    let job = world.submit(2, "2of3");
+    world.deliver_all();
+    world.tick_until(world.now.after_ms(60_000));
+    assert_eq!(world.started().len(), 2);
+    for (node, replicas) in [(own, 2), (other, 4)] {
+        world.connect(node);
+        assert_eq!(world.started().len(), replicas);
+    }
+    world.finish(job);
 }
