@@ -5,7 +5,7 @@ set -eu
 
 usage='usage: network.sh found NAME...      found a network: each NAME is an owner and a validator
        network.sh add OWNER NAME...  add machines to the cluster of OWNER
-       network.sh start NAME...      start stopped nodes again
+       network.sh start NAME...      start stopped nodes again; a cluster needs its majority
        network.sh stop               stop all nodes in this directory'
 
 fail() {

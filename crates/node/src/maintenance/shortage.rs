@@ -115,7 +115,7 @@ fn describe(report: &GcReport, grace_ms: u64) -> String {
     let advice = if report.young_bytes > report.kept_bytes / 100 {
         "To free it now,"
     } else {
-        "Give the store more space, or remove content. Then"
+        "Give the store more space or a tier, or remove content. Then"
     };
     format!(
         "Pins, names, buckets and jobs take {}, and unused content takes {} until it is {} old. \
