@@ -19,7 +19,7 @@ const PYTHON: (u32, u32) = (3, 10);
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
-const SCRIPTS: [&str; 15] = [
+const SCRIPTS: [&str; 16] = [
     "../bench/large",
     "../bench/models",
     "../bench/programs",
@@ -30,6 +30,7 @@ const SCRIPTS: [&str; 15] = [
     "../crates/node/tests/grpc",
     "../crates/node/tests/systemd_filter.py",
     "../examples/edge",
+    "../examples/papers",
     "../examples/payments",
     "../examples/streams/blocks",
     "../examples/streams/flights",
