@@ -236,6 +236,7 @@ impl Work {
             {
                 continue;
             }
+            // The search through all groups is slow, and fails alike for takers of one kind.
             if self.taker_of_groups(record, &node).is_some_and(|taker| !tried.insert(taker)) {
                 continue;
             }

@@ -36,8 +36,8 @@ pub(crate) struct DrawnAhead {
     by_node: BTreeMap<CandidateIndex, BTreeSet<TaskIndex>>,
 }
 
-/// A node that can only take tasks from the groups of others. Takers of one kind get the same task,
-/// because grouped jobs never follow their data. So all groups are searched once for each kind.
+/// A node that can only take tasks from the groups of others. Only its load decides which task it
+/// gets, because a grouped job ignores where its inputs are.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Taker {
     Idle,
@@ -125,8 +125,8 @@ impl JobRecord {
         of_others.map(|(_, tasks)| tasks).max_by_key(|tasks| tasks.len())?.first().copied()
     }
 
-    /// The pause after a transaction of a grouped job. It is zero for other jobs, if the transaction
-    /// has left agreed tasks behind, and shortly before the ledger would refuse an expired order.
+    /// How long a grouped job pauses after a transaction; zero for other jobs. The job does not
+    /// pause while agreed tasks are left over, or when its order is about to expire.
     pub(crate) fn wide_gather_ms(&self, now: Time) -> u64 {
         let may_pause = self.drawn_ahead.is_some()
             && self.agreed.is_empty()

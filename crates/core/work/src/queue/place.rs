@@ -93,8 +93,9 @@ impl Work {
         }
     }
 
-    /// Whether the news is about a node whose party has its replica already. A new leader hears of
-    /// every machine of its cluster, and must not search all candidates of all tasks each time.
+    /// Whether the readmission names a node whose party already has a replica of the task. Every
+    /// machine of a cluster connects to a new leader, which must not search all candidates of all
+    /// tasks each time.
     fn is_about_placed_party(
         &self,
         job: &JobId,
