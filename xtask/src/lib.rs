@@ -179,7 +179,7 @@ pub fn run(command: &str, rest: &[String]) -> anyhow::Result<ExitCode> {
 /// Builds and runs `bench/runner`, which prints its own errors.
 fn run_bench_crate(command: &str, args: &[String]) -> anyhow::Result<ExitCode> {
     let mut cargo = Steps::new(&Project::find()?).cargo("run --quiet --package bench");
-    // Some clients run inside the bench, and unoptimised ones would slow down both sides.
+    // The emulated links run inside the bench, and unoptimised ones would slow the nodes.
     if command == "bench" && !args.iter().any(|arg| arg == "--debug") {
         cargo.arg("--release");
     }

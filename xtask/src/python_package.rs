@@ -19,11 +19,12 @@ const PYTHON: (u32, u32) = (3, 10);
 /// Files beside the package that belong in its wheel.
 const LICENSES: [&str; 3] = ["LICENSE", "LICENSE-APACHE", "LICENSE-MIT"];
 /// Scripts and their directories that get the package's checks, relative to `python/`.
-const SCRIPTS: [&str; 16] = [
+const SCRIPTS: [&str; 17] = [
     "../bench/large",
     "../bench/models",
     "../bench/programs",
     "../bench/runner/src/bench/pool.py",
+    "../bench/runner/src/bench/ranks.py",
     "../bench/runner/src/bench/scale",
     "../crates/client/src/training",
     "../crates/base/links/src",

@@ -1,7 +1,7 @@
 //! The command `bench`: measures a release build, and replaces the table of each bench in
 //! `docs/reference/benchmarks.md` or `bench/README.md`.
 //!
-//! Each bench has a file. All of them use `bench_env` (programs and directories), `local_network`
+//! Each bench has a module. They share `bench_env` (programs and directories), `local_network`
 //! (nodes as processes), `process` (runs and times a program), `figure` and `table` (the results as
 //! rows of a table).
 
@@ -12,7 +12,6 @@ pub(crate) mod cluster;
 mod conda;
 mod crowd;
 mod figure;
-mod fleet;
 mod laptop;
 mod large;
 mod ledger;

@@ -5,7 +5,6 @@
 mod chart;
 mod faults;
 mod load;
-mod random;
 mod usage;
 
 use crate::bench::{
@@ -15,9 +14,9 @@ use crate::bench::{
     trivial,
 };
 use anyhow::{Context as _, bail, ensure};
+use fastrand::Rng;
 use faults::FaultStatistics;
 use load::{Client, LoadStatistics, Workload};
-use random::Random;
 use std::{
     collections::BTreeMap,
     fs,
@@ -136,15 +135,15 @@ fn run_network(
     let logs = network.nodes.iter().map(|node| node.log_path().to_path_buf()).collect();
     let nodes = Mutex::new(network.nodes);
     let load = LoadStatistics::default();
-    let mut seeds = Random::new(seed);
+    let mut seeds = Rng::with_seed(seed);
     let mut clients = Vec::new();
     for workload in WORKLOADS {
         let dir = env.new_dir("client")?;
-        let random = Random::new(seeds.next_u64());
+        let random = Rng::with_seed(seeds.u64(..));
         let (polity, homes, program) = (env.polity.as_path(), &homes, &program);
         clients.push((workload, Client { polity, homes, program, dir, random, statistics: &load }));
     }
-    let random = Random::new(seeds.next_u64());
+    let random = Rng::with_seed(seeds.u64(..));
     let mut faults = FaultStatistics::default();
     let (snapshots, result) = thread::scope(|scope| {
         let recorder = scope.spawn(|| record_usage(&nodes, &load));

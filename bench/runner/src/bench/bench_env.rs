@@ -32,7 +32,7 @@ pub(crate) struct BenchEnv {
     /// The size of the sweep in `large`, if the user chose one.
     pub(super) tasks: Option<u64>,
     pub(super) wan: WanOptions,
-    /// Ports that no further node gets.
+    /// Ports that were given to nodes already.
     pub(crate) used_ports: RefCell<BTreeSet<u16>>,
     dir: TempDir,
     next_number: Cell<u64>,

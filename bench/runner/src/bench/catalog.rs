@@ -2,17 +2,13 @@
 
 use super::{
     bench_env::BenchEnv,
-    cluster::api_address,
+    cluster::{api_address, send},
     figure::{Figure, Goal, Unit},
     local_network::LocalNetwork,
     sample::Sample,
 };
 use anyhow::ensure;
-use std::{
-    io::{Read as _, Write as _},
-    net::TcpStream,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 use xtask_lib::steps::Steps;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -50,20 +46,4 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
             .goal("p99", Goal::AtMost(500.0))
             .compared_with(&figure("durable on its own node".into(), &written)?),
     ])
-}
-
-pub(super) fn send(
-    (addr, token): &(String, String),
-    line: &str,
-    body: &str,
-) -> anyhow::Result<String> {
-    let mut stream = TcpStream::connect(addr)?;
-    stream.set_read_timeout(Some(LIMIT))?;
-    let head = format!("host: {addr}\r\nauthorization: Bearer {token}\r\nconnection: close");
-    let request =
-        format!("{line} HTTP/1.1\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
 }

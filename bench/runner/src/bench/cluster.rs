@@ -12,14 +12,14 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use std::{
     fs,
-    io::{Read as _, Write as _},
+    io::{self, ErrorKind, Read as _, Write as _},
     net::TcpStream,
     path::Path,
     time::{Duration, Instant},
 };
 use xtask_lib::steps::Steps;
 
-/// How long one change of the leader, may take.
+/// How long the cluster may take to form, or a node to catch up.
 const LIMIT: Duration = Duration::from_secs(900);
 /// How long the answer to one request may take.
 const MAX_ANSWER: Duration = Duration::from_secs(30);
@@ -100,7 +100,7 @@ impl<'a> OwnerCluster<'a> {
             ensure!(change_cluster(&address, &change)?, "the leader refused a change");
             took.push(start.elapsed());
         }
-        let title = "a decision, with the request for it";
+        let title = "one decision, including its HTTP request";
         let sample = Sample::of_times(&took)?;
         let figure =
             Figure::new(title).with_times(&sample).with("p99", sample.percentile(99), Unit::Ms);
@@ -143,8 +143,8 @@ impl<'a> OwnerCluster<'a> {
                 .goal("p95", Goal::AtMost(goal)))
         };
         Ok(vec![
-            figure("leader killed: to the next decision", &decided, 1_000.0)?,
-            figure("killed node: from its start until it is current", &current, 5_000.0)?,
+            figure("from killing the leader to the next decision", &decided, 1_000.0)?,
+            figure("from restarting that node until it has caught up", &current, 5_000.0)?,
         ])
     }
 }
@@ -161,17 +161,24 @@ pub(crate) fn api_address(data: &Path) -> anyhow::Result<(String, String)> {
 }
 
 /// Asks a node to change the cluster. Returns whether it did; `false` also if it cannot be reached.
-fn change_cluster((addr, token): &(String, String), change: &Value) -> anyhow::Result<bool> {
-    let body = change.to_string();
-    let Ok(mut stream) = TcpStream::connect(addr) else { return Ok(false) };
+fn change_cluster(api: &(String, String), change: &Value) -> anyhow::Result<bool> {
+    match send(api, "POST /v1/cluster", &change.to_string()) {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(false),
+        answer => Ok(answer?.starts_with("HTTP/1.1 200")),
+    }
+}
+
+/// Sends one request to a node's API, and returns the whole answer.
+pub(super) fn send((addr, token): &(String, String), line: &str, body: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(addr)?;
     stream.set_read_timeout(Some(MAX_ANSWER))?;
-    let head = format!(
-        "POST /v1/cluster HTTP/1.1\r\nhost: {addr}\r\nauthorization: Bearer {token}\r\n\
+    let request = format!(
+        "{line} HTTP/1.1\r\nhost: {addr}\r\nauthorization: Bearer {token}\r\n\
          content-type: application/json\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
-    stream.write_all(head.as_bytes())?;
+    stream.write_all(request.as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
-    Ok(answer.starts_with("HTTP/1.1 200"))
+    Ok(answer)
 }

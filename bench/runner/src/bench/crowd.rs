@@ -1,9 +1,10 @@
 //! The bench `crowd`: a sweep and one command to all of 200 node processes, and their memory.
 
+mod command;
+
 use super::{
     bench_env::BenchEnv,
     figure::{Figure, Unit},
-    fleet::{run_command, wait_for_devices},
     local_network::{LocalNetwork, Node},
     process,
     scale::{FEW_NODES, VALIDATORS},
@@ -11,6 +12,7 @@ use super::{
     usage::memory_bytes,
 };
 use anyhow::Context as _;
+use command::{run_command, wait_for_devices};
 use std::{
     fs,
     process::Command,
@@ -47,7 +49,7 @@ type Step = (&'static str, fn(&BenchEnv, &LocalNetwork) -> anyhow::Result<Figure
 const STEPS: [Step; 3] = [
     ("one command to all of", measure_command),
     ("2of3 sweep on", measure_sweep),
-    ("memory of a node after both, among", measure_memory),
+    ("memory afterwards, with", measure_memory),
 ];
 
 pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>> {

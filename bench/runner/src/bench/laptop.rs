@@ -36,9 +36,9 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     let new_node = || anyhow::Ok(BackgroundNode::new(&env.polity, &env.new_dir("home")?));
     // Afterwards both sides have their programs in memory.
     laptop.compare(&new_node()?, NINE_WEEKS, "")?;
-    let small = laptop.compare(&new_node()?, NINE_WEEKS, "from no node")?;
+    let small = laptop.compare(&new_node()?, NINE_WEEKS, "cold start")?;
     let node = new_node()?;
-    let first = laptop.compare(&node, "", "from no node")?;
+    let first = laptop.compare(&node, "", "cold start")?;
     Ok(vec![small, first, laptop.compare(&node, "", "on the running node")?])
 }
 
@@ -55,6 +55,7 @@ impl Laptop<'_> {
         let (out, plain_out) = (self.env.unused_path("out"), self.env.new_dir("plain")?);
         let mut run = node.polity(&["run", SCRIPT, "--fresh", "--each"]);
         run.arg(format!("data/{prefix}*.csv")).arg("-o").arg(&out).current_dir(&self.examples);
+        process::sync(&plain_out)?;
         let ours = process::run(&self.env.scratch, &mut run, LIMIT)?.took;
         let plain = self.xargs(&names, &plain_out)?;
         for name in &names {

@@ -24,8 +24,8 @@ pub(crate) const EXAMPLE: (&str, &str) = ("polity", "ledger_load");
 const OWNERS: u32 = 100;
 /// How long one load may take.
 const LIMIT_S: u64 = 120;
-/// How long it may take to found the polity.
-const MAX_FOUND: Duration = Duration::from_secs(60);
+/// How long it may take to found the network, or to change its validators.
+const MAX_SETUP: Duration = Duration::from_secs(60);
 /// Goal: transactions in a second.
 const RATE_GOAL: f64 = 10_000.0;
 /// The same with one validator.
@@ -101,15 +101,15 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
     let (owners, validators) = (OWNERS.to_string(), load.validators.to_string());
     let mut found = Command::new(&program);
     found.arg("found").arg(&dir).args([&owners, &validators]);
-    process::run(&env.scratch, &mut found, MAX_FOUND)?;
+    process::run(&env.scratch, &mut found, MAX_SETUP)?;
     let homes: Vec<_> = (1..=load.validators).map(|n| dir.join(format!("owner-{n}"))).collect();
     let mut network = LocalNetwork::start_founded(env, &homes, dir.join("genesis.polity"))?;
     let successor =
-        (load.halfway == Halfway::Change).then(|| network.start_guest(env)).transpose()?;
+        (load.halfway == Halfway::Change).then(|| network.start_invited_owner(env)).transpose()?;
     let amount = env.full_or_quick(load.amount, (load.amount / 4).max(4));
     let count = if load.rate == 0 { amount } else { load.rate * amount };
     let mut command = Command::new(&program);
-    command.arg("load").arg(&dir).args([&owners, &validators]).arg("order");
+    command.arg("load").arg(&dir).args([&owners, &validators]);
     command.args([count, load.rate, LIMIT_S].map(|number| number.to_string()));
     let halfway = Duration::from_secs(amount / 2);
     let mut cpu_before_s = 0.0;
@@ -131,7 +131,7 @@ fn measure(env: &BenchEnv, load: Load) -> anyhow::Result<Figure> {
         return Ok(figure);
     }
     let cpu_us = (mean_cpu_seconds(&network)? - cpu_before_s) * 1e6 / report.finals as f64;
-    Ok(figure.with("a validator's processor time for each", cpu_us, Unit::Us))
+    Ok(figure.with("a validator's processor time per order", cpu_us, Unit::Us))
 }
 
 fn mean_cpu_seconds(network: &LocalNetwork) -> anyhow::Result<f64> {
@@ -153,7 +153,7 @@ fn replace_validator(env: &BenchEnv, network: &LocalNetwork, by: &Node) -> anyho
     for voter in &network.nodes[1..quorum] {
         voter.query(env, &["validator", "approve", id])?;
     }
-    process::until("the new validator", MAX_FOUND, || {
+    process::until("the new validator", MAX_SETUP, || {
         Ok((by.query(env, &["node", "describe"])?["validator"] == true).then_some(()))
     })
 }

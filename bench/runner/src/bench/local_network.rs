@@ -133,7 +133,7 @@ impl LocalNetwork {
     }
 
     /// Starts the node of a new owner, which the first one invites.
-    pub(crate) fn start_guest(&self, env: &BenchEnv) -> anyhow::Result<Node> {
+    pub(crate) fn start_invited_owner(&self, env: &BenchEnv) -> anyhow::Result<Node> {
         Self::join(env, self.home().polity(&["invite"]), self.nodes.len() as u64)
     }
 

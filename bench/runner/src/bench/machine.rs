@@ -2,17 +2,19 @@
 //! commit. Host and user names stay out of the published table.
 
 use anyhow::{Context as _, bail, ensure};
-use std::{
-    fs,
-    path::Path,
-    process::Command,
-    thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{fs, path::Path, process::Command, thread, time::Duration};
 
 /// The sources of the measured programs, and of the benches.
-const SOURCES: [&str; 6] =
-    ["crates", "python", "bench", ":!bench/README.md", "Cargo.toml", "Cargo.lock"];
+const SOURCES: [&str; 8] = [
+    "crates",
+    "python",
+    "models",
+    "examples",
+    "bench",
+    ":!bench/README.md",
+    "Cargo.toml",
+    "Cargo.lock",
+];
 const IDLE_WINDOW: Duration = Duration::from_secs(3);
 const IDLE_ATTEMPTS: u32 = 200;
 const MAX_BUSY_SHARE: f64 = 0.05;
@@ -83,42 +85,20 @@ fn value_of(path: &str, key: &str) -> anyhow::Result<String> {
 
 /// Today's date in UTC, as `YYYY-MM-DD`.
 pub(super) fn today() -> anyhow::Result<String> {
-    let seconds = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let (year, month, day) = civil_from_days(seconds / 86_400);
-    Ok(format!("{year}-{month:02}-{day:02}"))
-}
-
-/// The date that is `days` days after 1970-01-01, as (year, month, day). Source: Fliegel and Van
-/// Flandern, CACM 11 (1968), p. 657.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let l = days + 2_440_588 + 68_569;
-    let n = 4 * l / 146_097;
-    let l = l - (146_097 * n).div_ceil(4);
-    let year = 4000 * (l + 1) / 1_461_001;
-    let l = l - 1461 * year / 4 + 31;
-    let month = 80 * l / 2447;
-    let day = l - 2447 * month / 80;
-    let l = month / 11;
-    (100 * (n - 49) + year + l, month + 2 - 12 * l, day)
+    let date = Command::new("date").args(["-u", "+%F"]).output().context("date")?;
+    ensure!(date.status.success(), "date has ended with {}", date.status);
+    Ok(String::from_utf8(date.stdout)?.trim().into())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{busy_and_idle_ticks, civil_from_days, origin};
+    use super::{busy_and_idle_ticks, origin};
     use std::{fs, process::Command};
 
     #[test]
     fn only_the_fourth_counter_is_idle_time_and_guests_count_once() {
         let stat = "cpu  1 2 4 1000 8 16 32 64 128 256\ncpu0 1 2";
         assert_eq!(busy_and_idle_ticks(stat), Some((127.0, 1_000.0)));
-    }
-
-    #[test]
-    fn days_are_converted_to_dates() {
-        assert_eq!(civil_from_days(0), (1970, 1, 1));
-        assert_eq!(civil_from_days(59), (1970, 3, 1));
-        assert_eq!(civil_from_days(11_016), (2000, 2, 29));
-        assert_eq!(civil_from_days(20_778), (2026, 11, 21));
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     let rates = measure("language.py", &[&examples[..], &[program, model.into()]].concat())?;
     let times = measure("linear_algebra.py", std::slice::from_ref(&env.polity))?;
     let tokens = |phase: &str| {
-        let title = format!("SmolLM2-135M in INT8, tokens of the {phase}");
+        let title = format!("SmolLM2-135M in INT8, {phase} tokens");
         let figure = beside(&title, &rates[phase], "llama.cpp", Unit::PerS)?;
         anyhow::Ok(figure.ratio_goal("", Goal::AtLeast(1.0)))
     };

@@ -95,6 +95,9 @@ def _main() -> None:
         # Afterwards every worker has the interpreter and the function.
         for _ in range(WARM_UP_CALLS):
             _seconds(pool, 1)
+        if args.times > 1:
+            # Python's own pool starts its other processes only when calls wait.
+            _seconds(pool, args.calls)
         print(json.dumps([_seconds(pool, args.calls) for _ in range(args.times)]))
 
 

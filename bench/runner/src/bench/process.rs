@@ -39,6 +39,15 @@ pub(crate) fn run(
     Ok(CommandOutput { took, stdout: read(&out)? })
 }
 
+/// Writes the file system of `dir` to its disk, and returns how long that took. Otherwise a program
+/// that makes its results durable would pay for earlier files too.
+pub(crate) fn sync(dir: &Path) -> anyhow::Result<Duration> {
+    let start = Instant::now();
+    let status = Command::new("sync").arg("--file-system").arg(dir).status().context("sync")?;
+    ensure!(status.success(), "sync has ended with {status}");
+    Ok(start.elapsed())
+}
+
 /// Waits for the end of a process, and kills it after `limit`. A separate thread blocks in `wait`,
 /// so that the measured time contains no polling interval.
 fn wait(

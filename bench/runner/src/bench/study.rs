@@ -5,6 +5,7 @@ use super::{
     bench_env::BenchEnv,
     conda::{CondaProject, micromamba_create},
     figure::Figure,
+    process,
 };
 use anyhow::ensure;
 use std::{fs, process::Command, time::Duration};
@@ -34,7 +35,7 @@ pub(super) fn install(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figu
     let empty = env.unused_path("environments");
     let measure = |command: &mut Command| -> anyhow::Result<Duration> {
         fs::create_dir(&empty)?;
-        project.time(Command::new("sync").args(["--file-system", "."]))?;
+        process::sync(&empty)?;
         let took = project.time(command)?;
         fs::remove_dir_all(&empty)?;
         Ok(took)
@@ -71,7 +72,7 @@ pub(super) fn run(env: &BenchEnv, _steps: &Steps) -> anyhow::Result<Vec<Figure>>
     };
     let record_stale = || recorded.time(&mut node.polity(&["record"]));
     let first = record_all(&recorded, &node)?;
-    let first = row("the four steps for the first time, from no node", first, &COMMANDS)?;
+    let first = row("the four steps for the first time, cold start", first, &COMMANDS)?;
     for project in [&recorded, &plain] {
         project.time(Command::new("sed").args(["-i", CORRECTION, "data/raw/EWR.csv"]))?;
     }

@@ -56,7 +56,7 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
     let single = run_sweep(env, &network, tasks, &SINGLE)?;
     let replicated = run_sweep(env, &network, tasks, &TWO_OF_THREE)?;
     let size_bytes = fs::metadata(replicated.out.join(RECEIPT))?.len();
-    let receipt = Figure::new("the receipt of the latter")
+    let receipt = Figure::new("the receipt of the 2of3 sweep")
         .with("size", size_bytes as f64, Unit::Bytes)
         .with_time("`polity verify`", verify(env, &replicated.out, &network.genesis)?)
         .goal("size", Goal::AtMost(4e6))

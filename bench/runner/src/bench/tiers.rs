@@ -1,13 +1,8 @@
-//! The bench `tiers`: moves to and from SeaweedFS beside rclone, sweeps over cold inputs, a node that
-//! holds five times its quota and is lost, and the traffic of a repeated sweep.
-//!
-//! `BENCH_TIERS_MIB` sets the amount of data, and the disk needs three times that. The data is
-//! random, so compression gains nothing.
+//! The bench `tiers`: moves to and from SeaweedFS beside rclone, sweeps over cold inputs, and a node
+//! that holds five times its quota and is lost. The data is random, so compression gains nothing.
 
 use super::{
     bench_env::BenchEnv,
-    catalog::send,
-    cluster::api_address,
     figure::{Figure, Goal, Unit},
     local_network::LocalNetwork,
     process,
@@ -30,22 +25,14 @@ const MAX_FILE_MIB: u64 = 16;
 const MIN_FILES: u64 = 64;
 
 pub(crate) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> {
-    let mib = match std::env::var("BENCH_TIERS_MIB") {
-        Ok(text) => text
-            .parse()
-            .ok()
-            .filter(|mib| *mib >= 5)
-            .context("BENCH_TIERS_MIB must be 5 or more")?,
-        Err(_) => env.full_or_quick(2_560, 320),
-    };
+    let mib = env.full_or_quick(2_560, 320);
     let mut figures: Vec<_> = transfers(env, steps, mib / 5)?.map(Figure::printed).into();
     figures.push(beyond_the_quota(env, steps, mib)?.printed());
-    figures.push(repeated_sweep(env, mib)?);
     Ok(figures)
 }
 
 fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure; 3]> {
-    let (weed, lab) = (Seaweed::start(env, steps)?, Lab::start(env, 1, 0)?);
+    let (weed, lab) = (Seaweed::start(env, steps)?, Lab::start(env, 0)?);
     lab.add_tier(&weed, &env.unused_path("key"))?;
     lab.write_files(mib)?;
     lab.polity("name set data ./files")?;
@@ -75,14 +62,14 @@ fn transfers(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<[Figure;
             .with("cold", cold * 1e3, Unit::Ms)
             .with("fetching alone", down * 1e3, Unit::Ms)
             .with("computing alone", hot * 1e3, Unit::Ms)
-            .with("over the longer", cold / down.max(hot), Unit::Ratio)
-            .goal("over the longer", Goal::AtMost(1.2)),
+            .with("cold over the longer of these", cold / down.max(hot), Unit::Ratio)
+            .goal("cold over the longer of these", Goal::AtMost(1.2)),
     ])
 }
 
 fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<Figure> {
     let (weed, key, quota_mib) = (Seaweed::start(env, steps)?, env.unused_path("key"), mib / 5);
-    let lab = Lab::start(env, 1, quota_mib)?;
+    let lab = Lab::start(env, quota_mib)?;
     lab.add_tier(&weed, &key)?;
     lab.write_files(mib)?;
     let cid = lab.cid_of_files()?;
@@ -94,7 +81,7 @@ fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<F
     let memory = lab.network.home().peak_memory_bytes()?;
     lab.destroy()?;
 
-    let lab = Lab::start(env, 1, quota_mib)?;
+    let lab = Lab::start(env, quota_mib)?;
     lab.add_tier(&weed, &key)?;
     let restore = lab.polity("storage tier restore cold --take-over")?;
     let get = lab.polity("get data -o files")?;
@@ -105,26 +92,7 @@ fn beyond_the_quota(env: &BenchEnv, steps: &Steps, mib: u64) -> anyhow::Result<F
         .with("sweep", rate(mib, sweep), Unit::BytesPerS)
         .with("peak memory", memory, Unit::Memory)
         .with("restore on a new node", restore * 1e3, Unit::Ms)
-        .with("get there", rate(mib, get), Unit::BytesPerS))
-}
-
-fn repeated_sweep(env: &BenchEnv, mib: u64) -> anyhow::Result<Figure> {
-    let lab = Lab::start(env, 3, 0)?;
-    lab.write_files(mib)?;
-    lab.polity("name set data ./files")?;
-    fs::remove_dir_all(lab.dir.join("files"))?;
-    let traffic = |out| {
-        let before = lab.received_bytes()?;
-        lab.sweep(out)?;
-        anyhow::Ok(lab.received_bytes()? - before)
-    };
-    let (first, second) = (traffic("first")?, traffic("second")?);
-    lab.destroy()?;
-    Ok(Figure::new(format!("traffic of two sweeps over {mib} MiB on three nodes, `single`"))
-        .with("first", first, Unit::Bytes)
-        .with("second", second, Unit::Bytes)
-        .with("ratio", second / first, Unit::Ratio)
-        .goal("ratio", Goal::AtMost(0.1)))
+        .with("get on that node", rate(mib, get), Unit::BytesPerS))
 }
 
 fn rate(mib: u64, seconds: f64) -> f64 {
@@ -140,8 +108,8 @@ struct Lab<'a> {
 
 impl<'a> Lab<'a> {
     /// A quota of 0 is none.
-    fn start(env: &'a BenchEnv, nodes: usize, quota_mib: u64) -> anyhow::Result<Self> {
-        let (homes, genesis) = LocalNetwork::found(env, nodes, 1)?;
+    fn start(env: &'a BenchEnv, quota_mib: u64) -> anyhow::Result<Self> {
+        let (homes, genesis) = LocalNetwork::found(env, 1, 1)?;
         let config = format!("[storage]\nquota_bytes = {}\n", quota_mib << 20);
         fs::write(homes[0].join("config.toml"), config)?;
         let dir = env.new_dir("lab")?;
@@ -159,11 +127,9 @@ impl<'a> Lab<'a> {
 
     /// A step ends when its data is on the disk.
     fn time(&self, command: &mut Command) -> anyhow::Result<f64> {
-        let run =
-            |it: &mut Command| process::run(&self.env.scratch, it.current_dir(&self.dir), LIMIT);
-        let sync = || run(Command::new("sync").args(["-f", "."]));
-        sync()?;
-        Ok((run(command)?.took + sync()?.took).as_secs_f64())
+        process::sync(&self.dir)?;
+        let took = process::run(&self.env.scratch, command.current_dir(&self.dir), LIMIT)?.took;
+        Ok((took + process::sync(&self.dir)?).as_secs_f64())
     }
 
     fn add_tier(&self, weed: &Seaweed, key: &Path) -> anyhow::Result<()> {
@@ -210,16 +176,6 @@ impl<'a> Lab<'a> {
         let seconds = self.polity(&format!("{line} --seed {out} -o {out}"))?;
         sweep::verify(self.env, &self.dir.join(out), &self.network.genesis)?;
         Ok(seconds)
-    }
-
-    fn received_bytes(&self) -> anyhow::Result<f64> {
-        let counters = self.network.nodes.iter().map(|node| {
-            let metrics = send(&api_address(&node.data)?, "GET /metrics", "")?;
-            let value =
-                metrics.lines().find_map(|it| it.strip_prefix("polity_received_bytes_total "));
-            Ok(value.context("the node does not count received bytes")?.parse::<f64>()?)
-        });
-        counters.sum()
     }
 
     /// Kills the nodes, and deletes everything but their logs.

@@ -54,10 +54,7 @@ pub(crate) fn write_inputs(dir: &Path, numbers: std::ops::Range<u64>) -> anyhow:
         let path = dir.join(format!("{number}.bin"));
         fs::write(&path, input(number)).with_context(|| path.display().to_string())?;
     }
-    // Otherwise a program that makes its results durable would pay for these files too.
-    let status = std::process::Command::new("sync").arg("--file-system").arg(dir).status()?;
-    anyhow::ensure!(status.success(), "sync has ended with {status}");
-    Ok(())
+    super::process::sync(dir).map(drop)
 }
 
 /// Checks that all outputs for these numbers exist and are correct.

@@ -64,15 +64,15 @@ pub(super) fn run(env: &BenchEnv, steps: &Steps) -> anyhow::Result<Vec<Figure>> 
         );
     }
     figures.extend([
-        Figure::new("from an order that a node answers wrongly to its quarantine on all others")
+        Figure::new("from a job's start until all other nodes quarantine its liar")
             .with("longest", Sample::new(report.detection_ms)?.percentile(100), Unit::Ms)
             .goal("longest", Goal::AtMost(5_000.0)),
         Figure::new("ranks of 1,000 owners with 20 opinions each")
             .with_times(&Sample::new(report.ranking_ms)?)
             .goal("p95", Goal::AtMost(50.0))
-            .with("millionths from Python's", difference, Unit::Count)
-            .goal("millionths from Python's", Goal::AtMost(1.0)),
-        Figure::new("what 50 invited admirers add to the rank and trust of their party")
+            .with("difference from a Python version, in millionths", difference, Unit::Count)
+            .goal("difference from a Python version, in millionths", Goal::AtMost(1.0)),
+        Figure::new("rank and trust that a party gains by inviting 50 owners who praise it")
             .with("", report.gain, Unit::Count)
             .goal("", Goal::AtMost(0.0)),
     ]);

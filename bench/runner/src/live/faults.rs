@@ -1,9 +1,9 @@
 //! Injects faults into running nodes: kills a process, stops it for a while, or restarts it. Only
 //! one node fails at a time, which four validators must tolerate.
 
-use super::random::Random;
 use crate::bench::{bench_env::BenchEnv, local_network::Node, process::until};
 use anyhow::{Context as _, ensure};
+use fastrand::Rng;
 use std::{
     collections::BTreeMap,
     ops::Range,
@@ -44,21 +44,21 @@ pub(super) struct FaultStatistics {
 pub(super) fn inject(
     nodes: &Mutex<Vec<Node>>,
     env: &BenchEnv,
-    mut random: Random,
+    mut random: Rng,
     end: Instant,
     statistics: &mut FaultStatistics,
 ) -> anyhow::Result<()> {
     loop {
-        let pause = Duration::from_millis(random.in_range(PAUSE_MS));
+        let pause = Duration::from_millis(random.u64(PAUSE_MS));
         if Instant::now() + pause >= end {
             thread::sleep(end.saturating_duration_since(Instant::now()));
             return Ok(());
         }
         thread::sleep(pause);
-        let fault = FAULTS[random.in_range(0..FAULTS.len() as u64) as usize];
+        let fault = FAULTS[random.usize(..FAULTS.len())];
         let count = nodes.lock().unwrap_or_else(PoisonError::into_inner).len();
-        let index = random.in_range(0..count as u64) as usize;
-        let duration = Duration::from_millis(random.in_range(DURATION_MS));
+        let index = random.usize(..count);
+        let duration = Duration::from_millis(random.u64(DURATION_MS));
         eprintln!(
             "{:>8.1} s left: node {index} is {fault:?} for {:.1} s",
             (end - Instant::now()).as_secs_f64(),

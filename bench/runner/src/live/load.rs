@@ -1,9 +1,9 @@
 //! Clients that use the nodes until the end of the run: sweeps, single tasks, and directories that
 //! are stored and fetched again.
 
-use super::random::Random;
 use crate::bench::process;
 use anyhow::{Context as _, bail, ensure};
+use fastrand::Rng;
 use std::{
     collections::BTreeMap,
     fs,
@@ -81,7 +81,7 @@ pub(super) struct Client<'a> {
     pub(super) program: &'a Path,
     /// A directory that only this client uses.
     pub(super) dir: PathBuf,
-    pub(super) random: Random,
+    pub(super) random: Rng,
     pub(super) statistics: &'a LoadStatistics,
 }
 
@@ -100,7 +100,7 @@ impl Client<'_> {
 
     /// The data directory of a random node.
     fn random_home(&mut self) -> PathBuf {
-        let index = self.random.in_range(0..self.homes.len() as u64);
+        let index = self.random.u64(0..self.homes.len() as u64);
         self.homes[index as usize].clone()
     }
 
@@ -128,8 +128,8 @@ impl Client<'_> {
         fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
         let mut files = BTreeMap::new();
         for number in 0..FILES {
-            let count = self.random.in_range(FILE_BYTES);
-            let bytes = self.random.bytes(count as usize);
+            let mut bytes = vec![0; self.random.u64(FILE_BYTES) as usize];
+            self.random.fill(&mut bytes);
             let path = format!("{number}.bin");
             fs::write(dir.join(&path), &bytes)?;
             files.insert(path, bytes);

@@ -18,24 +18,15 @@ use std::{
 };
 
 const HELP: &str = "\
-program FILE.wasm IN_DIR OUT_DIR [--repeat N] [--memory BYTES] [--seed TEXT] [-- ARGUMENT…]
-    Prints the end, the fuel, a digest of the outputs and the seconds of each run. The program's own
+program FILE.wasm IN_DIR OUT_DIR [-- ARGUMENT…]
+    Prints the end, the fuel, a digest of the outputs and the seconds of the run. The program's own
     messages go to stderr. Compiled code comes from FILE.aot, or is kept in the directory FILE.cache.";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let all: Vec<String> = env::args().skip(1).collect();
     let mut parts = all.splitn(2, |arg| arg == "--");
-    let Some([file, in_dir, out_dir, options @ ..]) = parts.next() else { return Err(HELP.into()) };
-    let (mut repeat, mut memory_bytes, mut seed) = (1u32, 4 << 30, Digest::default());
-    for option in options.chunks(2) {
-        match (option[0].as_str(), option.get(1)) {
-            ("--repeat", Some(value)) => repeat = value.parse()?,
-            ("--memory", Some(value)) => memory_bytes = value.parse()?,
-            ("--seed", Some(value)) => seed = Digest::plain(value.as_bytes()),
-            _ => return Err(HELP.into()),
-        }
-    }
+    let Some([file, in_dir, out_dir]) = parts.next() else { return Err(HELP.into()) };
     let (bytes, mut inputs) = (Bytes::from(fs::read(file)?), Vec::new());
     read_files(Path::new(in_dir), "", &mut inputs)?;
     inputs.sort();
@@ -48,7 +39,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         engine.inspect(&bytes)?;
         engine.prepare(program, bytes.clone()).try_collect::<Vec<_>>().await.map_err(no_result)?;
     }
-    let limits = Limits { fuel: 1 << 50, memory_bytes, output_bytes: 1 << 30, wall_ms: 86_400_000 };
+    let limits =
+        Limits { fuel: 1 << 50, memory_bytes: 4 << 30, output_bytes: 1 << 30, wall_ms: 86_400_000 };
     let args = parts.next().unwrap_or_default().to_vec();
     let request = RunRequest {
         program,
@@ -58,21 +50,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
         stdin: None,
         stored: None,
         env: Vec::new(),
-        seed,
+        seed: Digest::default(),
         limits,
         host: None,
         watcher: None,
     };
-    for _ in 0..repeat {
-        let start = Instant::now();
-        match engine.run(request.clone()).await {
-            RunResult::Done(output) => {
-                report(&output, start.elapsed().as_secs_f64(), Path::new(out_dir))?
-            }
-            RunResult::NoResult(reason) => return Err(no_result(reason).into()),
+    let start = Instant::now();
+    match engine.run(request).await {
+        RunResult::Done(output) => {
+            report(&output, start.elapsed().as_secs_f64(), Path::new(out_dir))
         }
+        RunResult::NoResult(reason) => Err(no_result(reason).into()),
     }
-    Ok(())
 }
 
 fn report(output: &RunOutput, seconds: f64, out_dir: &Path) -> Result<(), Box<dyn Error>> {

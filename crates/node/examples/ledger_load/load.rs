@@ -1,10 +1,6 @@
 //! Sends transactions to every validator as a node would, and follows the chain of one of them.
 
-use crate::{
-    polity::Polity,
-    progress::Progress,
-    txs::{self, Kind},
-};
+use crate::{polity::Polity, progress::Progress, txs};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use futures::AsyncWriteExt;
@@ -62,12 +58,12 @@ impl Shared {
 }
 
 impl Load {
-    pub(crate) async fn run(&self, polity: &Polity, kind: Kind) -> anyhow::Result<String> {
+    pub(crate) async fn run(&self, polity: &Polity) -> anyhow::Result<String> {
         let genesis = polity.genesis()?;
         ensure!(polity.owners > polity.validators, "one owner must not vote");
         let (streams, service) = connect(&polity.node(polity.validators + 1), &genesis)?;
         let validators = genesis.validators.clone();
-        let requests = txs::make(polity, &genesis, kind, self.count)?;
+        let requests = txs::make(polity, &genesis, self.count.try_into()?)?;
         let size_bytes = requests.first().map_or(0, Bytes::len);
         let shared = Arc::new(Shared {
             streams,
@@ -127,7 +123,7 @@ impl Load {
 }
 
 /// Connects to the network as a node that is not a validator.
-pub(crate) fn connect(
+fn connect(
     key: &SecretKey,
     genesis: &protocol::Genesis,
 ) -> anyhow::Result<(network::Network, network::Service)> {
@@ -144,10 +140,7 @@ pub(crate) fn connect(
     Ok((streams, service))
 }
 
-pub(crate) async fn wait_for_all(
-    streams: &network::Network,
-    wanted: &[PublicKey],
-) -> anyhow::Result<()> {
+async fn wait_for_all(streams: &network::Network, wanted: &[PublicKey]) -> anyhow::Result<()> {
     let end = Instant::now() + TIMEOUT;
     loop {
         let peers = streams.peers();

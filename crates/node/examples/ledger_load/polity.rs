@@ -47,20 +47,15 @@ impl Polity {
 
     /// Writes the genesis, and the directories of the validators.
     pub(crate) fn found(&self) -> anyhow::Result<()> {
-        let rules = std::env::var("LEDGER_RULES").map_or(Ok(RULES), |text| crate::number(&text))?;
-        // The tasks in the agreements never ran, so no node could audit them.
-        let params = Params { audit_per_mille: 0, rules, ..Params::default() };
+        let params = Params { rules: RULES, ..Params::default() };
         let (founders, validators) = (self.founders()?, usize::try_from(self.validators)?);
-        self.write_genesis(&Genesis::found("load".into(), now()?, founders, validators, params)?)
-    }
-
-    pub(crate) fn write_genesis(&self, genesis: &Genesis) -> anyhow::Result<()> {
+        let genesis = Genesis::found("load".into(), now()?, founders, validators, params)?;
         let path = self.path();
         fs::write(&path, genesis.encode()).with_context(|| path.display().to_string())
     }
 
     /// Writes the directories of the validators, and returns the statements of all founders.
-    pub(crate) fn founders(&self) -> anyhow::Result<Vec<Signed<Founder>>> {
+    fn founders(&self) -> anyhow::Result<Vec<Signed<Founder>>> {
         let mut founders = Vec::new();
         let mut open_sockets = Vec::new();
         for number in 1..=self.owners {

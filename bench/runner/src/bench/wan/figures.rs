@@ -120,7 +120,7 @@ pub(super) fn outages(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     ensure!(trial > overhead, "the machine is too busy to choose the length of the task");
     let rounds = (TRIAL_ROUNDS as f64 * LONG_TASK.div_duration_f64(trial - overhead)) as u64;
     drop(wan);
-    let calm = long_task(env, rounds, None)?.printed().titled("calm");
+    let calm = long_task(env, rounds, None)?.printed().titled("without an outage");
     let measure = |outage| {
         let figure = long_task(env, rounds, Some(outage))?
             .compared_with(&calm)

@@ -13,8 +13,10 @@ use crate::bench::{
 };
 use anyhow::{Context as _, ensure};
 use links::Profile;
+use protocol::{RULES, Receipt};
 use serde_json::Value;
 use std::{
+    fs,
     path::Path,
     sync::{
         Mutex,
@@ -34,6 +36,7 @@ struct Rollout<'a> {
     /// A node is locked while it is the home of a sweep, or is being updated.
     nodes: Vec<Mutex<&'a mut Node>>,
     sweeps: AtomicUsize,
+    has_new_rules: AtomicBool,
     has_ended: AtomicBool,
 }
 
@@ -43,6 +46,7 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
     let rollout = Rollout {
         nodes: wan.network.nodes.iter_mut().map(Mutex::new).collect(),
         sweeps: AtomicUsize::new(0),
+        has_new_rules: AtomicBool::new(false),
         has_ended: AtomicBool::new(false),
     };
     let launchers = (0..VALIDATORS).map(|host| env.launcher(wan.links.host(host), &env.polity));
@@ -53,7 +57,7 @@ pub(super) fn run(env: &BenchEnv) -> anyhow::Result<Vec<Figure>> {
         let users = [scope.spawn(user), scope.spawn(user)];
         let updated = (0..VALIDATORS)
             .try_for_each(|host| rollout.update(env, host, &launchers[host]))
-            .and_then(|()| rollout.wait_for_rules(env));
+            .and_then(|()| rollout.wait_for_rules());
         rollout.end();
         users.into_iter().try_for_each(|user| user.join().expect("no user panics")).and(updated)
     })?;
@@ -80,6 +84,8 @@ impl Rollout<'_> {
             let client = Client::at(&home)?;
             let verified = client.small_tasks(TASKS).and_then(|_| client.polity(VERIFY));
             verified.with_context(|| format!("a sweep from host {host}"))?;
+            let has_new_rules = follows_new_rules(&client.dir().join("out/receipt.polity"))?;
+            self.has_new_rules.fetch_or(has_new_rules, Relaxed);
             self.sweeps.fetch_add(1, Relaxed);
         }
         Ok(())
@@ -87,7 +93,7 @@ impl Rollout<'_> {
 
     fn wait_for_sweeps(&self) -> anyhow::Result<()> {
         let wanted = self.sweeps.load(Relaxed) + VALIDATORS;
-        until("further sweeps", MAX_WAIT, || {
+        until("more sweeps", MAX_WAIT, || {
             ensure!(!self.has_ended.load(Relaxed), "a sweep has failed");
             Ok((self.sweeps.load(Relaxed) >= wanted).then_some(()))
         })
@@ -115,14 +121,15 @@ impl Rollout<'_> {
         client.polity(VERIFY).map(drop)
     }
 
-    /// The engine for scripts is ready once the ledger follows the new rules.
-    fn wait_for_rules(&self, env: &BenchEnv) -> anyhow::Result<()> {
-        until("the new rules", MAX_WAIT, || {
-            let node = self.nodes[0].lock().expect("no user panics");
-            let status = node.query(env, &["node", "describe"])?;
-            drop(node);
+    fn wait_for_rules(&self) -> anyhow::Result<()> {
+        until("a receipt under the new rules", MAX_WAIT, || {
             self.wait_for_sweeps()?;
-            Ok((status["script_engine"]["ready"] == true).then_some(()))
+            Ok(self.has_new_rules.load(Relaxed).then_some(()))
         })
     }
+}
+
+fn follows_new_rules(receipt: &Path) -> anyhow::Result<bool> {
+    let receipt = Receipt::decode(&fs::read(receipt)?)?;
+    Ok(receipt.body.parts.iter().all(|part| part.header.rules == Some(RULES)))
 }

@@ -1,6 +1,6 @@
 //! Commands to all nodes of a network.
 
-use super::{
+use crate::bench::{
     bench_env::BenchEnv,
     local_network::Node,
     process::{self, until},
