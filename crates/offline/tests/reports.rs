@@ -226,7 +226,7 @@ fn witnesses_of_other_tasks_are_reported() {
     file.receipts.push(computed(102, TRUE_FUEL, |job| job.seed = identity::Digest([77; 32])));
     for (file, is_unused) in [(file, true), (confirmed_by(&[102]), false)] {
         let summary = summary_of(&of_author(), &file, true, &[]);
-        assert_eq!(doubts(&summary).contains("adds no confirmation"), is_unused);
+        assert_eq!(doubts(&summary).contains("adds no witness"), is_unused);
     }
 }
 

@@ -158,7 +158,7 @@ impl ValidCommand {
     fn text(&self) -> String {
         let (report, receipt) = (&self.report, &self.receipt);
         let mut lines = self.order_lines();
-        lines.extend(network_lines("Network", report.network, self.pinned_by.as_deref()));
+        lines.extend(network_lines("Made in", report.network, self.pinned_by.as_deref()));
         let validators = deciding_validators(&receipt.genesis, &receipt.hand_overs);
         let checked = "checked the submitter's right, and that each device began in its turn and has \
                        at most one record";

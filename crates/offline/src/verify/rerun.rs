@@ -23,6 +23,8 @@ const MEMORY_BYTES: u64 = 64 << 20;
 const MANY_FILES: usize = 128;
 /// The outputs of a rerun leave this much of the disk free.
 const RESERVE_BYTES: u64 = 256 << 20;
+const NO_RESULT_ADVICE: &str = "check this machine with 'polity doctor', or try a faster or larger \
+    one. If that does not help, the signed result may be false: check others with --task or --sample";
 
 /// The local files that a rerun may need, and the tasks to run.
 #[derive(Clone, Debug, Default)]
@@ -279,7 +281,7 @@ impl<'a> RerunContext<'a> {
                 return Failure::usage(cause.clone()).next("try again when nothing writes to it");
             }
             Failure::internal(format!("{}: no result on this machine: {error}", spec.name))
-                .next("check this machine with 'polity doctor', or try a faster or larger one")
+                .next(NO_RESULT_ADVICE)
         })
     }
 }

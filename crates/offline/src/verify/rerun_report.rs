@@ -53,7 +53,7 @@ impl Rerun {
     /// The exit code that follows from the results.
     pub fn exit(&self) -> Exit {
         let any = |is: fn(&Comparison) -> bool| self.0.iter().any(|task| is(&task.found));
-        if any(|found| matches!(found, Comparison::Other { .. } | Comparison::Claimed(_))) {
+        if self.0.iter().any(RerunTask::refutes) {
             Exit::Unverified
         } else if any(|found| {
             matches!(found, Comparison::OtherEngine { .. } | Comparison::NotRepeated(_))
@@ -120,6 +120,11 @@ impl Rerun {
 }
 
 impl RerunTask {
+    /// Whether this machine contradicts the signed outcome.
+    pub(super) fn refutes(&self) -> bool {
+        matches!(self.found, Comparison::Other { .. } | Comparison::Claimed(_))
+    }
+
     fn mismatch_lines(&self, names: &impl Fn(&PublicKey) -> String) -> Vec<String> {
         let Self { name, expected, here, .. } = self;
         let digests =

@@ -4,9 +4,9 @@ use super::{
     OnProgress, RerunInputs, RerunOrder, RunTask,
     receipt_rerun::ReceiptRerun,
     rerun::Worker,
-    rerun_report::{Comparison, Rerun, RerunTask},
+    rerun_report::{Comparison, LISTED, Rerun, RerunTask},
 };
-use crate::failure::Failure;
+use crate::{exit::Exit, failure::Failure, text};
 use identity::Digest;
 use protocol::{Outcome, OutcomeDigest};
 use std::{
@@ -98,20 +98,32 @@ impl<'a> Runner<'a> {
             done.set(finished(&chains));
         }
         let mut worker = Worker::new(self.run_task(), 0);
+        let rest = chains.iter_mut().filter(|chain| chain.found.is_none()).try_for_each(|chain| {
+            let tasks = receipts[chain.receipt].run(chain.signed, &mut worker, &on_ran)?;
+            note(chain.found.insert(tasks))
+        });
+        rest.map_err(|failure| with_differences(failure, &chains))?;
         let mut reruns = vec![Rerun(Vec::new()); receipts.len()];
-        for Chain { receipt, signed, found } in chains {
-            let tasks = match found {
-                Some(tasks) => tasks,
-                None => {
-                    let tasks = receipts[receipt].run(signed, &mut worker, &on_ran)?;
-                    note(&tasks)?;
-                    tasks
-                }
-            };
-            reruns[receipt].0.extend(tasks);
+        for Chain { receipt, found, .. } in chains {
+            reruns[receipt].0.extend(found.into_iter().flatten());
         }
         journal.map_or(Ok(()), Journal::remove).map(|()| reruns)
     }
+}
+
+/// An author can sign a task that has no result on any machine, which must not hide false results.
+fn with_differences(failure: Failure, chains: &[Chain<'_>]) -> Failure {
+    let tasks = chains.iter().flat_map(|chain| &chain.found).flatten();
+    let names: Vec<_> = tasks.filter(|task| task.refutes()).map(|task| task.name.clone()).collect();
+    if names.is_empty() {
+        return failure;
+    }
+    let names = text::join_with_and(text::abridge(names, LISTED));
+    let message = format!(
+        "this machine has other results for {names}. The rerun then stopped: {}",
+        failure.message
+    );
+    Failure::new(Exit::Unverified, message).next("see what differs in one task with --task NAME")
 }
 
 /// Leaves the chains unfinished that have to run alone.

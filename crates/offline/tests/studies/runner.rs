@@ -3,6 +3,7 @@
 use super::project::{Project, cid};
 use offline::{
     Failure,
+    exit::Exit,
     verify::{RerunInputs, RerunOrder, Runner, Verdict},
 };
 use protocol::{End, Outcome};
@@ -74,6 +75,17 @@ fn a_task_that_fails_beside_others_runs_again_alone() {
     assert_eq!(recorded.rerun_on(2, is_killed).unwrap().0, Verdict::Repeated);
     let failure = project().rerun_on(2, |_, _| Err("no memory".into())).unwrap_err();
     assert!(failure.message.starts_with("cleaned: ") && failure.message.ends_with("no memory"));
+}
+
+#[test]
+fn a_task_without_a_result_hides_no_difference() {
+    let ran = project().rerun_on(1, |run, outcome| match run {
+        0 => Ok(Outcome { stdout: cid("other"), ..outcome }),
+        _ => Err("stack overflow".into()),
+    });
+    let Failure { exit, message, .. } = ran.unwrap_err();
+    assert_eq!(exit, Exit::Unverified);
+    assert!(message.contains("has other results for") && message.ends_with("stack overflow"));
 }
 
 #[test]

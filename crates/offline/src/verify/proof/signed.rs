@@ -184,7 +184,7 @@ impl Signing<'_> {
         let fresh = if challenge.is_some() { ", and after you chose your challenge" } else { "" };
         let when = text::format_time(time);
         rows.push(row("As of", &format!("{when} by {clock}{fresh}")));
-        rows.extend(network_lines("Network", members.network, pinned_by.as_deref()));
+        rows.extend(network_lines("Made in", members.network, pinned_by.as_deref()));
         rows.extend(breaks.iter().map(Break::row));
         let warns = |warning| members.warnings.contains(&warning);
         let limits = [

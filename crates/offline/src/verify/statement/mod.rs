@@ -103,7 +103,7 @@ impl StatementCheck {
         };
         let network = valid.statement.head.genesis.network();
         let mut lines = vec![valid.summary()];
-        lines.extend(network_lines("Network", network, valid.pinned_by.as_deref()));
+        lines.extend(network_lines("Made in", network, valid.pinned_by.as_deref()));
         lines.extend(valid.breaks().iter().map(Break::row));
         let proven = "both owners' nodes signed each charge, or the ledger accepted its work; \
                       the payee signed each payment; nothing counts twice";

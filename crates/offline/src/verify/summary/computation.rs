@@ -13,7 +13,7 @@ use crate::verify::{
 };
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{Checkpoints, linux::Recording};
+use protocol::{Checkpoints, flow::END_VARIABLE, linux::Recording};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -137,7 +137,7 @@ impl Computation {
                 is_setting = (is_setting || linux_forms::is_setting(name))
                     && !values.iter().all(|(_, value)| linux_forms::is_understood(name, value));
             }
-            if is_setting && !is_of_wheels {
+            if is_setting && !is_of_wheels && name != END_VARIABLE {
                 settings.push(name);
             }
         }

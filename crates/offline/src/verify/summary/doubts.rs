@@ -256,7 +256,7 @@ impl Wording<'_> {
             ));
         }
         if signers.has_unused_witnesses && *verdict < Verdict::Confirmed {
-            doubts.push("witnesses.polity adds no confirmation. It may be another run's.".into());
+            doubts.push("witnesses.polity adds no witness. It may be another run's.".into());
         }
         if self.summary.may_be_invented() {
             let how = if IN_BROWSER { "enter it above" } else { "give it as --genesis HASH" };

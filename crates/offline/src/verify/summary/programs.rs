@@ -5,7 +5,7 @@ use objects::Cid;
 
 const PYTHON: &str = "Python 3.15.0, with numpy 2.5.2, pandas 3.0.6 and scipy 1.18.1";
 /// The programs of all releases. A test asks for a new row when a pin changes.
-const PROGRAMS: [(&str, Runtime, &str); 10] = [
+const PROGRAMS: [(&str, Runtime, &str); 13] = [
     (
         "bafybeigcowdzdws6ft5kh64ngkyixmaygafg2v5u5eun5l27k2bfih4wny",
         Runtime::Python,
@@ -52,6 +52,21 @@ const PROGRAMS: [(&str, Runtime, &str); 10] = [
         Runtime::Example,
         "cycles, Polity's example that finds the daily cycle in weather data",
     ),
+    (
+        "bafkreiha535vgxqkwgv3jzfi4s3msrzv4mqvcgnywdylmowbntywqkbu2e",
+        Runtime::Stages,
+        "the ready-made stages of Polity 0.2.0",
+    ),
+    (
+        "bafkreigqwnuaruif3ltvpnphov3v2nzhu742jvgynt5z3jmhsvgyw5s43m",
+        Runtime::Stages,
+        "the ready-made stages of Polity 0.2.1",
+    ),
+    (
+        "bafkreie2txml4ia3fuhdihbge5733vrnhgfwre25tqstn2txbggqrvz6eu",
+        Runtime::Stages,
+        "the ready-made stages of Polity 0.3.0",
+    ),
 ];
 /// The command and the files with which the Python package runs functions (`_program.py`).
 const RUNNER: [(&str, &str); 3] = [
@@ -67,6 +82,8 @@ pub(super) enum Runtime {
     Model,
     /// The program of the demo, which runs no other code.
     Example,
+    /// The ready-made stages of flows, whose only script is a file of rules.
+    Stages,
     /// Its program is a lock, so the kind of the job says this, and no CID.
     Linux,
 }
@@ -101,10 +118,13 @@ mod tests {
     }
 
     #[test]
-    fn the_program_of_the_demo_is_known() {
-        let program = include_bytes!("../../../../cli/src/commands/demo/cycles.wasm");
-        let cid = Cid::of(Codec::Raw, program);
-        let (runtime, _) = known_program(&cid.to_string()).expect("add it to PROGRAMS");
-        assert_eq!(runtime, Runtime::Example);
+    fn the_included_programs_are_known() {
+        let demo: &[u8] = include_bytes!("../../../../cli/src/commands/demo/cycles.wasm");
+        let stages = include_bytes!("../../../../client/src/flow/stages.wasm");
+        for (program, expected) in [(demo, Runtime::Example), (stages, Runtime::Stages)] {
+            let cid = Cid::of(Codec::Raw, program);
+            let (runtime, _) = known_program(&cid.to_string()).expect("add it to PROGRAMS");
+            assert_eq!(runtime, expected);
+        }
     }
 }

@@ -5,6 +5,7 @@ use crate::{
     name_lists::list,
     verify::description::{Argument, PlacedFile},
 };
+use protocol::flow::RULES_FILE;
 use std::{collections::BTreeSet, sync::LazyLock};
 
 /// The file from which `polity_checkpoint.py` resumes, in every task.
@@ -108,7 +109,9 @@ impl<'a> RoleContext<'a> {
     pub(super) fn role_of(&self, file: &PlacedFile) -> Role {
         if file.is_state() {
             Role::State
-        } else if self.script.is_some_and(|(_, name)| name == file.name) {
+        } else if self.script.is_some_and(|(_, name)| name == file.name)
+            || (self.runtime == Some(Runtime::Stages) && file.name == RULES_FILE)
+        {
             Role::Script
         } else if self.runtime == Some(Runtime::Linux) && file.size_bytes > 0 {
             let roles = file.paths().map(|path| self.role_at(path).max(linux_forms::role_at(path)));
@@ -185,7 +188,7 @@ fn script_argument(runtime: Option<Runtime>, arguments: &[Argument]) -> Option<(
     let suffixes: &[&str] = match runtime {
         Some(Runtime::Python) => &[".py", ".ipynb"],
         Some(Runtime::JavaScript) => &[".js"],
-        Some(Runtime::Model | Runtime::Example | Runtime::Linux) => &[],
+        Some(Runtime::Model | Runtime::Example | Runtime::Stages | Runtime::Linux) => &[],
         None => &[".py", ".ipynb", ".js"],
     };
     let at = usize::from(runtime != Some(Runtime::Python) && arguments.first()?.text == "--std");
@@ -219,6 +222,7 @@ mod tests {
         assert_eq!(role(Runtime::Python, "fit.py -c", "fit.py"), Role::Script);
         assert_eq!(role(Runtime::JavaScript, "--std fit.js", "fit.js"), Role::Script);
         assert_eq!(role(Runtime::Example, "fit.py", "fit.py"), Role::Data);
+        assert_eq!(role(Runtime::Stages, "rules", "rules"), Role::Script);
         for line in ["-c 1 fit.py", "- fit.py", "-i fit.py", "a fit.py", "{x}.py", "-c.py", "a.js"]
         {
             let file = line.rsplit(' ').next().unwrap();

@@ -22,8 +22,9 @@ impl Step {
     ) -> BTreeMap<String, FileKind> {
         let computation = Computation::of(description);
         self.program = computation.program;
-        // A reviewer cannot install the example, so it travels with a study as the author's own.
-        let installable = computation.known.filter(|(runtime, _)| *runtime != Runtime::Example);
+        // A reviewer cannot install these, so they travel with a study as the author's own.
+        let is_included = |runtime| matches!(runtime, Runtime::Example | Runtime::Stages);
+        let installable = computation.known.filter(|(runtime, _)| !is_included(*runtime));
         self.program_name = installable.map(|(_, name)| name);
         if let Some(script) = computation.with_role(Role::Script).next() {
             self.title.clone_from(&script.name);

@@ -237,7 +237,11 @@ impl Wording<'_> {
         };
         let groups = [CHANGED, NOT_COMPARED, UNCHANGED].into_iter().filter_map(|state| {
             let group = inputs.iter().copied().filter(|input| self.state(input) == state);
-            let names = self.list(group.map(name));
+            let names: Vec<_> = group.map(name).collect();
+            let names = self.list(names.chunk_by(String::eq).map(|equal| match equal.len() {
+                1 => equal[0].clone(),
+                count => format!("{} ({count} versions)", equal[0]),
+            }));
             (!names.is_empty()).then(|| format!("{names}: {state}"))
         });
         groups.collect::<Vec<_>>().join("; ")
