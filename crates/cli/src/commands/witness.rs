@@ -89,7 +89,7 @@ fn table(summary: &WitnessSummary) -> String {
         };
         vec![text::short_id(row.owner), row.name.clone(), row.validators.to_string(), confirmed]
     });
-    out::table(&["OWNER", "NAME", "VALIDATORS", "CONFIRMED"], &rows.collect::<Vec<_>>())
+    out::table(&["OWNER", "NAME", "VALIDATORS", "MATCHED"], &rows.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -58,9 +58,14 @@ pub(crate) fn with_engine(
         }
         bar.set(done as u64, Some(all as u64));
     };
-    let (compiling, self_test) = (Mutex::new(()), OnceLock::new());
+    let (preparing, tested_engine) = (Mutex::new(()), OnceLock::new());
     let run_task = |order: RerunOrder| {
-        let one_at_a_time = compiling.lock();
+        let one_at_a_time = preparing.lock();
+        // A faulty machine must not blame the receipt for its own result.
+        if order.engine != linux_engine() && tested_engine.get().is_none() {
+            let engine = context.launch.self_test().map_err(|error| format!("{error:#}"))?;
+            tested_engine.get_or_init(|| engine);
+        }
         let compiled = bar.hide_during(|| {
             let display = StepDisplay::new(out);
             let on_progress = |permille| display.show("compiling the program", Some(permille));
@@ -68,13 +73,7 @@ pub(crate) fn with_engine(
         });
         drop(one_at_a_time);
         compiled.map_err(|error| format!("{error:#}"))?;
-        let is_wasm = order.engine != linux_engine();
-        let outcome = rerun(context.launch, order)?;
-        // A faulty machine must not blame the receipt for its own result.
-        if is_wasm && let Err(error) = self_test.get_or_init(|| context.launch.self_test()) {
-            return Err(format!("{error:#}"));
-        }
-        Ok(outcome)
+        rerun(context.launch, order)
     };
     let threads = threads.map_or_else(default_threads, usize::from);
     let result = repeat(Runner::Parallel { run_task: &run_task, threads }, &on_progress);

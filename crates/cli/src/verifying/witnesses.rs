@@ -92,7 +92,7 @@ fn print_dissent(summary: &WitnessSummary, out: Out) {
 pub(crate) fn print_ending(summary: &WitnessSummary, results: &Path, out: Out) {
     let tasks = text::plural(summary.tasks, "task");
     if summary.exit == Exit::Success {
-        let done = format!("owners of most validators confirm the receipt for {tasks}");
+        let done = format!("owners of most validators have the same results for {tasks}");
         let caveat = match summary.doubt {
             None => return out.print_message(format!("Witnessed: the {done}.")),
             Some(Doubt::OneOwner(_)) => "one owner alone could choose these validators",

@@ -125,7 +125,7 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
         out.print_message(text::wrap_sentences(&note).trim_end());
     }
     out.print_message(format!(
-        "The line above is the hash of the network, which receipts are verified with.\n\
+        "The first line is the hash of the network, which receipts are verified with.\n\
          If no founder is missing, send {file} to all of them. Each of them runs:\n  \
          polity up --genesis {file}"
     ));

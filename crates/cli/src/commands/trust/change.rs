@@ -7,7 +7,7 @@ use api::{
     request::{call, list::ChangeTrust},
 };
 use client::{exit::Exit, failure::Failure, opinions, text};
-use protocol::trust::{Grade, Subject};
+use protocol::trust::{Grade, Level, Subject};
 use std::time::Duration;
 
 /// `polity trust set`
@@ -110,7 +110,12 @@ pub(super) async fn unblock(args: UnblockArgs, context: &Context<'_>) -> Result<
     let info = call(&*node, ChangeTrust { change: TrustChange::Unblock { owner } }).await?;
     let status = info.owner(&owner).map(|it| it.status.clone()).unwrap_or_default();
     let name = trust::owner_name(&info, &owner);
-    let mut message = format!("{name} is {} now: {}.", status.level, trust::reason(&status));
+    let (level, reason) = (status.level, trust::reason(&status));
+    let mut message = if level < Level::Quarantined {
+        format!("{name} is {level} now: {reason}.")
+    } else {
+        format!("You do not block {name}, but it is still {level}: {reason}.")
+    };
     let nodes = node.nodes().await?;
     if let Some(until) = nodes.iter().filter(|it| it.owner == owner).find_map(|it| it.barred_until)
     {

@@ -147,7 +147,7 @@ fn describe_progress(info: &RecoveryInfo) -> String {
                  once enough of them have agreed."
                 .into()
         }
-        false => format!("{needed} of the old validators must sign, and {signed} have so far."),
+        false => format!("{needed} of the old validators must sign. Signatures so far: {signed}."),
     };
     format!(
         "{state}\nOn every other machine of the network, its owner agrees with:\n  polity validator \
