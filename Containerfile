@@ -16,7 +16,8 @@ RUN apt-get update \
     && install -d -m 755 /usr/share/polity
 
 # A node loads compiled code only if no other user could have written it, so root owns these files.
-COPY --chmod=644 share/polity/*.wasm share/polity/*.aot /usr/share/polity/
+COPY --chmod=644 share/polity/python.* share/polity/javascript.wasm share/polity/llama.* \
+    share/polity/onnx.* release/assets/NOTICES /usr/share/polity/
 COPY --chmod=755 release/polity /usr/bin/polity
 
 LABEL org.opencontainers.image.title="Polity" \

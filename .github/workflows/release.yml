@@ -53,6 +53,7 @@ jobs:
           name: image-context
           path: |
             target/release/polity
+            target/release/assets/NOTICES
             target/share/polity
           if-no-files-found: error
           retention-days: 1

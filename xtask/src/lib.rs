@@ -24,6 +24,7 @@ pub mod included;
 pub mod installation;
 mod interpreter_package;
 mod models;
+mod notices;
 mod npm;
 mod package;
 mod planted;

@@ -2,7 +2,7 @@
 //! the binary prints, the Python wheel, and the packages of the interpreters.
 
 use crate::{
-    interpreter_package, models,
+    interpreter_package, models, notices,
     project::{Project, cargo},
     python_package,
     steps::{Steps, succeeds},
@@ -26,6 +26,10 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
         [only] if only == "--no-build" => false,
         _ => bail!("usage: cargo xtask package [--no-build]"),
     };
+    ensure!(cfg!(target_arch = "x86_64"), "packages can only be built on x86-64");
+    if !succeeds(Command::new(cargo()).args(["deb", "--version"])) {
+        bail!("cargo-deb is not installed; run: {INSTALL}");
+    }
     if build {
         let mut build = steps.cargo("build --release --locked --package polity --bin polity");
         steps.run("the binary", &mut build)?;
@@ -34,13 +38,12 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let release = project.target.join("release");
     write_assets(&release.join("polity"), &release.join("assets"))?;
     models::copy_installed(project, &release.join("assets/models"))?;
-    let wheel = python_package::wheel(project, steps, &release.join("polity"))?;
+    let notices = release.join("assets/NOTICES");
+    notices::write(project, steps, &notices)?;
+    let wheel = python_package::wheel(project, steps, &release.join("polity"), &notices)?;
     println!("{}", wheel.display());
     for package in interpreter_package::build(project, steps)? {
         println!("{}", package.display());
-    }
-    if !succeeds(Command::new(cargo()).args(["deb", "--version"])) {
-        bail!("cargo-deb is not installed; run: {INSTALL}");
     }
     let mut deb = steps.cargo("deb --package polity --no-build --locked");
     steps.run("the package", &mut deb)
@@ -130,11 +133,12 @@ mod tests {
         let mut built: Vec<_> =
             SHELLS.iter().map(|s| format!("assets/completions/polity.{s}")).collect();
         built.extend(["polity".into(), "assets/man/*.1".into(), "assets/models/*".into()]);
+        built.push("assets/NOTICES".into());
         for source in sources {
             match source.strip_prefix("target/release/") {
                 Some(packed) => built.retain(|name| name != packed),
                 None => {
-                    let path = node().join(source.trim_end_matches("*.md").trim_end_matches('*'));
+                    let path = node().join(source.trim_end_matches("**/*"));
                     assert!(path.exists(), "{source} does not exist");
                 }
             }

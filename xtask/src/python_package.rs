@@ -92,6 +92,7 @@ pub(crate) fn wheel(
     project: &Project,
     steps: &mut Steps,
     binary: &Path,
+    notices: &Path,
 ) -> anyhow::Result<PathBuf> {
     let tools = install(project, steps)?;
     let platform = platform(binary)?;
@@ -102,6 +103,8 @@ pub(crate) fn wheel(
     // Setuptools writes beside the sources.
     let sources = built.join("sources");
     copy_sources(&project.root, &sources)?;
+    // Setuptools includes a file of this name among the licences.
+    fs::copy(notices, sources.join("NOTICES")).with_context(|| notices.display().to_string())?;
     let mut run = |title, tool: &str, args: &[&str]| {
         let mut command = steps.command(tools.join(tool));
         command.args(args).current_dir(&built).env("SOURCE_DATE_EPOCH", TIME);
@@ -119,7 +122,10 @@ pub(crate) fn wheel(
     let about = built.join(&name).join(format!("{name}.dist-info/WHEEL"));
     let text = fs::read_to_string(&about).with_context(|| about.display().to_string())?;
     let tag = format!("py3-none-{platform}");
-    fs::write(&about, text.replace("py3-none-any", &tag))?;
+    fs::write(
+        &about,
+        text.replace("py3-none-any", &tag).replace("Purelib: true", "Purelib: false"),
+    )?;
     pack(project, steps, &built, &name)?;
     let wheel = format!("{name}-{tag}.whl");
     let path = project.target.join(&wheel);
