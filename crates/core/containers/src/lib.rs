@@ -1,4 +1,4 @@
-//! Runs native programs in sealed boxes, under limits and without a network.
+//! Runs native programs in isolated boxes, under limits and without a network.
 //!
 //! A box has namespaces of its own for users, mounts, processes and the network, a control group, and a
 //! filter of system calls. Its network has only loopback: the node reaches in with sockets that the box's
