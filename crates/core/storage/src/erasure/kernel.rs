@@ -67,6 +67,7 @@ pub(super) struct Tables {
     rows: usize,
     columns: usize,
     /// For each cell, the multiplication with it as a bit matrix, in the layout of GF2P8AFFINEQB.
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code))]
     bits: Vec<u64>,
     /// For each cell, its products with the low half of a byte, then with the high half.
     halves: Vec<[[u8; 16]; 2]>,
