@@ -62,10 +62,21 @@ def test_a_stale_study_names_its_cure(user, study):
     user.polity("verify", ".", cwd=study.rename(study.with_name("moved")))
 
 
+def test_a_copy_outside_the_project_is_compared_as_the_hint_says(user, study):
+    copy = study.with_name("Figure 1.txt")
+    copy.write_bytes((study / "figures/a.txt").read_bytes())
+    report = words(user.polity("verify", copy.name, cwd=copy.parent, code=UNVERIFIED))
+    assert "polity verify STUDY --inputs 'Figure 1.txt'" in report
+    report = words(user.polity("verify", study.name, "--inputs", copy.name, cwd=copy.parent))
+    assert '"Figure 1.txt" is figures/a.txt' in report
+
+
 def test_a_publication_has_only_signed_files_and_repeats(user, study, review):
     (study / "figures/old.txt").write_text("old")
     listing = words(user.polity("publish", "figures", "-o", "p", "--dry-run", cwd=study))
     assert "No step made figures/old.txt" in listing
+    attaching = ["publish", "figures", "-o", "p", "--dry-run", "--attach", "figures/old.txt"]
+    assert "No step made" not in words(user.polity(*attaching, cwd=study))
     report, files = review("../figures", cwd=study / "code")
     assert report.startswith("REPEATED on this machine You trust"), report
     assert "2 of 2 tasks gave the same result" in report

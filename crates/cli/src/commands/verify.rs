@@ -328,8 +328,8 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         args.refuse_review()?;
         return verify_statement(&statement, args, pins, context.out);
     }
-    if may_be_study
-        && Study::may_be_recorded_result(&args.file)
+    let may_be_result = may_be_study && Study::may_be_recorded_result(&args.file);
+    if may_be_result
         && let Ok(result) = args.file.canonicalize()
         && let Some(project) = project_of(&result)
     {
@@ -398,6 +398,12 @@ fn verify_place(args: &Args, pins: &NetworkPins, context: &Context<'_>) -> Resul
         add_caveat(&overview, &mut caveats);
     } else {
         out.lazy_data(report, || checked.text())?;
+    }
+    if may_be_result && args.file.is_file() {
+        let file = text::shell_quote(&text::path(&args.file));
+        out.print_message(format!(
+            "To compare a copy of a result with its study, run: polity verify STUDY --inputs {file}"
+        ));
     }
     if args.with_page {
         add_page(directory, exit, out)?;

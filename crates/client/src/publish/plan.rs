@@ -163,13 +163,13 @@ impl PublishPlan {
                 }
             }
         }
-        if steps.iter().any(|at| study.steps[*at].recording().is_some()) {
-            plan.note_strays(&study);
-        }
         if options.with_interpreter {
             plan.add_interpreters(steps.iter().filter_map(|at| interpreter_of(&study.steps[*at])))?;
         }
         options.attach.iter().try_for_each(|path| plan.attach(path))?;
+        if steps.iter().any(|at| study.steps[*at].recording().is_some()) {
+            plan.note_strays(&study);
+        }
         let ordered = study.order.iter().filter(|at| steps.contains(at));
         let ordered: Vec<_> = ordered.map(|at| &study.steps[*at]).collect();
         options.confirmations.iter().try_for_each(|path| plan.add_confirmation(path, &ordered))?;
@@ -259,6 +259,7 @@ impl PublishPlan {
     fn note_strays(&mut self, study: &Study) {
         let paths = study.unrelated.iter().filter_map(|path| path.strip_prefix(&self.root).ok());
         let strays = paths.filter(|path| self.results.iter().any(|named| path.starts_with(named)));
+        let strays = strays.filter(|path| !self.files.contains_key(&*path.to_string_lossy()));
         let names = text::abridge(strays.map(text::path).collect(), MAX_LISTED_FAILURES);
         if !names.is_empty() {
             let names = text::join_with_and(names);
@@ -560,7 +561,9 @@ pub(super) fn commands_of(step: &Step) -> BTreeSet<String> {
         others.extend(paths.cloned());
         return BTreeSet::from([match others.is_empty() {
             true => recorded.shell_line(),
-            false => format!("{} (also signed: {})", recorded.shell_line(), others.join(", ")),
+            false => {
+                format!("{} (its receipt also names: {})", recorded.shell_line(), others.join(", "))
+            }
         }]);
     }
     let receipts = step.checked().into_iter().flat_map(|checked| checked.valid_receipts());

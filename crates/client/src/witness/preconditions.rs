@@ -48,7 +48,7 @@ pub(super) fn check(
     } else if validators.sole_majority() == Some(author) {
         (
             "the job's author owns most validators, so there are no independent witnesses",
-            "use a network of several founders, or let reviewers run: polity verify --rerun",
+            "use a network of several founders, or let reviewers run: polity verify DIR --rerun",
         )
     } else if !validators.is_majority(|owner| may_read(job, &author, owner)) {
         (

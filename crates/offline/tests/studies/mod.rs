@@ -109,6 +109,17 @@ fn the_report_leads_from_the_figure_to_the_raw_data() {
 }
 
 #[test]
+fn the_report_says_whether_a_file_from_elsewhere_is_a_result() {
+    let mut project = three_steps();
+    for (name, content) in [("../same.svg", "svg\n"), ("../other.svg", "SVG\n")] {
+        project.write(name, content);
+        project.review.inputs.push(project.path(name));
+    }
+    let study = project.expect(0, &["same.svg is figure/1.svg Other No step", "other.svg."]);
+    assert!(study.overview(false).doubts.is_empty());
+}
+
+#[test]
 fn a_change_or_loss_of_any_file_fails_even_beside_a_backup() {
     let project = three_steps();
     for (name, step) in [

@@ -16,7 +16,7 @@ pub(super) async fn checks(node: &impl NodeApi) -> Vec<Check> {
     let boxes = match call(node, GetBoxes {}).await {
         Ok(false) => Some("Boxes have no memory, CPU or process limits on this machine.".into()),
         Err(error) if error.code == Code::Refused => {
-            Some(format!("This node cannot run boxes: {}.", error.message))
+            Some(format!("This node cannot run container images: {}.", error.message))
         }
         Ok(true) | Err(_) => None,
     };

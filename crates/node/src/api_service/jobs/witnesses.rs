@@ -68,5 +68,5 @@ pub(crate) async fn confirm(
         Ok(_) => format!("this node ran task {task}, and did not get the witnesses' result"),
         Err(reason) => format!("this node could not run task {task}: {reason}"),
     };
-    Err(refused(message).next("check the results yourself with: polity verify --rerun"))
+    Err(refused(message).next("check the results yourself with: polity verify DIR --rerun"))
 }

@@ -69,6 +69,8 @@ pub struct Study {
     pub copies: Vec<(PathBuf, usize)>,
     /// Files that no step made or read.
     pub unrelated: Vec<PathBuf>,
+    /// Such files outside the study, which the reader has named. They are no doubt.
+    unused_inputs: Vec<PathBuf>,
     pub sample: Option<SampleReport>,
     /// Failures of no single step.
     failures: Vec<String>,
@@ -202,6 +204,7 @@ impl Study {
             finals: Vec::new(),
             copies: Vec::new(),
             unrelated: Vec::new(),
+            unused_inputs: Vec::new(),
             sample: None,
             failures: Vec::new(),
             lookalikes: BTreeSet::new(),
@@ -375,8 +378,9 @@ impl Study {
             let compared = step.checked().into_iter().flat_map(|checked| checked.compared_files());
             known.extend(compared.flat_map(|files| files.logs.keys()).cloned());
         }
+        let named: BTreeSet<_> = self.review.inputs.iter().map(|path| normalized(path)).collect();
         for entry in &folder.entries {
-            if !entry.is_inside
+            if !(entry.is_inside || named.contains(&entry.path))
                 || entry.is_read
                 || entry.result.is_some()
                 || known.contains(&entry.path)
@@ -387,7 +391,8 @@ impl Study {
             let original = || entry.cids().iter().flatten().find_map(|cid| by_content.get(cid));
             match may_be_copy.then(original).flatten() {
                 Some(file) => self.copies.push((entry.path.clone(), *file)),
-                None => self.unrelated.push(entry.path.clone()),
+                None if entry.is_inside => self.unrelated.push(entry.path.clone()),
+                None => self.unused_inputs.push(entry.path.clone()),
             }
         }
         self.unrelated

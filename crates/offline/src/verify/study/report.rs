@@ -93,6 +93,7 @@ impl Study {
             step.description().add_to(value.into())
         });
         let copies = self.copies.iter().map(|(path, file)| (path.to_string_lossy(), file));
+        let unrelated = self.unrelated.iter().chain(&self.unused_inputs);
         let value = json!({
             "kind": "study",
             "holds": self.verdict != Verdict::Failed,
@@ -105,7 +106,7 @@ impl Study {
             "files": self.files,
             "finals": self.finals,
             "copies": copies.collect::<Vec<_>>(),
-            "unrelated": self.unrelated.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>(),
+            "unrelated": unrelated.map(|path| path.to_string_lossy()).collect::<Vec<_>>(),
             "sample": self.sample,
             "confirmations": self.confirmations.json(&coverage_of(&self.steps)),
         });
@@ -355,14 +356,12 @@ impl StudyWording<'_> {
             ("Program", programs.into_iter().collect::<Vec<_>>().join("; ")),
         ]);
         facts.extend(shared);
+        let others = self.paths(study.unused_inputs.iter().chain(self.unrelated(false)));
         facts.extend([
             ("Rerun", self.rerun()),
             ("Page", self.page().into()),
             ("Copies", self.list(copies)),
-            (
-                "Other",
-                sentences([("No step made or read", self.paths(self.unrelated(false)))]).collect(),
-            ),
+            ("Other", sentences([("No step made or read", others)]).collect()),
             (
                 "Unproven",
                 UNPROVEN.to_owned() + if study.claims.is_published { UNSIGNED } else { "" },

@@ -97,8 +97,8 @@ impl Wording<'_> {
             );
         } else if environment.listings.is_none() {
             doubts.push(
-                "The packages are unchecked, and the author could have changed them. With \
-                 internet access, 'polity verify --rerun --allow-linux' looks them up."
+                "The packages are unchecked, and the author could have changed them. To look \
+                 them up on the internet, add --rerun --allow-linux to 'polity verify'."
                     .into(),
             );
         }
