@@ -47,6 +47,9 @@ const FIXED_VARIABLES: &[(&str, &str)] = &[
 const LEVEL_VARIABLES: &[(&str, &str)] = &[
     ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-AVX512F,-AVX512CD,-AVX512BW,-AVX512DQ,-AVX512VL,-FMA4"),
     ("OPENBLAS_CORETYPE", "Haswell"),
+    // In KiB, as in `preload/machine.c`. OpenBLAS 0.3.34 recognizes AMD's Zen 4 and 5 by the size of
+    // this cache, and then adds in larger blocks, whatever the core type.
+    ("OPENBLAS_L2_SIZE", "256"),
     ("MKL_CBWR", "AVX2"),
     ("NUMBA_CPU_NAME", "haswell"),
     // Without this, numba adds the true processor's features to those of the named one.
@@ -165,7 +168,7 @@ mod tests {
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
         assert_eq!(
             Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "6ioaunm74atuo2aarlg4ed6pcoko3jdb7kmz6f4xmlcbsu2icaxa",
+            "effzotqikw6wvsltzcwr5yiptj464uspgfjc57onipa46kzuyica",
             "signed results depend on these bytes: after a release, keep them and add a version"
         );
     }
