@@ -294,7 +294,7 @@ def test_a_full_disk_loses_no_file(folder, tmp_path):
         for disk in "$PWD" "$PWD/out"; do
             "$POLITY" record -- bash -c 'head -c 2000000 /dev/zero > out/big'
             echo $? "$(cat out/big)"
-            mount -o remount,size=20m "$disk"
+            mount --options-mode ignore -o remount,size=20m "$disk"
         done
         "$POLITY" record && wc -c < out/big && "$POLITY" record --restore 1 >&2 && cat out/big"""
     as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
