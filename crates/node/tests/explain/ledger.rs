@@ -47,7 +47,9 @@ fn agreed_and_sealed_jobs_without_a_quorum_name_the_missing_validators() {
         doctor.out.contains("✗ validators  2 of 4 are connected, and a new block needs 3."),
         "{doctor:?}"
     );
-    assert!(doctor.out.lines().all(|line| line.chars().count() <= 80), "{}", doctor.out);
+    // A path, such as that of the user's control group, is never split.
+    let fits = |line: &str| line.chars().count() <= 80 || !line.trim().contains(' ');
+    assert!(doctor.out.lines().all(fits), "{}", doctor.out);
 
     let placement = Placement::Sealed;
     let job = Order { placement, ..Order::of(NOTHING, "2of2") }.submit(&nodes[0]);
