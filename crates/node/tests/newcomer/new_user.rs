@@ -46,7 +46,7 @@ impl Newcomer {
         {
             command.env(format!("XDG_{name}_HOME"), self.at(dir));
         }
-        command.env("NO_UPDATE_NOTIFIER", "1").env("npm_config_cache", self.at("npm"));
+        command.env("npm_config_update_notifier", "false").env("npm_config_cache", self.at("npm"));
         command
     }
 
