@@ -48,7 +48,7 @@ const LEVEL_VARIABLES: &[(&str, &str)] = &[
     ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-AVX512F,-AVX512CD,-AVX512BW,-AVX512DQ,-AVX512VL,-FMA4"),
     ("OPENBLAS_CORETYPE", "Haswell"),
     // In KiB, as in `preload/machine.c`. OpenBLAS 0.3.34 recognizes AMD's Zen 4 and 5 by the size of
-    // this cache, and then adds in larger blocks, whatever the core type.
+    // this cache. It then divides its sums into larger blocks, which changes the rounding.
     ("OPENBLAS_L2_SIZE", "256"),
     ("MKL_CBWR", "AVX2"),
     ("NUMBA_CPU_NAME", "haswell"),
