@@ -123,6 +123,11 @@ impl LinuxTasks {
         }))
     }
 
+    /// The same runtime for a version of the box, or for images. `None` for any other engine.
+    pub fn for_engine(&self, engine: Digest) -> Option<Self> {
+        (engine == linux_engine()).then(|| self.clone())
+    }
+
     /// Checks the processor, and tries an empty box.
     ///
     /// # Errors
