@@ -14,11 +14,14 @@ from polity import _node
 
 RELEASED = Path(__file__).with_name("released")
 ARCHIVES = Path(__file__).parents[2] / "crates/node/tests/released"
+RELEASES = ["f90a517", "74de154", "7dd813f", "118a127"]
 
-each_release = pytest.mark.parametrize("release", ["f90a517", "74de154", "7dd813f"])
+
+def each_release_since(first):
+    return pytest.mark.parametrize("release", RELEASES[RELEASES.index(first) :])
 
 
-@each_release
+@each_release_since("f90a517")
 def test_the_package_has_every_released_name_and_parameter(release):
     for line in (RELEASED / release / "python.txt").read_text().splitlines():
         name, _, parameter = line.partition("\t")
@@ -28,7 +31,7 @@ def test_the_package_has_every_released_name_and_parameter(release):
         assert not parameter or parameter in inspect.signature(item).parameters, line
 
 
-@each_release
+@each_release_since("f90a517")
 def test_the_http_api_keeps_what_it_has_promised(node, release):
     current = _node.Node().request("GET", "/v1/openapi.json")
     assert broken_promises(released_document(release), current) == []
@@ -62,7 +65,7 @@ def reviewer(tmp_path, monkeypatch):
 
 
 @pytest.mark.scientific
-@pytest.mark.parametrize("release", ["74de154", "7dd813f"])
+@each_release_since("74de154")
 def test_a_released_receipt_of_a_script_reruns(reviewer, monkeypatch, release):
     unpack(f"v{release}/background.tar.xz", "./python")
     monkeypatch.chdir("python")
@@ -72,15 +75,17 @@ def test_a_released_receipt_of_a_script_reruns(reviewer, monkeypatch, release):
 
 
 @pytest.mark.scientific
+@each_release_since("7dd813f")
 @pytest.mark.parametrize("study", ["paper.zip", "study"])
-def test_a_released_study_reruns(reviewer, study):
-    unpack("v7dd813f/study.tar.xz")
+def test_a_released_study_reruns(reviewer, release, study):
+    unpack(f"v{release}/study.tar.xz")
     assert "9 of 9 tasks gave the same result" in " ".join(rerun(study).split())
 
 
 @pytest.mark.scientific
-def test_a_released_task_in_segments_reruns(reviewer):
-    unpack("v7dd813f/study.tar.xz")
+@each_release_since("7dd813f")
+def test_a_released_task_in_segments_reruns(reviewer, release):
+    unpack(f"v{release}/study.tar.xz")
     report = json.loads(rerun("segments", "--inputs", "sum.py", "--json"))
     assert report["verdict"] == "repeated"
     assert Path("segments/.polity/stdout/task").read_text() == "465\n"

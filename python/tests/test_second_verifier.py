@@ -496,6 +496,8 @@ def released_step(archive, directory):
         ("v7dd813f/owners", "sealed", "agreed"),
         ("v7dd813f/owners", "priced", "agreed"),
         ("v7dd813f/background", "out", "author_only"),
+        ("v118a127/owners", "out", "agreed"),
+        ("v118a127/background", "out", "author_only"),
     ],
 )
 def test_other_released_receipts(paper, archive, directory, expected):

@@ -3,7 +3,7 @@
 
 #![allow(deprecated, unused_imports)]
 
-// All public paths of 0.3.0, which include those of the earlier releases. `as _` marks a name that
+// All public paths of 0.4.0, which include those of the earlier releases. `as _` marks a name that
 // occurs twice. `crates/node/tests/released/rust_paths.rs` has those of `client` and `node`.
 mod identity_names {
     use identity::{
@@ -143,6 +143,11 @@ mod protocol_names {
             TABLE_BYTES, TASK_INPUT_BYTES, TASK_MEMORY_BYTES, TASK_OUTPUT_BYTES, TASK_WALL_MS,
             TASKS, TX_BYTES, VALIDATORS,
         },
+        linux::{
+            ARCH, CPUS_VARIABLE, Day, HOME, IsHidden, LINUX_RULES, LOGS_VARIABLE, Lock as _,
+            Package, PackageFormat, ReadFile, Recording, Requirement, Trace, Trial, TrialRequest,
+            WORKING_DIR, is_log, linux_engine, prefixes, repeats, task_seed,
+        },
         merkle::{Growing, GrowingTree, Inclusion, ProofError, leaf, root, root_of},
         pairs::{deserialize, serialize},
         port::{
@@ -207,12 +212,12 @@ mod api_names {
         InvitationState, JobDetail, JobError, JobEvents, JobOrder, JobPaths, JobProgram, JobState,
         JobSummary, JobTimes, JoinLine, KernelEngine, KeySchedule, KnownPeer, KnownTask,
         LICENCE_PREFIX, LedgerSync, LicenceInfo, LicenceRequest, LimitsOrder, LineError, LineRange,
-        LineTrace, LinkInfo, LiveOutput, LogPage, LostRight, MaintenanceEvents, MaintenanceReport,
-        MaintenanceTask, MemberInfo, Metadata, Misfit, NameInfo, NamePage, NamedOwner,
-        NextValidators, NodeApi, NodeEligibility, NodeInfo, NodeLoad, NodeTask, NodeUsage,
-        NoticeLevel, OrderedJob, OutputPiece, OwnerKeysInfo, OwnerTrust, PeerStatusInfo, PinInfo,
-        PinMode, Place, PlacedTx, Placing, ProgramName, Progress, ProtectedObjectInfo, Quota,
-        QuotaInfo, Reach, Reachability, ReadOnlyToken, Received, RecordPage, RecoveryInfo,
+        LineTrace, LinkInfo, LiveOutput, LogPage, Losses, LostRight, MaintenanceEvents,
+        MaintenanceReport, MaintenanceTask, MemberInfo, Metadata, Misfit, NameInfo, NamePage,
+        NamedOwner, NextValidators, NodeApi, NodeEligibility, NodeInfo, NodeLoad, NodeTask,
+        NodeUsage, NoticeLevel, OrderedJob, OutputPiece, OwnerKeysInfo, OwnerTrust, PeerStatusInfo,
+        PinInfo, PinMode, Place, PlacedTx, Placing, ProgramName, Progress, ProtectedObjectInfo,
+        Quota, QuotaInfo, Reach, Reachability, ReadOnlyToken, Received, RecordPage, RecoveryInfo,
         RecoveryLine, ReplicaAgreement, ReplicaDetail, ReplicaInfo, ReplicaState, ReplicaUsage,
         Reply, Reservation, Rights, RunInfo, SIGNER_PREFIX, SanctionInfo, SchedulingStatus,
         ServiceChange, ServiceInfo, ServiceOrder, SignedRecord, SimulatedNode, SimulationInfo,
@@ -287,17 +292,17 @@ mod api_names {
                 Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCommands,
                 ListCompilations, ListDatasetOffers, ListDatasets, ListDevices, ListDisputes,
                 ListDownloads, ListEvidence, ListFailedTasks, ListFlowOrders, ListFlows,
-                ListGrants, ListHolds, ListInvitations, ListJobs, ListKeys, ListNodeTasks,
-                ListNodes, ListObjects, ListPins, ListPrefixes, ListPrograms, ListProtected,
-                ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions, ListServices,
-                LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderCommand,
-                OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
-                ProveValidators, ReadStream, ReleaseLock, RemoveDataset, RemoveEdgeDevice,
-                RemoveFlow, RemoveKey, RemoveName, RemoveNode, RemovePin, RemovePrefix,
-                RemoveService, RemoveSigner, RemoveTpm, RenewLock, RepeatJob, RequestVisitor as _,
-                ResumeJob, RevokeGrant, RunRound, RunService, SearchNames, SetFaults, SetKey,
-                SetKeySchedule, SetName, StartFlow, StoreBucketDirectory, SyncCatalog, TraceLine,
-                WatchKeys, WithdrawInvitation, visit_requests as _,
+                ListGrants, ListHolds, ListInvitations, ListJobs, ListKeys, ListLosses,
+                ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrefixes, ListPrograms,
+                ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions,
+                ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram,
+                OrderCommand, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog,
+                ProveName, ProveValidators, ReadStream, ReleaseLock, RemoveDataset,
+                RemoveEdgeDevice, RemoveFlow, RemoveKey, RemoveName, RemoveNode, RemovePin,
+                RemovePrefix, RemoveService, RemoveSigner, RemoveTpm, RenewLock, RepeatJob,
+                RequestVisitor as _, ResumeJob, RevokeGrant, RunRound, RunService, SearchNames,
+                SetFaults, SetKey, SetKeySchedule, SetName, StartFlow, StoreBucketDirectory,
+                SyncCatalog, TraceLine, WatchKeys, WithdrawInvitation, visit_requests as _,
             },
             read_json, split_attachment, unsupported, visit_requests,
         },

@@ -8,6 +8,9 @@ pub(super) const WHOLE_NODES: &str = "polity/processes/";
 const MAIN_JOB: &str = "polity/processes/main_job::";
 /// Quick tests of the same program that start no node. No row of `NEEDS` applies to them either.
 const WITHOUT_NODES: &[&str] = &[
+    "polity/processes/released::v118a127::a_study_and_",
+    "polity/processes/released::v118a127::recorded_studies_",
+    "polity/processes/released::v118a127::the_python_",
     "polity/processes/released::v7dd813f::a_study_and_",
     "polity/processes/released::v7dd813f::the_interpreters_",
 ];

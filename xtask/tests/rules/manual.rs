@@ -8,7 +8,7 @@ use crate::{
 use std::path::PathBuf;
 
 const FRONT_PAGES: [&str; 3] = ["README.md", "ARCHITECTURE.md", "SECURITY.md"];
-const RELEASED_COMMITS: [&str; 4] = ["d399c3e", "f90a517", "74de154", "7dd813f"];
+const RELEASED_COMMITS: [&str; 5] = ["d399c3e", "f90a517", "74de154", "7dd813f", "118a127"];
 
 #[test]
 fn the_index_lists_every_page() {

@@ -1,7 +1,7 @@
 //! Compatibility with released versions: their data directories, results, receipts, evidence files,
 //! saved jobs, and the JSON that scripts read. `d399c3e/` holds data that the release of that
 //! commit wrote.
-//! `f90a517/`, `v74de154/` and `v7dd813f/` hold the data of the next releases, and their tests.
+//! Each other directory holds the data of a later release, and its tests.
 
 use crate::test_network;
 
@@ -10,6 +10,7 @@ mod f90a517;
 mod owners;
 mod rust_paths;
 mod shapes;
+mod v118a127;
 mod v74de154;
 mod v7dd813f;
 

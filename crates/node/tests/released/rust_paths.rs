@@ -1,4 +1,4 @@
-//! Compiles as long as `client` and `node` have every public path of 0.3.0. `as _` marks a name
+//! Compiles as long as `client` and `node` have every public path of 0.4.0. `as _` marks a name
 //! that occurs twice. `crates/api/tests/released.rs` has the paths of the value crates.
 
 #![allow(deprecated, unused_imports)]
@@ -28,6 +28,7 @@ mod client_names {
             Settings, named_genesis, read_genesis,
         },
         embargo::{OnRead, check_output, check_release, commit, prove, secret_path, write},
+        environments_dir,
         exit::{Exit as _, HELP},
         failure::Failure as _,
         fleet::{
@@ -66,23 +67,26 @@ mod client_names {
             },
             job_progress::{Counts, Dispute, JobProgress, Stage, Wait, reason_text},
             joined::{CollectRecord, Joiner, expand_placeholders},
+            kept::{KeptCopy, copy_before_removal, copy_before_run, files as _},
             known::{
                 KnownReceipt, KnownResults, REFUSALS, ResultQuery, find as _, load_kept,
                 successful_outcome, verify_receipt_of,
             },
             layout::{
-                EVIDENCE, LOCK, OUTPUT_DIRS, OWN_DIR, PAGE, PAGE_BEGINNING, PARTIAL, RECEIPT,
-                RECEIPTS, ResultFile, SNAKEMAKE_MARKER, WRITTEN, files, files_in, files_of,
-                has_reserved_name, is_page, is_reserved, is_snakemake_marker, job_in,
-                known_receipt, own_paths, printed_path, sample_column, was_stopped,
+                ENVIRONMENT_LOCK, EVIDENCE, LOCK, OUTPUT_DIRS, OWN_DIR, PAGE, PAGE_BEGINNING,
+                PARTIAL, RECEIPT, RECEIPTS, ResultFile, SNAKEMAKE_MARKER, WRITTEN,
+                environment_lock, files, files_in, files_of, has_reserved_name, is_page,
+                is_reserved, is_snakemake_marker, job_in, known_receipt, own_paths, printed_path,
+                sample_column, was_stopped,
             },
+            linux::{check_versions, has_archives, lock_of, program_of, send_archives},
             manifest::{KnownTasks, Manifest, path},
             names::OwnerNames,
             order::{
                 Home, JobOptions, NamedContent, Plan, network_genesis, read_program, run_of, seed,
                 verification,
             },
-            param_warnings::{of_options, of_table, of_unread},
+            param_warnings::{of_equal_seeds, of_options, of_table, of_unread},
             path_list::ListBase,
             pattern::{escape as _, first_visible, is_plain, matches},
             private::{includes, unsalted, verification as _},
@@ -91,7 +95,7 @@ mod client_names {
             requirements::{Wheel, fetch},
             reruns::Reruns,
             results::{
-                Replacement, ResultsDir, TaskResult, check as _, check_continued,
+                OtherRun, Replacement, ResultsDir, TaskResult, check as _, check_continued,
                 check_inputs_are_elsewhere, check_no_user_files, check_output_dir, default_dir,
                 job_in as _, remove_foreign_witnesses,
             },
@@ -99,7 +103,7 @@ mod client_names {
             runs::{line, list as _, output, short_count},
             samples::read as _,
             script::{
-                Modules, Script, modules_of,
+                Modules, Script, ScriptCommand, ScriptKind, modules_of,
                 notebook::{Notebook, scripts_below},
                 requirements::{Wheel as _, fetch as _},
             },
@@ -113,7 +117,9 @@ mod client_names {
         lazy_json::LazyJson,
         ledger::{describe_tx, summary},
         local_time::format,
-        machine::{cache_dir, entropy, free_bytes, nonce, now, sync},
+        machine::{
+            cache_dir, entropy, environments_dir as _, free_bytes, nonce, now, sync, xdg_dir,
+        },
         model::{
             Model,
             program::{
@@ -124,7 +130,7 @@ mod client_names {
         },
         names::{ContentName, FILE_FIELD, Located, search_all},
         node::{
-            Confirm, NodeOptions, NodePlan, RestartedCluster, RunningView, SavedCluster,
+            Confirm, Damage, NodeOptions, NodePlan, RestartedCluster, RunningView, SavedCluster,
             SimulationOptions, ViewedNode,
         },
         nodes::{admitted, parties_online},
@@ -135,8 +141,19 @@ mod client_names {
         pins::load,
         private_dir::{create, create_large},
         publish::{
-            Destination, FileRole, PlannedFile, PlannedStep, PublishOptions, PublishPlan,
-            write as _,
+            Destination, FileRole, PlannedConfirmation, PlannedFile, PlannedStep, PublishOptions,
+            PublishPlan, packages_above, write as _,
+        },
+        record::{
+            Applied, Draft, Project, ProjectView, Step as _, StepNotes, StepOptions, StepSpec,
+            Steps,
+            advice::{Advice, Advisor},
+            build_tools::{BuildTool, Targets, makefile_dirs},
+            named,
+            task::{
+                FinishedRun, changed_inputs, declared_trace, job_dir, plan, recordings,
+                trial_request,
+            },
         },
         request_body::read as _,
         run::{RemainingWork, Reuse, Run, RunDraft, RunRequest, check_guest_terms},
@@ -163,25 +180,26 @@ mod client_names {
         training::{Approval, Approvals, CAPTURED_MESSAGES, Sandbox, Script as _, ScriptRun},
         unzip::{is_zip, unpack},
         verify::{
-            CheckSum, Checked, CommandCheck, Difference, EvidenceCheck, Expectation, Files,
-            JoinedTable, NetworkPins, OnProgress, Overview, ProofCheck, QuestionCheck,
-            ReceiptCheck, ReceiptResult, ReceiptSet, RecomputedAnswer, Rerun, RerunInputs,
-            RerunOrder, Review, RunTask, Sample, SampleReport, Summary, ValidCommand,
+            CheckSum, Checked, CommandCheck, Confirmation, Description, Difference, Environment,
+            EvidenceCheck, Expectation, Files, JoinedTable, NetworkPins, OnProgress, Overview,
+            PackageListing, ProofCheck, QuestionCheck, ReceiptCheck, ReceiptResult, ReceiptSet,
+            RecomputedAnswer, Rerun, RerunInputs, RerunOrder, Review, RunTask, Runner, Sample,
+            SampleReport, SignedConfirmation, SignerKeys, Summary, TaskCounts, ValidCommand,
             ValidEvidence, ValidReceipt, Verdict, check as _, check_abridged as _, check_any,
-            check_at, missing_finality,
-            query_text::{filter, statistic},
-            single_owner::{label_receipt, label_replicas},
+            check_at, explain_difference, missing_finality,
+            query_text::{even_steps, filter, statistic},
+            single_owner::{UNCOMPARED, label_receipt, label_replicas},
             statement::{Comparison, STATEMENT, StatementCheck, ValidStatement, usage_text},
             study::{
                 FileKind, FileState, FinalFiles, Link, Signer as _, Step, StepInput, StepKind,
-                StepTask, Study, StudyFile, Trace,
+                StepTask, Study, StudyFile, Trace, project_of,
             },
             verify_abridged, verify_evidence, verify_receipt,
         },
         whole_file::{create_new, plain, read_bounded, read_end, replace, write_new, write_over},
         witness::{
             Dissent, Trouble, WitnessCost, WitnessObserver, WitnessOptions, WitnessOwner,
-            WitnessSummary, check_before_job, recent_jobs, witness,
+            WitnessSummary, check_before_job, recent_jobs, witness, witness_with_wall,
         },
     };
 }
@@ -191,8 +209,8 @@ mod node_names {
         Config, Confirm, LocalEngines, Node, NodeOptions, NodePlan, RestartedCluster, SavedCluster,
         check,
         compile_ahead::{check_directory, compile, is_compiled, make_python as _},
-        compile_task, engine_fingerprint, inspect, is_permanent, limit_arenas, make_python, plan,
-        prepare_process, recover, restore, run_helper_if_asked, run_task, self_test, serve_view,
-        simulate, tls_of,
+        compile_task, engine_fingerprint, find_damage, inspect, is_permanent, limit_arenas,
+        make_python, plan, prepare_process, recover, restore, run_helper_if_asked, run_task,
+        self_test, serve_view, simulate, tls_of,
     };
 }

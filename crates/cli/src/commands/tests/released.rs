@@ -10,7 +10,8 @@ const RELEASED: &str = concat!(
     include_str!("released_d399c3e.txt"),
     include_str!("released_f90a517.txt"),
     include_str!("released_74de154.txt"),
-    include_str!("released_7dd813f.txt")
+    include_str!("released_7dd813f.txt"),
+    include_str!("released_118a127.txt")
 );
 
 #[test]

@@ -57,7 +57,7 @@ fn id(dir: &Path, name: &str) -> String {
 
 /// Checks the expected fields. Objects may have others, which later versions add.
 #[track_caller]
-fn assert_has(actual: &Value, expected: Value) {
+pub(super) fn assert_has(actual: &Value, expected: Value) {
     assert!(has(actual, &expected), "expected {expected} in {actual}");
 }
 

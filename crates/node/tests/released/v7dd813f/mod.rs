@@ -1,5 +1,6 @@
 //! Data that the release of commit 7dd813f wrote. It adds a published study, a task in segments
 //! and the receipt of a regression to what 74de154 has.
+//! The data of later releases has all of these too, so their tests call the same checks.
 
 use super::{
     f90a517::JobIds,
@@ -56,15 +57,23 @@ fn receipts_answers_and_statements_of_four_owners_verify() {
 
 #[test]
 fn the_receipt_of_a_regression_verifies() {
-    let dir = RELEASE.unpacked("owners");
+    check_regression(&RELEASE);
+}
+
+pub(super) fn check_regression(release: &Release) {
+    let dir = release.unpacked("owners");
     let report = offline::run(dir.path(), "verify regression --genesis genesis.polity");
     assert_eq!(report["holds"], true, "{report}");
 }
 
-/// The tests of the Python package rerun these, because they have the interpreter.
 #[test]
 fn a_study_and_a_task_in_segments_are_still_witnessed() {
-    let dir = RELEASE.unpacked("study");
+    check_study(&RELEASE);
+}
+
+/// The tests of the Python package rerun these, because they have the interpreter.
+pub(super) fn check_study(release: &Release) {
+    let dir = release.unpacked("study");
     for path in ["paper.zip", "study", "segments"] {
         let report = offline::run(dir.path(), &format!("verify {path} --genesis genesis.polity"));
         assert_eq!(report["verdict"], "witnessed", "{path}: {report}");
@@ -73,11 +82,15 @@ fn a_study_and_a_task_in_segments_are_still_witnessed() {
 
 #[test]
 fn the_interpreters_and_model_programs_are_kept() {
+    check_programs(&[PYTHON, JAVASCRIPT], &[LLAMA, ONNX]);
+}
+
+pub(super) fn check_programs(interpreters: &[&str], model_programs: &[&str]) {
     let advice = "reruns of released receipts need this program; keep it as CONTRIBUTING.md says";
-    for cid in [PYTHON, JAVASCRIPT] {
+    for cid in interpreters {
         assert!(interpreter::is_published(cid.parse().unwrap()), "{cid}: {advice}");
     }
-    for cid in [LLAMA, ONNX] {
+    for cid in model_programs {
         assert!(ModelProgram::with_cid(cid.parse().unwrap()).is_some(), "{cid}: {advice}");
     }
 }
