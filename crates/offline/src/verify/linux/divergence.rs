@@ -5,7 +5,7 @@ use crate::{
     failure::Failure,
     layout,
     text::{format_number, plural},
-    verify::{ValidReceipt, file_index::FileIndex, files, summary::quoted},
+    verify::{DifferingOutput, ValidReceipt, file_index::FileIndex, files, summary::quoted},
 };
 use objects::{Cid, Codec};
 use protocol::{
@@ -14,7 +14,6 @@ use protocol::{
 };
 use serde::Serialize;
 use std::{
-    collections::BTreeMap,
     fs::File,
     io::{self, BufRead, BufReader},
     path::{Path, PathBuf},
@@ -60,19 +59,13 @@ impl Divergence {
         here: &Outcome,
         outputs_dir: Option<&PathBuf>,
     ) -> Result<Self, Failure> {
-        let mut contents = BTreeMap::<&String, [Option<Cid>; 2]>::new();
-        for (side, outcome) in [signed, here].into_iter().enumerate() {
-            for output in &outcome.outputs {
-                contents.entry(&output.path).or_default()[side] = Some(output.cid);
+        let mut files = Vec::new();
+        for DifferingOutput { path, cids } in DifferingOutput::between([signed, here]) {
+            if !path.as_ref().is_some_and(|path| is_log(&valid.receipt.body.table, path)) {
+                let [signed, here] = cids;
+                files.push(DifferingFile { path, signed, here, difference: None });
             }
         }
-        contents.retain(|path, _| !is_log(&valid.receipt.body.table, path));
-        let outputs = contents.into_iter().map(|(path, cids)| (Some(path.clone()), cids));
-        let mut files: Vec<_> = outputs
-            .chain([(None, [Some(signed.stdout), Some(here.stdout)])])
-            .filter(|(_, [signed, here])| signed != here)
-            .map(|(path, [signed, here])| DifferingFile { path, signed, here, difference: None })
-            .collect();
         if Recording::is_recorded(&valid.receipt.body.table) {
             files.retain(|file| file.path.is_some());
         }
@@ -172,14 +165,25 @@ pub fn explain_difference(paths: [&Path; 2]) -> Result<String, Failure> {
     });
     let difference = FileDifference::between([first?, second?]);
     let difference = difference.map_err(|error| Failure::file(paths[0], &error))?;
-    let place = match &difference {
+    Ok(explanation(difference.as_ref(), ["first", "then"]))
+}
+
+/// As [`explain_difference`], for two contents. Each of the `labels`, such as `lab-b got`, comes before
+/// the excerpt of its content.
+pub fn explain_contents(contents: [&[u8]; 2], labels: [&str; 2]) -> String {
+    let difference = FileDifference::between(contents).expect("reading from memory cannot fail");
+    explanation(difference.as_ref(), labels)
+}
+
+fn explanation(difference: Option<&FileDifference>, [one, other]: [&str; 2]) -> String {
+    let place = match difference {
         Some(FileDifference { line, excerpts: Some([first, second]), .. }) => {
-            format!(" in line {line}: first {}, then {}", quoted(first), quoted(second))
+            format!(" in line {line}: {one} {}, {other} {}", quoted(first), quoted(second))
         }
         Some(FileDifference { byte, .. }) => format!(" from byte {}", format_number(*byte)),
         None => String::new(),
     };
-    Ok(format!("differs{place}. Likely cause: {}.", likely_cause(difference.as_ref())))
+    format!("differs{place}. Likely cause: {}.", likely_cause(difference))
 }
 
 /// Empty stdout has no file.

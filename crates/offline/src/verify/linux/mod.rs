@@ -4,7 +4,7 @@ mod divergence;
 mod environment;
 mod file_difference;
 
-pub use divergence::explain_difference;
+pub use divergence::{explain_contents, explain_difference};
 pub(super) use divergence::{Divergence, NO_BLAME};
 pub use environment::{Environment, PackageListing};
 
