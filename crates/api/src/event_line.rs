@@ -60,6 +60,7 @@ mod tests {
             outputs: vec![Output { path: "a/b".into(), cid, size_bytes: 1 }],
             stdout: cid,
             stderr: cid,
+            logs: None,
         };
         let drawn = Some(Height(9));
         let verification = Verification { k: 2, n: 3 };

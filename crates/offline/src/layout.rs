@@ -214,6 +214,7 @@ pub mod tests {
             outputs: paths.iter().map(output).collect(),
             stdout: Cid::of(Codec::Raw, stdout),
             stderr: Cid::of(Codec::Raw, b""),
+            logs: None,
         }
     }
 

@@ -40,6 +40,7 @@ pub mod flow;
 mod ids;
 mod jobs;
 pub mod kv;
+pub mod lending;
 pub mod limits;
 pub mod linux;
 mod machine;

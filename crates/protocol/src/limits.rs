@@ -23,6 +23,8 @@ pub const LABELS: usize = 32;
 pub const LABEL_BYTES: usize = 63;
 /// Owners or nodes that a job's requirements name.
 pub const NAMED: usize = 256;
+/// Owners to whom one node lends.
+pub const BORROWERS: usize = 128;
 /// A receipt file. Slow tasks share neither signatures nor blocks, and take up to 2 kB each.
 pub const RECEIPT_BYTES: usize = 3 << 30;
 /// The size of a receipt from which the rules of the ledger derive the most tasks of a job.

@@ -161,7 +161,7 @@ impl SchedulingOptions {
                 "--budget needs --price, because a job without a price costs nothing",
             ));
         }
-        Ok(Scheduling { priority, deadline: None, needs, price, budget, checkpoints: None })
+        Ok(Scheduling { priority, needs, price, budget, ..Scheduling::default() })
     }
 
     pub(crate) fn node_selection(&self) -> NodeSelection {

@@ -237,5 +237,6 @@ fn outcome_of(job: JobId, task: TaskIndex) -> Outcome {
         outputs: vec![],
         stdout: file,
         stderr: file,
+        logs: None,
     }
 }

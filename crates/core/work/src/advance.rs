@@ -33,6 +33,9 @@ impl Work {
         if record.is_some_and(|record| record.has_contest(task)) {
             return self.advance_contest(job, task, step);
         }
+        if self.conclude_native_task(job, task, step) {
+            return;
+        }
         if self.is_poison(&job, task) {
             return self.unsettle(job, task, NotAgreed::Poison, step);
         }
@@ -55,7 +58,7 @@ impl Work {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
         let order = &record.order.payload;
-        let has_memory_limit = order.kind == protocol::Kind::Linux
+        let has_memory_limit = order.kind.is_lendable()
             && order.limits.memory_bytes != protocol::Limits::UNLIMITED.memory_bytes;
         // Another executor in the same process would reach the same limit.
         let would_repeat = self.one_process

@@ -180,6 +180,11 @@ impl Config {
         self.outcome_bytes.saturating_add(of_tasks)
     }
 
+    /// Whether a score chooses the node of a job's first replica. Lenders are never drawn.
+    pub(crate) fn scores(&self, job: &protocol::Job) -> bool {
+        self.weights != Weights::DRAWN || job.terms.borrows
+    }
+
     /// Delay before retry number `rounds`: doubles each time, up to a minute.
     fn backoff_ms(&self, rounds: u32) -> u64 {
         let factor = 1_u64.checked_shl(rounds.min(16)).unwrap_or(u64::MAX);

@@ -18,7 +18,7 @@ impl Work {
     /// Compares a new reveal with the other replicas and with the verdict.
     pub(crate) fn compare(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        if record.has_contest(task) {
+        if record.has_contest(task) || record.order.payload.compares_native_results() {
             return;
         }
         let ruled = record.ruling(task);

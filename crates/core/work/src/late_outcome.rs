@@ -85,7 +85,7 @@ impl Work {
         let Some(attempts) = record.attempts(task).filter(|_| self.wide_area) else { return false };
         let reason = record.candidate(node).and_then(|candidate| attempts.skips.get(&candidate));
         let was_given_up = matches!(reason, Some(SkipReason::Lost | SkipReason::Busy));
-        if !was_given_up || attempts.dissent {
+        if !was_given_up || attempts.dissent || record.order.payload.compares_native_results() {
             return false;
         }
         let can_reveal = record.replica_on(task, node).is_some_and(|replica| {

@@ -45,6 +45,7 @@ mod keyed_nonce;
 mod late_outcome;
 mod lease;
 mod majority;
+mod native_results;
 mod outbox;
 mod products;
 mod queue;

@@ -93,8 +93,13 @@ impl Work {
         if !self.affords_replicas(record, task, outcome.fuel, replicas) {
             return self.unsettle(job, task, NotAgreed::OverBudget, step);
         }
+        let differ = self.jobs.get_mut(&job).is_some_and(|it| it.keep_differing_results(task));
         let Some(attempts) = self.take_attempts(job, task, step) else { return };
         let Some(record) = self.jobs.get_mut(&job) else { return };
+        if differ && let Some(contest) = record.contests.get_mut(&task) {
+            contest.outcomes = attempts.outcomes.values().cloned().collect();
+            record.keep_contested(task, step);
+        }
         let state = TaskState::Agreed { outcome: Box::new(outcome.clone()), executors };
         let Some(entry) = record.tasks.get_mut(task) else { return };
         entry.state = state;
@@ -142,6 +147,9 @@ impl Work {
         }
         let disputed = record.disputes.contains_key(&task) && why != NotAgreed::Undecided;
         let mut why = if disputed { NotAgreed::Dissent } else { why };
+        if record.keep_differing_results(task) && why == NotAgreed::NoCandidates {
+            why = NotAgreed::Dissent;
+        }
         // Both outcomes stay available. Earlier rules drop them.
         if disputed && self.validator_owners.is_some() {
             record.contests.entry(task).or_default();
@@ -153,7 +161,8 @@ impl Work {
             contest.outcomes = attempts.outcomes.values().cloned().collect();
             record.keep_contested(task, step);
             let lacks_majority = matches!(why, NotAgreed::NoCandidates | NotAgreed::Expired);
-            if lacks_majority && attempts.revealed_outcomes().len() > 1 {
+            if lacks_majority && record.has_contest(task) && attempts.revealed_outcomes().len() > 1
+            {
                 why = NotAgreed::Undecided;
             }
         } else {
@@ -193,7 +202,12 @@ impl Work {
     }
 
     /// Ends all tasks that have not started.
-    fn unsettle_rest(&mut self, job: JobId, why: &NotAgreed, step: &mut StepContext<'_>) {
+    pub(crate) fn unsettle_rest(
+        &mut self,
+        job: JobId,
+        why: &NotAgreed,
+        step: &mut StepContext<'_>,
+    ) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let earmarked = std::mem::take(&mut record.earmarked).into_values().flatten();
         let first = earmarked.fold(TaskIndex(record.next), TaskIndex::min);
@@ -287,13 +301,14 @@ fn settlement_of(record: &JobRecord, task: TaskIndex) -> Option<Settlement> {
         sets.push(shown.clone());
     }
     let candidates: BTreeSet<_> = executors.iter().map(|at| assigned[usize::from(at.0)]).collect();
-    let first = attempts.first.filter(|candidate| candidates.contains(candidate));
+    let is_native = record.order.payload.compares_native_results();
+    let first = attempts.first.filter(|candidate| candidates.contains(candidate) && !is_native);
     let drawn =
         |candidate: &CandidateIndex| candidates.contains(candidate) && first != Some(*candidate);
     let end = attempts.candidate_order.iter().rposition(drawn);
     // A task may have only its first replica, which no draw chose.
     let before: &[CandidateIndex] = match end {
-        _ if record.has_contest(task) => &[],
+        _ if record.has_contest(task) || is_native => &[],
         Some(end) => &attempts.candidate_order[..end],
         None if first.is_some() => &[],
         None => return None,

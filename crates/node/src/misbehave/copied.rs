@@ -75,5 +75,6 @@ fn usual_outcome(replica: &Replica) -> Outcome {
         outputs: Vec::new(),
         stdout: empty,
         stderr: empty,
+        logs: None,
     }
 }

@@ -81,6 +81,7 @@ mod tests {
             outputs: Vec::new(),
             stdout: Cid::of(Codec::Raw, b"right"),
             stderr: Cid::of(Codec::Raw, b""),
+            logs: None,
         }
     }
 

@@ -22,10 +22,11 @@ use serde::{Deserialize, Serialize};
 /// stricter draws, disputes and admissions, tasks that the validators' owners settle, the engine
 /// for scripts, large files, tasks without limits, and tasks in segments ([`crate::Checkpoints`]).
 /// So does the reserve for locks ([`crate::kv::LOCK_RESERVE_RULES`]). 10: Linux tasks
-/// ([`crate::linux`]).
+/// ([`crate::linux`]). 11: native tasks at other owners ([`crate::lending`]), image jobs
+/// ([`crate::Kind::Image`]), and the second version of the box ([`crate::linux::BoxVersion`]).
 ///
-/// Version 0.3.0 was released with rules 9. All rules until the next release share the number 10.
-pub const RULES: u32 = 10;
+/// Version 0.4.0 was released with rules 10. All rules until the next release share the number 11.
+pub const RULES: u32 = 11;
 
 /// The first rules under which a home signs its agreements, and a header names its rules and
 /// commits to the members.

@@ -2,7 +2,7 @@
 
 use crate::{
     Common, Error, JobId, Kind, Scheduling, TaskIndex, TaskKey, TaskSpec, TaskTable, Time,
-    encoding::is_default, limits,
+    encoding::is_default, lending::LENDING_RULES, limits, linux::BoxVersion,
 };
 use identity::{
     Digest, Immediate, NetworkId, PublicKey, Sign, SignatureVerifier, Signed, canonical,
@@ -189,7 +189,10 @@ impl Job {
         let is_large = self.limits.output_bytes > limits::TASK_OUTPUT_BYTES;
         let of_output = if is_large { crate::LARGE_FILE_RULES } else { 1 };
         let of_limits = self.limits.rules().max(of_output);
-        self.kind.rules().max(of_limits).max(of_needs).max(of_price).max(of_segments)
+        let has_box_2 = self.kind == Kind::Linux && self.engine == BoxVersion::V2.engine();
+        let of_lending = if self.terms.borrows || has_box_2 { LENDING_RULES } else { 1 };
+        let of_terms = of_needs.max(of_price).max(of_segments).max(of_lending);
+        self.kind.rules().max(of_limits).max(of_terms)
     }
 
     /// Whether the job can have this task. Tasks can be added to a standing order.
@@ -255,12 +258,13 @@ impl Job {
         if k == 0 || k > n || n > limits::REPLICAS {
             return wrong(format!("{k} of {n} replicas"));
         }
-        if !job.kind.is_compared() && job.verification != Verification::SINGLE {
+        let is_compared = job.kind.is_compared() || job.compares_native_results();
+        if !is_compared && job.verification != Verification::SINGLE {
             return wrong("several replicas, whose outcomes are not compared".into());
         }
         // Earlier rules allow other kinds any engine, so the ledger checks those.
-        if job.kind == Kind::Linux && !job.has_engine_of_its_kind() {
-            return wrong("Linux tasks for a different engine".into());
+        if job.kind.is_lendable() && !job.has_engine_of_its_kind() {
+            return wrong("native tasks for a different engine".into());
         }
         let max_tasks = job.most_tasks();
         if job.tasks > max_tasks {
@@ -293,6 +297,7 @@ impl Job {
             _ => return wrong("orders of the kind fleet name devices, and no others do".into()),
         }
         job.check_privacy()?;
+        job.check_borrowing()?;
         job.check_checkpoints()?;
         job.terms.check(job.issued, job.expires)
     }
@@ -301,7 +306,7 @@ impl Job {
 impl Job {
     /// The digest of everything that the result of a task depends on, in whichever job it is:
     /// program, seed, inputs and their places, arguments, parameters, engine, and every limit but
-    /// wall time. A Linux task has no outcome if it lacks memory, and uses no fuel.
+    /// wall time. A Linux or image task has no outcome if it lacks memory, and uses no fuel.
     pub fn key_of(&self, table: &TaskTable, task: &TaskSpec) -> TaskKey {
         self.key_of_seed(table, table.seed_of(&self.seed, task))
     }
@@ -309,11 +314,15 @@ impl Job {
     /// As [`Self::key_of`], for a task whose seed is known.
     pub fn key_of_seed(&self, table: &TaskTable, seed: Digest) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
-        if self.kind == Kind::Linux {
+        if self.kind.is_lendable() {
+            let domain = match self.kind {
+                Kind::Image => "polity image task key",
+                _ => "polity linux task key",
+            };
             // Parameters seed its random numbers, and variables do not. `seed` has both in one list.
             let Common { env, places, .. } = table.common();
             let all = (self.program, seed, self.engine, output_bytes, places, env.len() as u64);
-            return TaskKey(Digest::of("polity linux task key", &[&canonical::encode(&all)]));
+            return TaskKey(Digest::of(domain, &[&canonical::encode(&all)]));
         }
         let all = (self.program, seed, self.engine, fuel, memory_bytes, output_bytes);
         let encoded = match table.common().places.as_slice() {

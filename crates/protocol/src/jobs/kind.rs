@@ -28,9 +28,13 @@ pub enum Kind {
     /// A sweep whose content reaches only the nodes of the submitter and of the owners that it
     /// names.
     Private,
-    /// Runs each task once, in a locked environment on a node of the submitter. Anybody can rerun it,
-    /// but a different outcome refutes nobody.
+    /// Runs each task in a locked environment, on a node of the submitter or, with
+    /// [`crate::Scheduling::borrows`], of a lender. Anybody can rerun it, but a different outcome
+    /// refutes nobody.
     Linux,
+    /// As `Linux`, but the tasks run in a container image, and nothing fixes their clock or their
+    /// randomness.
+    Image,
 }
 
 /// Everything in which kinds differ.
@@ -122,6 +126,7 @@ impl Kind {
             Self::Linux => {
                 Answers { rules: crate::linux::LINUX_RULES, reusable: true, ..Self::Box.answers() }
             }
+            Self::Image => Answers { rules: crate::lending::LENDING_RULES, ..Self::Box.answers() },
             Self::Box => Answers {
                 rules: crate::service::SERVICE_RULES,
                 only_in_demonstrations: false,
@@ -146,24 +151,31 @@ impl Kind {
         params.demonstration || !self.answers().only_in_demonstrations
     }
 
-    /// Whether a node may run such a job, given whether it belongs to the submitter.
+    /// Whether a node may run such a job without lending, given whether it belongs to the
+    /// submitter. See [`crate::Job::may_run`].
     pub fn may_run(self, is_own: bool) -> bool {
         is_own || !self.answers().own_nodes
     }
 
-    /// Whether the outcomes of several replicas are compared. If not, a task has one replica.
+    /// Whether each task has one right outcome, which its replicas must reach. If not, a task has
+    /// one replica, unless [`crate::Job::compares_native_results`].
     pub fn is_compared(self) -> bool {
         self.answers().compared
     }
 
     /// Whether its tasks are native programs, which may give another outcome each time.
     pub fn runs_in_box(self) -> bool {
-        matches!(self, Self::Box | Self::Linux)
+        self == Self::Box || self.is_lendable()
+    }
+
+    /// Whether its tasks are native programs that a lender may run.
+    pub fn is_lendable(self) -> bool {
+        matches!(self, Self::Linux | Self::Image)
     }
 
     /// Whether its tasks may be long, and have files that do not fit into memory.
     pub fn allows_large_tasks(self) -> bool {
-        self.is_compared() || self == Self::Linux
+        self.is_compared() || self.is_lendable()
     }
 
     /// Whether validators and auditors may run its tasks again.

@@ -135,6 +135,10 @@ pub enum Ineligible {
     /// The node is temporary. It ends before a task's wall time is over, or the job is another
     /// owner's, a flow's, or runs in a box.
     Temporary,
+    /// The node belongs to another owner, and has no offer that serves the job.
+    Lending {
+        problem: crate::lending::OfferProblem,
+    },
 }
 
 /// One number for each factor by which a home chooses nodes.

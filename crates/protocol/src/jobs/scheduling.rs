@@ -193,6 +193,9 @@ pub struct Scheduling {
     /// Lets a task that exits with 85 run again with the files that it wrote.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoints: Option<crate::Checkpoints>,
+    /// Lets the owners who lend to the submitter run its Linux tasks or images.
+    #[serde(skip_serializing_if = "is_default")]
+    pub borrows: bool,
 }
 
 impl Scheduling {

@@ -14,7 +14,7 @@ pub use package::{Package, PackageFormat};
 pub use recording::Recording;
 pub use trial::{IsHidden, ReadFile, Trace, Trial, TrialRequest};
 
-use crate::{Job, Kind, Outcome, TaskSpec, TaskTable, fleet::is_within};
+use crate::{Job, Kind, Outcome, TaskSpec, TaskTable, fleet::is_within, service::image_engine};
 use identity::{Digest, canonical};
 
 /// The first rules of the ledger with Linux tasks.
@@ -35,15 +35,44 @@ pub const CPUS_VARIABLE: &str = "POLITY_CPUS";
 /// The variable with the outputs that need not repeat: files or directories, separated by `:`.
 pub const LOGS_VARIABLE: &str = "POLITY_LOGS";
 
-/// Names the version of all that a box fixes for its task, such as the clock and the randomness.
+/// The version of all that a box fixes for its task, such as the clock and the randomness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum BoxVersion {
+    V1,
+    /// Shows a task the same under gVisor as on the machine's own kernel. Orders can name it from
+    /// [`crate::lending::LENDING_RULES`] on.
+    V2,
+}
+
+impl BoxVersion {
+    /// Names the version in an order.
+    pub fn engine(self) -> Digest {
+        let number = match self {
+            Self::V1 => b"1",
+            Self::V2 => b"2",
+        };
+        Digest::of("polity linux task", &[number])
+    }
+
+    pub fn of_engine(engine: Digest) -> Option<Self> {
+        [Self::V1, Self::V2].into_iter().find(|version| version.engine() == engine)
+    }
+}
+
+/// The engine of [`BoxVersion::V1`].
 pub fn linux_engine() -> Digest {
-    Digest::of("polity linux task", &[b"1"])
+    BoxVersion::V1.engine()
+}
+
+/// The files and directories that a table names as logs.
+pub fn logs_of(table: &TaskTable) -> impl Iterator<Item = &str> {
+    let lists = table.common().env.iter().filter(|(name, _)| name == LOGS_VARIABLE);
+    lists.flat_map(|(_, list)| list.split(':'))
 }
 
 /// Whether a table names an output as a log.
 pub fn is_log(table: &TaskTable, path: &str) -> bool {
-    let lists = table.common().env.iter().filter(|(name, _)| name == LOGS_VARIABLE);
-    lists.flat_map(|(_, list)| list.split(':')).any(|log| is_within(path, log))
+    logs_of(table).any(|log| is_within(path, log))
 }
 
 /// The directories above a relative path from the top, and then the path.
@@ -67,9 +96,11 @@ pub fn task_seed(job_seed: &Digest, command: &[String], params: &[(String, Strin
 }
 
 impl Job {
-    /// Whether the order names the engine for Linux tasks if it is of that kind, and only then.
+    /// Whether the order names an engine for Linux tasks, or the one for images, if it is of that
+    /// kind, and only then.
     pub fn has_engine_of_its_kind(&self) -> bool {
-        (self.kind == Kind::Linux) == (self.engine == linux_engine())
+        (self.kind == Kind::Linux) == BoxVersion::of_engine(self.engine).is_some()
+            && (self.kind == Kind::Image) == (self.engine == image_engine())
     }
 
     /// The seed of the random numbers of a task from [`TaskTable::row_of`]. That of a Linux task

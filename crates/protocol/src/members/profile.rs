@@ -44,6 +44,10 @@ pub struct Profile {
     /// Price of a billion units of fuel in credits; 0 if the node charges nothing.
     #[serde(default, skip_serializing_if = "is_default")]
     pub price: u64,
+    /// What it lends to other owners, sorted by borrower. Empty before
+    /// [`crate::lending::LENDING_RULES`], because earlier versions cannot read it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub offers: Vec<crate::lending::Offer>,
     /// When the node signed the profile.
     pub at: Time,
 }
@@ -61,6 +65,7 @@ impl Profile {
         profile.check(network)?;
         let Self { labels, gpus, arch, .. } = &profile.payload;
         check_labels(labels)?;
+        profile.payload.check_offers()?;
         let plain = |text: &String| {
             text.len() <= limits::LABEL_BYTES
                 && text.chars().all(|c| c == ' ' || c.is_ascii_graphic())

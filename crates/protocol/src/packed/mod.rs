@@ -94,6 +94,8 @@ struct PackedOutcome {
     /// Task, end, fuel, outputs, stdout, stderr.
     #[serde(rename = "o")]
     content: (TaskIndex, End, u64, Vec<PackedFile>, CidIndex, CidIndex),
+    #[serde(rename = "l", default, skip_serializing_if = "Option::is_none")]
+    logs: Option<Vec<String>>,
 }
 
 /// Job, leaf count and root (each none if the reader can compute it); signer; signature; leaves.

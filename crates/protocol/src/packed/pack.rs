@@ -306,6 +306,7 @@ fn pack_outcome(
         job: unless_computed(outcome.job, Some(ids.of_task(outcome.task))),
         fingerprint: unless_computed(outcome.fingerprint, Some(order.fingerprint_for(&body.table))),
         content: (outcome.task, outcome.end, outcome.fuel, outputs, stdout, stderr),
+        logs: outcome.logs.clone(),
     }
 }
 

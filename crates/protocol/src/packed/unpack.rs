@@ -343,7 +343,7 @@ fn unpack_outcome(
     tables: &JobTables<'_>,
     cids: &mut CidReader<'_>,
 ) -> Unpacked<Outcome> {
-    let PackedOutcome { job, fingerprint, content } = outcome;
+    let PackedOutcome { job, fingerprint, content, logs } = outcome;
     let default_fingerprint =
         tables.tables().next().map_or(order.engine, |table| order.fingerprint_for(table));
     let (task, end, fuel, outputs, stdout, stderr) = content;
@@ -365,6 +365,7 @@ fn unpack_outcome(
         outputs: collect_exactly(outputs.into_iter().map(unpack))?,
         stdout: cids.at(stdout)?,
         stderr: cids.at(stderr)?,
+        logs,
     })
 }
 

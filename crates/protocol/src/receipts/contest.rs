@@ -1,4 +1,4 @@
-//! Tasks whose disputes got no verdict, and their check in receipts.
+//! Tasks whose outcomes differed and got no verdict, and their check in receipts.
 
 use super::receipt::CheckedFacts;
 use crate::{
@@ -19,7 +19,8 @@ pub struct Contest {
     pub task: TaskIndex,
     /// Sorted by node.
     pub claims: Vec<Claim>,
-    /// If the task has no result: the claimed outcomes that the home received, sorted by digest.
+    /// If the task has no result, or is native: the claimed outcomes that the home received, sorted
+    /// by digest.
     pub outcomes: Vec<Outcome>,
 }
 
@@ -37,8 +38,8 @@ impl Body {
         self.contests.iter().flat_map(|contest| &contest.outcomes)
     }
 
-    /// The sides of every task that went to the owners of the validators. Clears
-    /// [`SettledTask::decided`] where their majority takes the place of a verdict.
+    /// The sides of every such task. Clears [`SettledTask::decided`] where the owners of most
+    /// validators take the place of a verdict.
     pub(super) fn sides(
         &self,
         settled: &mut BTreeMap<TaskIndex, SettledTask>,
@@ -58,6 +59,12 @@ impl Body {
                     continue;
                 }
                 let Some(task) = settled.get_mut(&agreed.task) else { continue };
+                let winners = Side { outcome: task.outcome, executors: task.executors.clone() };
+                sides.insert(agreed.task, vec![winners]);
+                // K equal results settle such a task, whoever differs.
+                if self.order.payload.compares_native_results() && !agreed.decided {
+                    continue;
+                }
                 let nodes = validators.of_header(&part.header, part.finality.certificate.epoch)?;
                 let owners = ValidatorOwners::new(nodes, |node| facts.owners.get(node).copied());
                 let has_signed = |owner: &PublicKey| {
@@ -77,8 +84,6 @@ impl Body {
                     return Err(ReceiptError::Owners(agreed.task));
                 }
                 task.decided = false;
-                let winners = Side { outcome: task.outcome, executors: task.executors.clone() };
-                sides.insert(agreed.task, vec![winners]);
             }
         }
         for contest in &self.contests {
@@ -112,10 +117,12 @@ impl Body {
         if !outcomes.iter().all(is_claimed) {
             return Err(ReceiptError::Outcome(*task));
         }
+        let may_have_outcomes = result.is_none() || self.order.payload.compares_native_results();
         if claims.is_empty()
             || !claims.is_sorted_by(|one, next| one.node() < next.node())
             || !outcomes.is_sorted_by(|one, next| one.digest() < next.digest())
-            || result.is_some_and(|result| sides.contains_key(&result) || !outcomes.is_empty())
+            || result.is_some_and(|result| sides.contains_key(&result))
+            || !(may_have_outcomes || outcomes.is_empty())
         {
             return Err(ReceiptError::Surplus);
         }

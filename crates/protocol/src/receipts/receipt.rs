@@ -168,7 +168,8 @@ pub struct Report {
     pub unsettled: BTreeMap<TaskIndex, NotAgreed>,
     /// Node and owner of the executors that a verdict refutes, by task.
     pub refuted: BTreeMap<TaskIndex, Vec<(PublicKey, PublicKey)>>,
-    /// Tasks that went to the owners of the validators. Their majority, if any, is the first side.
+    /// Tasks that went to the owners of the validators, and native tasks whose results differed. The
+    /// side with the task's result, if any, is the first.
     pub contests: BTreeMap<TaskIndex, Vec<Side>>,
     /// The other fields list each segment as a task of its own.
     pub segments: crate::Segments,
@@ -220,7 +221,7 @@ impl Receipt {
         }
         Job::check(&body.order, network)?;
         if !body.order.payload.has_engine_of_its_kind() {
-            return Err(Error::invalid("job", "only a Linux job can have its engine").into());
+            return Err(Error::invalid("job", "its engine belongs to another kind of job").into());
         }
         let job = &body.order.payload;
         body.table.check()?;
@@ -517,8 +518,9 @@ impl Body {
         }
         let outcomes =
             self.outcomes.iter().zip(parallel_check::outcome_digests(&self.outcomes, workers));
+        let logs = self.order.payload.logs_for(&self.table);
         for ((task, agreed), (outcome, digest)) in settled.iter().zip(outcomes) {
-            if digest != agreed.outcome || !self.fits(outcome, *task, ids) {
+            if digest != agreed.outcome || !self.fits(outcome, *task, ids) || outcome.logs != logs {
                 return Err(ReceiptError::Outcome(*task));
             }
         }

@@ -1,8 +1,10 @@
-//! The outcome of a task on one node, which has only deterministic fields.
+//! The outcome of a task on one node.
 
-use crate::{Error, JobId, OutcomeDigest, TaskIndex, limits, table::check_file_name};
+use crate::{
+    Error, JobId, OutcomeDigest, TaskIndex, fleet::is_within, limits, table::check_file_name,
+};
 use identity::Digest;
-use objects::Cid;
+use objects::{Cid, Codec};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -174,12 +176,37 @@ pub struct Outcome {
     pub stdout: Cid,
     /// Everything written to stderr: a UnixFS file.
     pub stderr: Cid,
+    /// Only if [`crate::Job::compares_native_results`]: the files and directories that the task
+    /// table names as logs. These and stderr may differ between replicas, so the digest leaves them
+    /// out, and no executor signs them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logs: Option<Vec<String>>,
 }
 
 impl Outcome {
     /// The outcome's digest, by which it is committed to and compared.
     pub fn digest(&self) -> OutcomeDigest {
-        OutcomeDigest(Cid::of_value(self).digest())
+        let cid = match self.logs {
+            Some(_) => Cid::of_value(&self.without_logs()),
+            None => Cid::of_value(self),
+        };
+        OutcomeDigest(cid.digest())
+    }
+
+    /// Whether the digest leaves out the file at this path.
+    pub fn is_unsigned(&self, path: &str) -> bool {
+        self.logs.iter().flatten().any(|log| is_within(path, log))
+    }
+
+    /// The outcome with the same digest that has only what the digest covers.
+    #[must_use]
+    pub fn without_logs(&self) -> Self {
+        let mut signed = self.clone();
+        if self.logs.is_some() {
+            signed.outputs.retain(|output| !self.is_unsigned(&output.path));
+            signed.stderr = Cid::of(Codec::Raw, b"");
+        }
+        signed
     }
 
     /// Checks that there are not too many files, and that their paths are plain and sorted.

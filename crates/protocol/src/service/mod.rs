@@ -39,6 +39,11 @@ pub fn box_engine() -> Digest {
     Digest::of("polity box", &[b"1"])
 }
 
+/// The same for orders of the kind `image`.
+pub fn image_engine() -> Digest {
+    Digest::of("polity image task", &[b"1"])
+}
+
 fn require(holds: bool, reason: impl FnOnce() -> String) -> Result<(), Error> {
     if holds { Ok(()) } else { Err(Error::invalid("service", reason())) }
 }

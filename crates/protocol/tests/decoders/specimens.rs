@@ -279,6 +279,7 @@ impl Sample {
             outputs: vec![output("deep/er/a.json"), output("z.csv")],
             stdout: Cid::of(Codec::Raw, b"out"),
             stderr: Cid::of(Codec::Raw, b""),
+            logs: None,
         }
     }
 

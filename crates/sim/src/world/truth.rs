@@ -34,6 +34,7 @@ pub(crate) fn outcome(job: JobId, task: TaskIndex, mark: &str) -> Outcome {
         outputs: vec![Output { path: "mean.csv".into(), cid: cid("mean.csv"), size_bytes }],
         stdout: cid("stdout"),
         stderr: cid("stderr"),
+        logs: None,
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) fn outcome(task: u32, end: End) -> Outcome {
         outputs: Vec::new(),
         stdout: cid,
         stderr: cid,
+        logs: None,
     }
 }
 

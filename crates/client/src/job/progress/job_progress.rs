@@ -290,6 +290,7 @@ pub mod tests {
             outputs: Vec::new(),
             stdout: cid,
             stderr: cid,
+            logs: None,
         }
     }
 

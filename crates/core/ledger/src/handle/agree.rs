@@ -51,6 +51,10 @@ pub(crate) fn apply(
             check_dispute(ledger, task)?;
         }
         check_owners(&roster, &agreements.order, task)?;
+        if job.compares_native_results() {
+            check_lenders(&roster, task)?;
+            continue;
+        }
         if draw == Draw::Certified || needs_no_draw(&roster, task) {
             continue;
         }
@@ -129,12 +133,27 @@ fn check_owners(roster: &Roster, order: &Signed<Job>, settled: &Settled) -> Resu
     let submitter = Job::submitter(order);
     let is_own = |node: &PublicKey| roster.node(node).is_some_and(|node| node.owner == submitter);
     let may_run = |node: &PublicKey| {
-        order.payload.kind.may_run(is_own(node)) && Job::is_open_to(order, roster, node)
+        order.payload.may_run(is_own(node)) && Job::is_open_to(order, roster, node)
     };
     match settled.executors.iter().find(|node| !may_run(node)) {
         Some(node) => Err(Refusal::NotEligible { task: settled.task, node: *node }),
         None => Ok(()),
     }
+}
+
+/// The lenders of a task are not drawn. They must be candidates, and of different parties.
+fn check_lenders(roster: &Roster, settled: &Settled) -> Result<(), Refusal> {
+    let task = settled.task;
+    if let Some(node) = settled.executors.iter().find(|node| !draw::is_candidate(roster, node)) {
+        return Err(Refusal::NotEligible { task, node: *node });
+    }
+    let parties: BTreeSet<_> =
+        settled.executors.iter().filter_map(|node| roster.party_of_node(node)).collect();
+    let claims_draw = settled.first.is_some() || !settled.skipped.is_empty();
+    if claims_draw || parties.len() != settled.executors.len() {
+        return Err(Refusal::Unfair(task));
+    }
+    Ok(())
 }
 
 /// Whether the home chose the only executor by score, which is fair in any order of the candidates.

@@ -3,7 +3,10 @@
 
 use crate::{Effect, Ledger, Quota, Refusal, jobs::RECORD_BYTES};
 use identity::{PublicKey, Signed};
-use protocol::{Addition, Height, Job, JobId, Time};
+use protocol::{
+    Addition, Height, Job, JobId, Kind, Time,
+    linux::{LINUX_RULES, linux_engine},
+};
 
 const COSTS: &[(Quota, u64)] = &[(Quota::JobBytes, RECORD_BYTES)];
 
@@ -60,8 +63,12 @@ pub(crate) fn check(ledger: &Ledger, order: &Signed<Job>, time: Time) -> Result<
 }
 
 pub(crate) fn check_kind_and_times(ledger: &Ledger, job: &Job, time: Time) -> Result<(), Refusal> {
-    let is_mismatch =
-        ledger.rules() >= protocol::linux::LINUX_RULES && !job.has_engine_of_its_kind();
+    // Each number of the rules keeps the engines that it knows for their kinds.
+    let is_mismatch = match ledger.rules() {
+        ..LINUX_RULES => false,
+        LINUX_RULES => job.kind != Kind::Linux && job.engine == linux_engine(),
+        _ => !job.has_engine_of_its_kind(),
+    };
     if job.rules() > ledger.rules() || !job.kind.is_allowed(&ledger.params) || is_mismatch {
         return Err(Refusal::UnknownKind(job.kind));
     }

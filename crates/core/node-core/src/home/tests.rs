@@ -319,6 +319,7 @@ async fn a_missing_output_is_an_error_of_a_live_job_until_it_comes() {
             outputs: Vec::new(),
             stdout: cid,
             stderr: cid,
+            logs: None,
         };
         (job, outcome)
     };
@@ -354,6 +355,7 @@ async fn an_output_arrives_once_its_executor_is_back() {
         outputs: Vec::new(),
         stdout: cid,
         stderr: cid,
+        logs: None,
     };
     let permits = Arc::new(tokio::sync::Semaphore::new(1));
     let fetch =

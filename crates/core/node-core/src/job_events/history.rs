@@ -108,6 +108,7 @@ mod tests {
             outputs: Vec::new(),
             stdout: Cid::of(Codec::Raw, &number.to_be_bytes()),
             stderr: Cid::of(Codec::Raw, b""),
+            logs: None,
         };
         vec![
             JobEvent::Skipped { task, node, reason: SkipReason::Unfit },

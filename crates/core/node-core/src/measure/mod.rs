@@ -150,6 +150,7 @@ impl Parts {
             gpus: machine::gpus(&(self.box_gpus)()),
             speed,
             price: self.price,
+            offers: Vec::new(),
             at: self.clock.now(),
         }
     }

@@ -470,6 +470,7 @@ mod tests {
             outputs: Vec::new(),
             stdout: order.table,
             stderr: order.table,
+            logs: None,
         };
         replicas.finish(&finished, &order, outcome, Salt([0; 16]), Vec::new()).unwrap();
         assert!(replicas.expired_unrevealed(Time(4)).is_empty());

@@ -39,6 +39,7 @@ pub fn describe(
         outputs,
         stdout: stdout.cid,
         stderr: stderr.cid,
+        logs: None,
     };
     (outcome, blocks)
 }

@@ -319,6 +319,7 @@ pub(super) mod tests {
             outputs: Vec::new(),
             stdout: order.program,
             stderr: order.program,
+            logs: None,
         };
         let mut replicas = lock(&sender.replicas);
         replicas.expect_result(id, order.home);
@@ -378,6 +379,7 @@ pub(super) mod tests {
                 outputs: Vec::new(),
                 stdout: cid,
                 stderr: cid,
+                logs: None,
             };
             let finished = {
                 let mut replicas = replicas.lock().unwrap();

@@ -1,7 +1,7 @@
 //! An order that waited gets its draw: a sealed one from the beacon after it, a held one from the
 //! latest beacon.
 
-use crate::{Weights, Work, state::Draw, step::StepContext};
+use crate::{Work, state::Draw, step::StepContext};
 use identity::Digest;
 use protocol::{Height, JobEvent, JobId, Roster};
 
@@ -28,7 +28,7 @@ impl Work {
             return;
         }
         let root = roster.root();
-        let scored = self.config.weights != Weights::DRAWN;
+        let scored = self.config.scores(&record.order.payload);
         record.draw = Some(Draw::new(drawn, beacon, root, &roster, scored));
         let parties = roster.parties();
         self.rosters.insert(root, roster);

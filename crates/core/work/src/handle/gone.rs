@@ -17,5 +17,6 @@ impl Work {
         }
         self.on_away(node, until, step);
         self.forget_boot(node, step);
+        self.end_jobs_without_lenders(step);
     }
 }

@@ -13,7 +13,10 @@ impl Work {
         step: &mut StepContext<'_>,
     ) {
         match self.workers.set_profile(node, profile, rtt_ms) {
-            Some(true) => self.eligibility_changed(node, step),
+            Some(true) => {
+                self.eligibility_changed(node, step);
+                self.end_jobs_without_lenders(step);
+            }
             Some(false) => {}
             None => self.counts.over_bounds += 1,
         }

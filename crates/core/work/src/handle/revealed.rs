@@ -99,6 +99,7 @@ impl Work {
         fresh: Vec<(Reveal, Outcome, u64)>,
         step: &mut StepContext<'_>,
     ) {
+        let is_own = self.jobs.get(&job).is_some_and(|record| self.is_submitters(record, &node));
         let Some(record) = self.jobs.get_mut(&job).filter(|_| !fresh.is_empty()) else { return };
         let leaves = batch.leaves.len();
         let Some(number) = record.reveals.keep(candidate, batch, fresh.len(), leaves) else {
@@ -118,7 +119,11 @@ impl Work {
                 self.timers.remove(due, Timer::Lease(job, task, attempt));
             }
             let (first, end) = (attempts.outcomes.is_empty(), outcome.end);
-            let new = attempts.outcomes.insert(leaf.outcome, outcome).is_none();
+            let new = !attempts.outcomes.contains_key(&leaf.outcome);
+            // Outcomes with one digest can have different logs. The submitter's own are the best.
+            if new || is_own {
+                attempts.outcomes.insert(leaf.outcome, outcome);
+            }
             if new {
                 attempts.outcome_bytes += size_bytes;
                 record.outcome_bytes += size_bytes;
@@ -171,7 +176,10 @@ fn check_leaf(
         return LeafCheck::Malformed;
     }
     let bytes = canonical::encode(outcome);
-    let digest = OutcomeDigest(Cid::of(Codec::DagCbor, &bytes).digest());
+    let digest = match outcome.logs {
+        Some(_) => outcome.digest(),
+        None => OutcomeDigest(Cid::of(Codec::DagCbor, &bytes).digest()),
+    };
     if digest != leaf.outcome {
         return LeafCheck::Malformed;
     }
@@ -179,6 +187,7 @@ fn check_leaf(
     let is_valid = outcome.job == statement_id
         && outcome.task == leaf.task
         && record.order.payload.accepts_fingerprint(&outcome.fingerprint)
+        && outcome.logs.is_some() == record.order.payload.compares_native_results()
         && outcome.check().is_ok();
     let size_bytes = if attempts.outcomes.contains_key(&digest) { 0 } else { bytes.len() as u64 };
     if is_valid && size_bytes <= free_bytes {

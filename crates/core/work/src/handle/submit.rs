@@ -1,7 +1,7 @@
 //! The home accepted an order, and draws the nodes of its tasks at once.
 
 use crate::{
-    Effect, Weights, Work,
+    Effect, Work,
     state::{Draw, JobRecord, Timer},
     step::StepContext,
 };
@@ -20,7 +20,7 @@ impl Work {
         let (_, root) = self.roster.unwrap_or_default();
         let roster = self.rosters.entry(root).or_default();
         let parties = roster.parties();
-        let draw = Draw::new(drawn, beacon, root, roster, self.config.weights != Weights::DRAWN);
+        let draw = Draw::new(drawn, beacon, root, roster, self.config.scores(&order.payload));
         if self.admit(order, Some(draw), step) {
             self.start_job(job, parties, step);
         }
@@ -61,6 +61,7 @@ impl Work {
             self.earmark_tasks(&job);
             self.begin_grouping(&job, parties);
             step.jobs_to_schedule.insert(job);
+            self.end_jobs_without_lenders(step);
         } else {
             self.unsettle_all(job, &NotAgreed::NoCandidates, step);
         }

@@ -175,7 +175,9 @@ impl Work {
     /// mere suspicion would stop a job that names the node.
     pub(crate) fn may_be_first(&self, record: &JobRecord, node: &PublicKey) -> bool {
         let is_better = |other| !self.is_observed(other) && self.is_eligible(record, other);
-        !self.is_observed(node) || !record.drawn_nodes().any(is_better)
+        !self.is_observed(node)
+            || record.order.payload.compares_native_results()
+            || !record.drawn_nodes().any(is_better)
     }
 
     /// Scales a factor of the score by the trust in a node, compared with the most trusted one.

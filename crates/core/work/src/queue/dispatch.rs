@@ -264,6 +264,7 @@ impl Work {
         let candidate = record.candidate(node)?;
         let free = |task: &&TaskIndex| {
             record.attempts(**task).is_some_and(|attempts| !attempts.skips.contains_key(&candidate))
+                && !record.has_replica_in_party(**task, candidate)
         };
         let tasks_to_reassign = record
             .tasks_to_reassign
@@ -354,9 +355,12 @@ impl Work {
         record.progress.running += 1;
     }
 
-    /// All candidates of a task in the order of the draw.
+    /// All candidates of a task in the order of the draw; none if lenders compare its results.
     pub(crate) fn candidate_order_of(&self, job: &JobId, task: TaskIndex) -> Vec<CandidateIndex> {
         let Some(record) = self.jobs.get(job) else { return Vec::new() };
+        if record.order.payload.compares_native_results() {
+            return Vec::new();
+        }
         let Some(drawn) = &record.draw else { return Vec::new() };
         let Some(roster) = self.rosters.get(&drawn.roster) else { return Vec::new() };
         let candidates = draw::candidates(&drawn.beacon, job, task, roster);

@@ -71,7 +71,7 @@ impl Work {
         }
         let roster = record.roster().and_then(|root| self.rosters.get(&root));
         let owner = roster.and_then(|roster| roster.node(node)).map(|node| node.owner);
-        if !kind.may_run(owner == Some(record.submitter())) {
+        if !record.order.payload.may_run(owner == Some(record.submitter())) {
             return Some(Ineligible::Owner);
         }
         if roster.is_some_and(|roster| !Job::is_open_to(&record.order, roster, node)) {
@@ -92,7 +92,8 @@ impl Work {
         node: &PublicKey,
     ) -> Option<Ineligible> {
         let needs = &record.order.payload.terms.needs;
-        self.too_far(needs, node)
+        self.unmet_by_lender(record, node)
+            .or_else(|| self.too_far(needs, node))
             .or_else(|| Self::missing_resource(record, self.workers.profile(node)))
     }
 

@@ -36,9 +36,11 @@ impl TaskAttempts {
 }
 
 impl Work {
-    /// Whether the first replica of a task waits for reassignment.
+    /// Whether the next replica of a task goes to the next free node, and not to a drawn one.
     pub(crate) fn is_reassigned(&self, job: &JobId, task: TaskIndex) -> bool {
-        self.jobs.get(job).and_then(|r| r.attempts(task)).is_some_and(|attempts| attempts.reassign)
+        let Some(record) = self.jobs.get(job) else { return false };
+        let is_native = record.order.payload.compares_native_results();
+        record.attempts(task).is_some_and(|attempts| attempts.reassign || is_native)
     }
 
     /// Queues the first replica of a task for the next free node.
@@ -73,6 +75,7 @@ impl Work {
                 && self.workers.is_up(&node)
                 && matches!(self.workers.readiness(&node), Readiness::Free | Readiness::Wait)
                 && self.is_eligible(record, &node)
+                && !record.has_replica_in_party(task, *candidate)
         };
         record.candidates().iter().any(can_run)
     }

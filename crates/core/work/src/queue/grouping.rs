@@ -61,6 +61,7 @@ impl Work {
             && record.progress.waiting as usize > parties
             && self.is_scored(record)
             && !order.kind.accepts_tasks()
+            && !order.terms.borrows
             && !order.has_checkpoints()
             && !self.locality.has_inputs(job);
         let Some(record) = self.jobs.get_mut(job) else { return };

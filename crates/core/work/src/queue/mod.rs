@@ -8,6 +8,7 @@ pub(crate) mod dispatch;
 pub(crate) mod eligibility;
 pub(crate) mod first_replica;
 pub(crate) mod grouping;
+mod lenders;
 pub(crate) mod locality;
 pub(crate) mod place;
 pub(crate) mod preemption;

@@ -391,8 +391,11 @@ impl Work {
             let unmet = self.unmet_requirement(record, &node);
             !matches!(unmet, None | Some(Ineligible::Cordoned { .. } | Ineligible::Window))
         };
+        let live = record.live_candidates(task);
         let spent = |candidate: &CandidateIndex| {
             (is_declined && is_unsuitable(record.node(*candidate)))
+                || (!live.contains(candidate)
+                    && self.is_ruled_out(record, &record.node(*candidate)))
                 || (has_failed && self.is_kept_away(record, &record.node(*candidate)))
                 || attempts
                     .skips
@@ -409,7 +412,12 @@ impl Work {
             .filter(|candidate| !spent(candidate))
             .map(|candidate| record.party(*candidate))
             .collect();
-        let hopeless = possible.len() < usize::from(record.order.payload.verification.k);
+        let order = &record.order.payload;
+        let needed = match order.compares_native_results() {
+            true => record.goal(task, attempts),
+            false => order.verification.k.into(),
+        };
+        let hopeless = possible.len() < needed;
         // A round in which nobody can be asked would only use up the attempts.
         let is_offline =
             |node| self.wide_area && self.workers.readiness(&node) == Readiness::Offline;

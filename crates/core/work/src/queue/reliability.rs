@@ -71,7 +71,7 @@ fn kind_of(record: &JobRecord) -> WorkKind {
     match record.order.payload.kind {
         _ if record.is_of_flow() => WorkKind::Flows,
         Kind::Standing => WorkKind::Calls,
-        Kind::Box | Kind::Linux => WorkKind::Boxes,
+        kind if kind.runs_in_box() => WorkKind::Boxes,
         _ => WorkKind::Jobs,
     }
 }

@@ -108,6 +108,7 @@ impl Work {
         match self.workers.readiness_for(node, record.resources(), self.held_back(record, node)) {
             Readiness::Free if self.must_yield(record, node) => Readiness::Wait,
             Readiness::Free if self.is_full_temporary(record, node) => Readiness::Wait,
+            Readiness::Free if self.is_full_for_borrower(record, node) => Readiness::Wait,
             Readiness::Free if self.is_fetch_window_full(record, node) => Readiness::Wait,
             readiness => readiness,
         }

@@ -73,6 +73,7 @@ impl Work {
 impl JobRecord {
     /// The steps of a flow leave their state on their nodes, and a box could exceed the allocation.
     pub(crate) fn is_for_temporary_nodes_of(&self, owner: &PublicKey) -> bool {
-        self.submitter() == *owner && !self.is_of_flow() && self.order.payload.kind != Kind::Box
+        let has_image = matches!(self.order.payload.kind, Kind::Box | Kind::Image);
+        self.submitter() == *owner && !self.is_of_flow() && !has_image
     }
 }

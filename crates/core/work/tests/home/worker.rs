@@ -58,6 +58,7 @@ pub(crate) fn outcome_of(job: JobId, task: TaskIndex, lie: u8) -> Outcome {
         outputs: vec![],
         stdout: file("stdout"),
         stderr: file("stderr"),
+        logs: None,
     }
 }
 

@@ -286,6 +286,7 @@ impl ApiService {
                 price: order.price,
                 budget: order.budget,
                 checkpoints,
+                borrows: false,
             },
             kind: order.kind,
             owner: None,

@@ -126,8 +126,15 @@ impl<'a> Batch<'a> {
             // Commands to devices have receipts and reports of their own.
             command: _,
         } = order;
-        let Scheduling { checkpoints, priority: _, deadline: _, needs: _, price: _, budget: _ } =
-            terms;
+        let Scheduling {
+            checkpoints,
+            priority: _,
+            deadline: _,
+            needs: _,
+            price: _,
+            budget: _,
+            borrows: _,
+        } = terms;
         // `Self::rows` combines the rows with the axes.
         let (args, _rows, _axes, common) = table.parts();
         // A cover names earlier outcomes for the ledger, and no program sees it.

@@ -75,6 +75,7 @@ impl Worker {
             outputs: Vec::new(),
             stdout: job.table,
             stderr: job.table,
+            logs: None,
         };
         self.deliveries.reserve(&mut self.accounts, &self.order, &outcome, 1, now)
     }

@@ -62,5 +62,5 @@ pub(crate) fn outcome(
     let stdout = keep(format!("said by {name}\n")).cid;
     let stderr = keep(String::new()).cid;
     let fingerprint = Digest([8; 32]);
-    Outcome { job, task, end, fuel: 7, fingerprint, outputs, stdout, stderr }
+    Outcome { job, task, end, fuel: 7, fingerprint, outputs, stdout, stderr, logs: None }
 }

@@ -183,6 +183,7 @@ impl JobFacts<'_> {
             Ineligible::Temporary => {
                 "on Slurm, and too close to their time limit or closed to this kind of job".into()
             }
+            Ineligible::Lending { problem } => format!("of an owner who {problem}"),
             Ineligible::Unknown => "have not reported their resources".into(),
             Ineligible::Label { name } => match needs.labels.get(name) {
                 Some(value) => format!("without the label {name}={value}"),
@@ -302,6 +303,7 @@ pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<Str
         }
         Ineligible::Boot => "see the boot checks with: polity trust boot list".into(),
         Ineligible::Temporary => "polity slurm list".into(),
+        Ineligible::Lending { .. } => "see who lends to you with: polity lend".into(),
         Ineligible::Barred => "polity ledger sanctions".into(),
         Ineligible::Arch
         | Ineligible::Cpus

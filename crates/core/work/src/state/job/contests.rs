@@ -1,4 +1,4 @@
-//! The tasks of a job whose disputes got no verdict.
+//! The tasks of a job whose outcomes differed and got no verdict.
 
 use super::JobRecord;
 use crate::{
@@ -15,14 +15,14 @@ use std::collections::BTreeSet;
 pub(crate) struct ContestRecord {
     /// The claims when the task ended.
     pub(crate) claims: Vec<ClaimRef>,
-    /// All outcomes if the task ended without agreement, sorted by digest.
+    /// All outcomes if the task ended without agreement or is native, sorted by digest.
     pub(crate) outcomes: Vec<Outcome>,
 }
 
 impl JobRecord {
     /// Whether a task went to the owners of the validators, or ended during its dispute.
     pub fn has_contest(&self, task: TaskIndex) -> bool {
-        self.contests.contains_key(&task)
+        self.contests.contains_key(&task) && !self.order.payload.compares_native_results()
     }
 
     /// The outcomes of the tasks that ended contested.

@@ -95,6 +95,9 @@ impl JobRecord {
             return 0;
         }
         let verification = self.order.payload.verification;
+        if self.order.payload.compares_native_results() {
+            return attempts.parties_needed(verification.k);
+        }
         let wanted = (verification.k + u16::from(attempts.wants_further)).min(verification.n);
         usize::from(if attempts.dissent { verification.n } else { wanted })
     }
@@ -102,6 +105,7 @@ impl JobRecord {
     /// As [`Self::goal`], but without a further replica that no candidate can run.
     pub(crate) fn minimum(&self, task: TaskIndex, attempts: &TaskAttempts) -> usize {
         let (goal, k) = (self.goal(task, attempts), self.order.payload.verification.k);
-        if attempts.lacks_candidates { goal.min(k.into()) } else { goal }
+        let may_do_without = !self.order.payload.compares_native_results();
+        if attempts.lacks_candidates && may_do_without { goal.min(k.into()) } else { goal }
     }
 }
