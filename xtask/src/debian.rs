@@ -43,7 +43,8 @@ pub(crate) const SERVERS: &[Package] = &[
     ("python3-paho-mqtt", "/usr/bin/python3 -c 'import paho.mqtt'"),
     ("python3-seccomp", "/usr/bin/python3 -c 'import seccomp'"),
     ("runc", "type runc"),
-    ("runsc", "type runsc"),
+    // That of Debian 12 lacks this option, and cannot run tasks.
+    (RUNSC, "runsc help run 2>&1 | grep -q pass-fd"),
     ("slurm-client", "type sbatch"),
     ("slurmctld", "type slurmctld"),
     ("slurmd", "type slurmd"),
@@ -61,6 +62,11 @@ pub(crate) const SSH: &[Package] = &[("openssh-client", "type ssh-keygen")];
 pub(crate) const NODE: &[Package] = &[("nodejs", "type node"), ("npm", "type npm")];
 pub(crate) const CHROMIUM: &[Package] = &[("chromium", "type chromium")];
 
+const RUNSC: &str = "runsc";
+/// On Debian 12, runsc comes from this suite.
+const BACKPORTS: &str = "bookworm-backports";
+const BACKPORTS_LIST: &str = "/etc/apt/sources.list.d/bookworm-backports.list";
+
 /// Packages with a service of the same name.
 const SERVICES: [&str; 7] =
     ["munge", "slurmctld", "slurmd", "prometheus", "mosquitto", "nginx", "postgresql"];
@@ -76,9 +82,11 @@ pub(crate) fn search_path() -> String {
 
 /// The names of the packages that the machine lacks.
 pub(crate) fn missing(packages: &[Package]) -> BTreeSet<&'static str> {
-    let passes =
-        |probe| succeeds(Command::new("sh").args(["-c", probe]).env("PATH", search_path()));
-    packages.iter().filter(|(_, probe)| !passes(probe)).map(|(name, _)| *name).collect()
+    packages.iter().filter(|(_, probe)| !shell_succeeds(probe)).map(|(name, _)| *name).collect()
+}
+
+fn shell_succeeds(line: &str) -> bool {
+    succeeds(Command::new("sh").args(["-c", line]).env("PATH", search_path()))
 }
 
 pub(crate) fn install_missing(steps: &mut Steps, packages: &[Package]) -> anyhow::Result<()> {
@@ -93,12 +101,25 @@ pub(crate) fn install(steps: &mut Steps, packages: &BTreeSet<&str>) -> anyhow::R
     if packages.is_empty() {
         return Ok(());
     }
-    let names = Vec::from_iter(packages.iter().copied()).join(" ");
+    let needs_backports = packages.contains(RUNSC)
+        && shell_succeeds("grep -qx VERSION_CODENAME=bookworm /etc/os-release");
+    let mut names = Vec::from_iter(packages.iter().copied()).join(" ");
+    if needs_backports {
+        names = names.replace(RUNSC, &format!("{RUNSC}/{BACKPORTS}"));
+    }
+    let source = format!("deb http://deb.debian.org/debian {BACKPORTS} main");
+    let lacks_source = needs_backports
+        && !shell_succeeds(&format!("grep -rqs '^[^#]*{BACKPORTS}' /etc/apt/sources.list*"));
+    let mut preparation = String::new();
+    if lacks_source {
+        preparation =
+            format!("echo '{source}' | sudo tee {BACKPORTS_LIST}\n  sudo apt-get update\n  ");
+    }
     let line = format!("install --no-install-recommends {names}");
     ensure!(
         is_root() && succeeds(Command::new("apt-get").arg("--version")),
         "this command needs programs that are not installed. On Debian, run:\n  \
-         sudo apt-get {line}\n\
+         {preparation}sudo apt-get {line}\n\
          Debian starts the servers among them, which the tests do not need. Disable each with:\n  \
          sudo systemctl disable --now NAME"
     );
@@ -106,6 +127,10 @@ pub(crate) fn install(steps: &mut Steps, packages: &BTreeSet<&str>) -> anyhow::R
         "\nThis command installs these Debian packages and their dependencies. Servers add system \
          users, but are not started:\n  {names}"
     );
+    if lacks_source {
+        eprintln!("It also adds Debian's backports, in {BACKPORTS_LIST}.");
+        fs::write(BACKPORTS_LIST, source + "\n").context(BACKPORTS_LIST)?;
+    }
     steps.run("Debian's list of packages", &mut apt(steps, "update"))?;
     steps.run("downloads from Debian", apt(steps, &line).arg("--download-only"))?;
     // A killed dpkg would need a repair by hand.

@@ -112,7 +112,8 @@ long wait_on_futex(const long args[6]) {
 
 static struct timespec last_monotonic_time(void) {
     struct timespec last = this_thread()->monotonic_time;
-    return last.tv_sec ? last : true_time(CLOCK_MONOTONIC);
+    // Under gVisor, this clock starts at zero.
+    return last.tv_sec || last.tv_nsec ? last : true_time(CLOCK_MONOTONIC);
 }
 
 EXPORT int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time,

@@ -3,10 +3,12 @@
 use crate::{
     Config, GpuLease, IoContext, Isolation, LinuxMachine, LinuxTasks, RunningBox, UnpackedImage,
     cgroup::OwnGroups,
+    cores::Cores,
     gpus::Gpus,
     helper::{self, BoxPlan},
     ids::Ids,
     images::Images,
+    sandbox::Allowance,
     state,
 };
 use concurrency::blocking;
@@ -49,9 +51,12 @@ pub(crate) struct BoxesState {
     pub(crate) config: Config,
     pub(crate) dir: PathBuf,
     pub(crate) ids: Ids,
+    pub(crate) cores: Arc<Cores>,
+    /// The share of the borrower whose boxes these are.
+    pub(crate) allowance: Option<Arc<Allowance>>,
     images: Arc<Images>,
     gpus: Arc<Gpus>,
-    blobs: Arc<dyn Blobs>,
+    pub(crate) blobs: Arc<dyn Blobs>,
     fetch: Fetch,
     /// The control groups below which boxes get their limits, or why this node runs none.
     support: OnceCell<Result<Option<OwnGroups>, String>>,
@@ -108,6 +113,8 @@ impl Boxes {
             config,
             dir,
             ids,
+            cores: Cores::new(threads),
+            allowance: None,
             images,
             gpus,
             blobs,
@@ -119,22 +126,51 @@ impl Boxes {
         Ok(Self { shared, gpus_per_task: 0, linux: None })
     }
 
-    /// Adds the engine for Linux tasks. Environments go to the node's own directory if they cannot go
-    /// to `environments`.
+    /// The boxes of a borrower. Only the directory for the inputs of calls is that of the node.
+    pub(crate) fn of_borrower(
+        &self,
+        allowance: Arc<Allowance>,
+        fetch: Fetch,
+        linux: LinuxTasks,
+    ) -> Self {
+        let node = &*self.shared;
+        let shared = Arc::new(BoxesState {
+            config: Config { isolation: Isolation::Runsc, ..node.config.clone() },
+            dir: node.dir.clone(),
+            ids: node.ids,
+            cores: node.cores.clone(),
+            images: allowance.disk.service_images.clone(),
+            allowance: Some(allowance),
+            gpus: node.gpus.clone(),
+            blobs: node.blobs.clone(),
+            fetch,
+            support: OnceCell::new(),
+            prepared: Mutex::default(),
+            task_slots: Semaphore::new(node.cores.count as usize),
+        });
+        Self { shared, gpus_per_task: 0, linux: Some(linux) }
+    }
+
+    /// Adds the engines for Linux tasks and image tasks. Environments go to the node's own directory
+    /// if they cannot go to `environments`.
     pub fn with_linux_tasks(
         self,
         environments: Option<PathBuf>,
         cores: usize,
         memory_bytes: u64,
     ) -> Self {
-        let BoxesState { dir, blobs, fetch, .. } = &*self.shared;
-        let linux = LinuxTasks::new(LinuxMachine {
+        let BoxesState { config, dir, ids, blobs, fetch, .. } = &*self.shared;
+        let images =
+            Images::for_tasks(dir.join("task-images"), config.image_bytes, *ids, blobs.clone());
+        let machine = LinuxMachine {
             environment_dirs: environments.into_iter().chain([dir.join("environments")]).collect(),
             tasks_dir: Some(dir.join("tasks/linux")),
             cores,
             memory_bytes,
             store: Some((blobs.clone(), fetch.clone())),
-        });
+        };
+        let linux =
+            LinuxTasks::of_node(machine, config.isolation, self.shared.cores.clone(), images);
         Self { linux: Some(linux), ..self }
     }
 
@@ -160,7 +196,10 @@ impl Boxes {
     /// # Errors
     /// Why this node runs no boxes, and what would change that.
     pub async fn support(&self) -> Result<bool, String> {
-        self.groups().await.map(|groups| groups.is_some())
+        match &self.shared.allowance {
+            Some(allowance) => allowance.check().await,
+            None => self.groups().await.map(|groups| groups.is_some()),
+        }
     }
 
     async fn groups(&self) -> Result<Option<OwnGroups>, String> {
@@ -177,11 +216,7 @@ impl Boxes {
 
     fn find_groups(&self) -> io::Result<Option<OwnGroups>> {
         helper::check_available(self.shared.config.isolation)?;
-        let limited = OwnGroups::find().and_then(|own| {
-            own.create(Resources::USUAL_MOST)?;
-            own.remove_abandoned().map(|()| own)
-        });
-        match limited {
+        match OwnGroups::find_usable() {
             Ok(own) => Ok(Some(own)),
             Err(_) if self.shared.config.without_limits => Ok(None),
             Err(error) => Err(io::Error::other(format!(
@@ -231,16 +266,13 @@ impl Boxes {
     /// Why the program cannot run here.
     pub async fn unpack(&self, program: &BoxProgram) -> io::Result<UnpackedImage> {
         self.support().await.map_err(io::Error::other)?;
-        if program.arch != std::env::consts::ARCH {
-            let message = format!(
-                "the box is for the processor {}, and this node has {}",
-                program.arch,
-                std::env::consts::ARCH
-            );
-            return Err(io::Error::other(message));
-        }
+        check_arch(program)?;
         let fetch = async { (self.shared.fetch)(program.image).await.map_err(io::Error::other) };
-        self.shared.images.open(program.image, fetch).await
+        let allowance = self.shared.allowance.as_deref();
+        let opening =
+            self.shared.images.open(program.image, fetch, allowance.map(|it| it.disk.clone()));
+        let opened = Allowance::unless_stopped(allowance, opening).await;
+        opened.map_err(|_| io::Error::other("the lender has stopped lending"))?
     }
 
     /// Gives a directory with all its content to a user and a group of the box.
@@ -339,9 +371,7 @@ impl Boxes {
         spec: BoxSpec,
     ) -> BoxPlan {
         let BoxSpec { args, mut env, files, state, addresses, limits, stop_signal, gpus } = spec;
-        env.entry("PATH".into()).or_insert_with(|| DEFAULT_PATH.into());
-        env.entry("HOME".into()).or_insert_with(|| "/tmp".into());
-        env.entry("HOSTNAME".into()).or_insert_with(|| helper::HOSTNAME.into());
+        add_default_variables(&mut env);
         let mut plan = BoxPlan {
             image: image.tree.clone(),
             isolation: self.shared.config.isolation,
@@ -369,11 +399,16 @@ impl Boxes {
         image: &UnpackedImage,
         limits: Resources,
     ) -> io::Result<RunningBox> {
-        let groups = self.groups().await.map_err(io::Error::other)?;
         let ids = self.shared.ids;
         let image = image.clone();
         // The first process of the box waits for the program, and counts too.
         let limits = Resources { processes: limits.processes.saturating_add(1), ..limits };
+        if let Some(allowance) = &self.shared.allowance {
+            allowance.check().await.map_err(io::Error::other)?;
+            let lease = allowance.lease_for_service(limits.millicores);
+            return blocking(move || lease.create_box(plan, ids, limits, Some(image))).await?;
+        }
+        let groups = self.groups().await.map_err(io::Error::other)?;
         let plan = BoxPlan { limits: groups.is_some().then_some(limits), ..plan };
         blocking(move || {
             let group = groups.map(|own| own.create(limits)).transpose()?;
@@ -385,6 +420,23 @@ impl Boxes {
             RunningBox::create(plan, ids, group, Some(image))
         })
         .await?
+    }
+}
+
+pub(crate) fn check_arch(program: &BoxProgram) -> io::Result<()> {
+    let own = std::env::consts::ARCH;
+    if program.arch == own {
+        return Ok(());
+    }
+    let arch = &program.arch;
+    Err(io::Error::other(format!("the box is for the processor {arch}, and this node has {own}")))
+}
+
+/// Adds the variables that programs expect, unless they are set.
+pub(crate) fn add_default_variables(env: &mut BTreeMap<String, String>) {
+    for (name, value) in [("PATH", DEFAULT_PATH), ("HOME", "/tmp"), ("HOSTNAME", helper::HOSTNAME)]
+    {
+        env.entry(name.into()).or_insert_with(|| value.into());
     }
 }
 

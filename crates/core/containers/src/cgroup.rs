@@ -9,7 +9,10 @@ use protocol::service::Resources;
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -33,6 +36,8 @@ pub(crate) struct OwnGroups(Vec<PathBuf>);
 pub(crate) struct Cgroup {
     own: OwnGroups,
     dirs: Vec<PathBuf>,
+    /// The group that bounds this one together with others.
+    _above: Option<Arc<Self>>,
 }
 
 /// What the kernel has done to keep a box within its limits.
@@ -45,7 +50,14 @@ pub struct LimitsReached {
 }
 
 impl OwnGroups {
-    pub(crate) fn find() -> io::Result<Self> {
+    /// Tries to create a group, and removes those of nodes that were killed.
+    pub(crate) fn find_usable() -> io::Result<Self> {
+        let own = Self::find()?;
+        own.create(Resources::USUAL_MOST)?;
+        own.remove_abandoned().map(|()| own)
+    }
+
+    fn find() -> io::Result<Self> {
         let lines = fs::read_to_string("/proc/self/cgroup")?;
         let path_of = |controller: &str| {
             let mut fields =
@@ -60,12 +72,7 @@ impl OwnGroups {
         let own = path_of("").filter(|_| Path::new(MOUNT).join("cgroup.controllers").exists());
         let own = own.ok_or_else(|| io::Error::other("this machine has no control groups"))?;
         let groups = Self(vec![move_down_if_alone(own)?]);
-        for parent in groups.parents() {
-            let file = parent.join("cgroup.subtree_control");
-            if !lists_controllers(&file)? {
-                write(&file, &V2_CONTROLLERS.map(|name| format!("+{name}")).join(" "))?;
-            }
-        }
+        groups.parents().try_for_each(enable_controllers)?;
         Ok(groups)
     }
 
@@ -80,7 +87,7 @@ impl OwnGroups {
     }
 
     /// Removes the groups of nodes that were killed.
-    pub(crate) fn remove_abandoned(&self) -> io::Result<()> {
+    fn remove_abandoned(&self) -> io::Result<()> {
         for parent in self.parents() {
             for entry in fs::read_dir(parent)? {
                 let entry = entry?;
@@ -96,12 +103,21 @@ impl OwnGroups {
     }
 
     pub(crate) fn create(&self, limits: Resources) -> io::Result<Cgroup> {
+        self.create_in(self.parents(), None, limits)
+    }
+
+    fn create_in<'a>(
+        &self,
+        parents: impl Iterator<Item = &'a Path>,
+        above: Option<Arc<Cgroup>>,
+        limits: Resources,
+    ) -> io::Result<Cgroup> {
         // Several nodes can run in one process.
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let name =
             format!("polity-box-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let mut group = Cgroup { own: self.clone(), dirs: Vec::new() };
-        for parent in self.parents() {
+        let mut group = Cgroup { own: self.clone(), dirs: Vec::new(), _above: above };
+        for parent in parents {
             let dir = parent.join(&name);
             // A node that was killed may have had the same process id.
             remove(&dir);
@@ -113,6 +129,14 @@ impl OwnGroups {
 }
 
 impl Cgroup {
+    /// The limits of this group hold for all below it together. It must have no processes itself.
+    pub(crate) fn create_below(self: &Arc<Self>, limits: Resources) -> io::Result<Self> {
+        if self.own.is_v2() {
+            enable_controllers(&self.dirs[0])?;
+        }
+        self.own.create_in(self.dirs.iter().map(PathBuf::as_path), Some(self.clone()), limits)
+    }
+
     /// A file of a controller, by its name in each version.
     fn file(&self, (v1, v2): (&str, &str)) -> PathBuf {
         match V1_CONTROLLERS.iter().position(|it| v1.starts_with(it)).filter(|_| !self.own.is_v2())
@@ -213,6 +237,15 @@ fn move_down_if_alone(own: PathBuf) -> io::Result<PathBuf> {
     Ok(below)
 }
 
+/// Lets the groups below one of version 2 have limits.
+fn enable_controllers(parent: &Path) -> io::Result<()> {
+    let file = parent.join("cgroup.subtree_control");
+    if lists_controllers(&file)? {
+        return Ok(());
+    }
+    write(&file, &V2_CONTROLLERS.map(|name| format!("+{name}")).join(" "))
+}
+
 fn lists_controllers(file: &Path) -> io::Result<bool> {
     let text = fs::read_to_string(file).context(file.display())?;
     Ok(V2_CONTROLLERS.iter().all(|wanted| text.split_whitespace().any(|name| name == *wanted)))
@@ -226,6 +259,12 @@ fn write(path: &Path, text: &str) -> io::Result<()> {
 }
 
 fn remove(dir: &Path) {
+    // If a group below cannot be listed, this one stays too, with a warning.
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            remove(&entry.path());
+        }
+    }
     if let Err(error) = disk::if_present(fs::remove_dir(dir)) {
         tracing::warn!(%error, dir = %dir.display(), "the control group of a box stays");
     }

@@ -1,6 +1,12 @@
 //! Unpacks images into directories, and keeps those that were used last.
 
-use crate::{IoContext, ids::Ids, state::remove_tree};
+use crate::{
+    IoContext,
+    ids::Ids,
+    linux::FILE_SECONDS,
+    sandbox::DiskShare,
+    state::{remove_tree, set_time},
+};
 use bytes::Bytes;
 use concurrency::{blocking, lock};
 use identity::canonical;
@@ -9,7 +15,7 @@ use protocol::{
     port::Blobs,
     service::{IMAGE_ITEMS, Image, ImageItem, ItemContent, check_items},
 };
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use rustix::fs::Timespec;
 use serde::de::DeserializeOwned;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -35,6 +41,8 @@ pub(crate) struct Images {
     dir: PathBuf,
     limit_bytes: u64,
     ids: Ids,
+    /// An image task has one user, who owns all files. Their times are the same on every machine.
+    is_for_tasks: bool,
     blobs: Arc<dyn Blobs>,
     in_use: Mutex<BTreeMap<Cid, Weak<OnceCell<()>>>>,
     /// One image is unpacked at a time.
@@ -50,14 +58,36 @@ pub struct UnpackedImage {
 
 impl Images {
     pub(crate) fn new(dir: PathBuf, limit_bytes: u64, ids: Ids, blobs: Arc<dyn Blobs>) -> Self {
-        Self { dir, limit_bytes, ids, blobs, in_use: Mutex::default(), unpacking: Mutex::default() }
+        Self {
+            dir,
+            limit_bytes,
+            ids,
+            is_for_tasks: false,
+            blobs,
+            in_use: Mutex::default(),
+            unpacking: Mutex::default(),
+        }
     }
 
-    /// `fetch` brings the image into the store, if it must be unpacked.
+    /// `ids` are those of the node's other boxes.
+    pub(crate) fn for_tasks(
+        dir: PathBuf,
+        limit_bytes: u64,
+        ids: Ids,
+        blobs: Arc<dyn Blobs>,
+    ) -> Self {
+        // As for Linux tasks, subordinate ids stay unused.
+        let ids = if rustix::process::geteuid().is_root() { ids } else { Ids::Single };
+        Self { is_for_tasks: true, ..Self::new(dir, limit_bytes, ids, blobs) }
+    }
+
+    /// `fetch` brings the image into the store, if it must be unpacked. A borrower's image must fit
+    /// its `share`.
     pub(crate) async fn open(
         self: &Arc<Self>,
         image: Cid,
         fetch: impl Future<Output = io::Result<()>>,
+        share: Option<Arc<DiskShare>>,
     ) -> io::Result<UnpackedImage> {
         let cell = {
             let mut in_use = lock(&self.in_use);
@@ -75,13 +105,20 @@ impl Images {
             let images = self.clone();
             let dir = dir.clone();
             let runtime = Handle::current();
-            blocking(move || images.unpack(image, &dir, &runtime)).await?
+            blocking(move || images.unpack(image, &dir, share, &runtime)).await?
         };
         cell.get_or_try_init(|| unpack).await?;
         Ok(UnpackedImage { tree: dir.join(TREE), _use: cell })
     }
 
-    fn unpack(&self, image: Cid, dir: &Path, runtime: &Handle) -> io::Result<()> {
+    fn unpack(
+        &self,
+        image: Cid,
+        dir: &Path,
+        share: Option<Arc<DiskShare>>,
+        runtime: &Handle,
+    ) -> io::Result<()> {
+        let _writing = share.as_ref().map(|share| share.begin_writing());
         let _turn = lock(&self.unpacking);
         // A caller that has given up may have left this work running.
         if dir.join(SIZE).exists() {
@@ -106,37 +143,66 @@ impl Images {
         let size_bytes =
             items.iter().map(size_of).fold(ITEM_BYTES * items.len() as u64, u64::saturating_add);
         self.make_room(size_bytes)?;
+        let claim = share.as_ref().map(|share| share.claim(size_bytes));
+        let claim = claim.transpose().map_err(io::Error::other)?;
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         if let Err(error) = self.write_tree(&dir.join(TREE), &items, &read) {
             return remove_tree(dir).and(Err(error));
         }
         rustix::fs::syncfs(File::open(dir)?)?;
-        fs::write(dir.join(SIZE), size_bytes.to_string())
+        let publish = || fs::write(dir.join(SIZE), size_bytes.to_string());
+        claim.map_or_else(publish, |claim| claim.store(publish))
+    }
+
+    /// The last use, the size and the directory of each whole image, the oldest first.
+    pub(crate) fn whole(&self) -> io::Result<Vec<(SystemTime, u64, PathBuf)>> {
+        let mut whole = Vec::new();
+        for entry in disk::if_present(fs::read_dir(&self.dir))?.into_iter().flatten() {
+            let dir = entry?.path();
+            if let Some(size) = disk::if_present(File::open(dir.join(SIZE)))? {
+                let used = size.metadata()?.modified()?;
+                whole.push((used, io::read_to_string(size)?.parse().unwrap_or(0), dir));
+            }
+        }
+        whole.sort();
+        Ok(whole)
+    }
+
+    pub(crate) fn stored_bytes(&self) -> io::Result<u64> {
+        Ok(self.whole()?.iter().map(|(_, bytes, _)| *bytes).fold(0, u64::saturating_add))
+    }
+
+    /// Returns whether it has removed the image in `dir`.
+    pub(crate) fn remove_if_unused(&self, dir: &Path) -> io::Result<bool> {
+        let in_use = lock(&self.in_use);
+        if in_use
+            .iter()
+            .any(|(cid, cell)| cell.strong_count() > 0 && dir.ends_with(cid.to_string()))
+        {
+            return Ok(false);
+        }
+        // Under another name, it is an unfinished image, and the same image can be unpacked again.
+        let removed = dir.with_extension("removed");
+        fs::remove_file(dir.join(SIZE))?;
+        disk::if_present(fs::rename(dir, &removed))?;
+        drop(in_use);
+        remove_tree(&removed).map(|()| true)
     }
 
     /// Removes unfinished images, and unused ones until `wanted_bytes` more fit within the limit.
     fn make_room(&self, wanted_bytes: u64) -> io::Result<()> {
-        let (mut whole, mut total) = (Vec::new(), wanted_bytes);
         for entry in disk::if_present(fs::read_dir(&self.dir))?.into_iter().flatten() {
             let dir = entry?.path();
-            let Some(size) = disk::if_present(fs::read_to_string(dir.join(SIZE)))? else {
+            if !fs::exists(dir.join(SIZE))? {
                 remove_tree(&dir)?;
-                continue;
-            };
-            let bytes = size.parse().unwrap_or(0);
-            total = total.saturating_add(bytes);
-            whole.push((fs::metadata(dir.join(SIZE))?.modified()?, bytes, dir));
+            }
         }
-        whole.sort();
-        for (_, bytes, dir) in whole.into_iter().filter(|_| wanted_bytes <= self.limit_bytes) {
-            let in_use = lock(&self.in_use);
-            let is_used = in_use
-                .iter()
-                .any(|(cid, cell)| cell.strong_count() > 0 && dir.ends_with(cid.to_string()));
-            if total > self.limit_bytes && !is_used {
-                fs::remove_file(dir.join(SIZE))?;
-                drop(in_use);
-                remove_tree(&dir)?;
+        let mut total = self.stored_bytes()?.saturating_add(wanted_bytes);
+        for (_, bytes, dir) in self.whole()? {
+            if wanted_bytes <= self.limit_bytes
+                && total > self.limit_bytes
+                && self.remove_if_unused(&dir)?
+            {
                 total -= bytes;
             }
         }
@@ -186,20 +252,21 @@ impl Images {
     }
 
     fn finish(&self, path: &Path, item: &ImageItem) -> io::Result<()> {
-        self.ids.chown(path, (item.uid, item.gid))?;
+        self.ids.chown(path, if self.is_for_tasks { (0, 0) } else { (item.uid, item.gid) })?;
         // A node without root must be able to read and remove what it has written.
         let needed = if item.content == ItemContent::Directory { 0o700 } else { 0o400 };
         if !matches!(item.content, ItemContent::Link(_)) {
-            let mode = item.mode | if self.ids == Ids::Single { needed } else { 0 };
+            let has_one_user = self.ids == Ids::Single || self.is_for_tasks;
+            let mode = item.mode | if has_one_user { needed } else { 0 };
             fs::set_permissions(path, Permissions::from_mode(mode))?;
         }
         // Web servers tell by the time of a file whether it has changed, so most keep that of their unpacking.
-        if item.modified == 0 {
-            return Ok(());
-        }
-        let time = Timespec { tv_sec: item.modified.into(), tv_nsec: 0 };
-        let times = Timestamps { last_access: time, last_modification: time };
-        Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+        let seconds = match item.modified {
+            0 if self.is_for_tasks => FILE_SECONDS,
+            0 => return Ok(()),
+            seconds => seconds,
+        };
+        set_time(path, Timespec { tv_sec: seconds.into(), tv_nsec: 0 })
     }
 }
 

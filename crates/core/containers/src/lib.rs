@@ -6,7 +6,8 @@
 //! leaves nothing behind.
 //!
 //! [`Boxes`] unpacks images, starts a [`RunningBox`], and is a [`protocol::port::Runtime`] for tasks.
-//! [`LinuxTasks`] is the runtime for commands in locked environments.
+//! [`LinuxTasks`] is the runtime for commands in locked environments and in images. A [`Sandbox`]
+//! runs both for another owner, under gVisor and within a [`Share`].
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -14,6 +15,7 @@ mod boxes;
 mod cdi;
 mod cgroup;
 mod config;
+mod cores;
 mod gpus;
 mod helper;
 mod ids;

@@ -6,6 +6,7 @@ use crate::{
     exit_code,
     helper::{self, BoxPlan, Channel, SupervisorCommand},
     ids::Ids,
+    sandbox::Lease,
 };
 use concurrency::{blocking, try_blocking};
 use rustix::{
@@ -39,6 +40,7 @@ pub struct RunningBox {
     _image: Option<UnpackedImage>,
     /// Dropped after the processes have ended.
     _gpus: Option<Arc<GpuLease>>,
+    pub(crate) lease: Option<Arc<Lease>>,
 }
 
 struct Supervisor {
@@ -93,6 +95,7 @@ impl RunningBox {
             cgroup: cgroup.map(Arc::new),
             _image: image,
             _gpus: plan.gpus,
+            lease: None,
         })
     }
 
@@ -104,6 +107,11 @@ impl RunningBox {
         self.supervisor.process.id()
     }
 
+    /// The box ends when this is shut down.
+    pub(crate) fn channel(&self) -> io::Result<UnixStream> {
+        self.supervisor.channel.try_clone()
+    }
+
     /// Whether a signal has ended the supervisor, which no process of the box can reach.
     pub(crate) fn was_killed(&self) -> io::Result<bool> {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
@@ -111,9 +119,9 @@ impl RunningBox {
         Ok(status.is_some_and(|status| status.terminating_signal().is_some()))
     }
 
-    /// The directory `/out` of a task. It stays readable after the end of the box.
-    pub(crate) fn open_outputs(&self) -> io::Result<File> {
-        File::open(format!("/proc/{}/root{}", self.supervisor.process.id(), helper::OUTPUTS))
+    /// Opens a path that the supervisor sees. It stays readable after the end of the box.
+    pub(crate) fn open(&self, path: &str) -> io::Result<File> {
+        File::open(format!("/proc/{}/root{path}", self.supervisor.process.id()))
     }
 
     /// Starts the program, and returns its stdout and stderr. If it cannot start, stderr says why.
@@ -166,7 +174,7 @@ impl RunningBox {
         let supervisor = self.supervisor.process.id();
         blocking(move || {
             let state = disk::if_present(fs::metadata(state))?;
-            Ok(state.map_or(0, |state| deleted_bytes(supervisor, state.dev())))
+            Ok(state.map_or(0, |state| deleted_bytes(supervisor, |it| it == state.dev())))
         })
         .await?
     }
@@ -202,7 +210,7 @@ impl Drop for Supervisor {
 }
 
 /// Looks at a process and all below it. One that ends meanwhile has neither files nor children.
-fn deleted_bytes(top: u32, device: u64) -> u64 {
+pub(crate) fn deleted_bytes(top: u32, is_device: impl Fn(u64) -> bool) -> u64 {
     let mut by_inode = BTreeMap::new();
     let mut waiting = vec![top];
     while let Some(pid) = waiting.pop() {
@@ -210,8 +218,8 @@ fn deleted_bytes(top: u32, device: u64) -> u64 {
             fs::read_dir(format!("/proc/{pid}/{name}")).into_iter().flatten().flatten()
         };
         let files = list("fd").filter_map(|it| fs::metadata(it.path()).ok());
-        let deleted = files.filter(|it| it.nlink() == 0 && it.dev() == device);
-        by_inode.extend(deleted.map(|it| (it.ino(), it.blocks() * 512)));
+        let deleted = files.filter(|it| it.nlink() == 0 && is_device(it.dev()));
+        by_inode.extend(deleted.map(|it| ((it.dev(), it.ino()), it.blocks() * 512)));
         for thread in list("task") {
             let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
             waiting.extend(children.split_whitespace().filter_map(|it| it.parse::<u32>().ok()));

@@ -3,7 +3,12 @@
 //! A task finds its inputs in `/in`, and works in `/out`, where it also sees them. Its outputs are the
 //! regular files that it leaves there.
 
-use crate::{BoxEnd, BoxSpec, Boxes, GpuLease, Isolation, UnpackedImage, helper::TaskFiles, state};
+use crate::{
+    BoxEnd, BoxSpec, Boxes, GpuLease, UnpackedImage,
+    helper::{OUTPUTS, TaskFiles},
+    sandbox::Allowance,
+    state,
+};
 use bytes::Bytes;
 use concurrency::{blocking, lock};
 use futures::{FutureExt, StreamExt, future, stream};
@@ -11,7 +16,6 @@ use identity::Digest;
 use objects::Cid;
 use protocol::{
     End, NoResult,
-    linux::linux_engine,
     port::{
         Answer, Events, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest,
         RunResult, Runtime,
@@ -41,15 +45,20 @@ pub(crate) struct LoadedProgram {
     image: UnpackedImage,
 }
 
-fn decode(bytes: &[u8]) -> Result<(Service, BoxProgram), String> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<(Service, BoxProgram), String> {
     let service = Service::decode(bytes).map_err(|error| error.to_string())?;
     let program = service.as_box().cloned().ok_or("the service is not a box")?;
     Ok((service, program))
 }
 
+/// The variables to which a service gives a value.
+pub(crate) fn default_variables(service: &Service) -> impl Iterator<Item = (String, String)> {
+    service.variables.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)))
+}
+
 /// Resolves a relative entry against the image's `directory`, unless it can name a program as seen from
 /// `/out`: an input, or a path with `..`.
-fn entry_of_task(entry: &str, directory: &str, inputs: &Path) -> String {
+pub(crate) fn entry_of_task(entry: &str, directory: &str, inputs: &Path) -> String {
     let is_relative = entry.contains('/') && !entry.starts_with('/');
     if !is_relative || entry.split('/').any(|name| name == "..") || inputs.join(entry).is_file() {
         return entry.into();
@@ -63,15 +72,8 @@ impl Runtime for Boxes {
     }
 
     fn other_engine(&self, fingerprint: Digest) -> Result<Arc<dyn Runtime>, NoResult> {
-        let linux = self.linux.clone().filter(|_| fingerprint == linux_engine());
-        let linux = linux.ok_or(NoResult::OtherEngine)?;
-        if self.shared.config.isolation == Isolation::Runsc {
-            tracing::warn!(
-                "Linux tasks do not run under runsc; change isolation under [boxes] in config.toml"
-            );
-            return Err(NoResult::Refused);
-        }
-        Ok(Arc::new(linux))
+        let linux = self.linux.as_ref().and_then(|linux| linux.for_engine(fingerprint));
+        Ok(Arc::new(linux.ok_or(NoResult::OtherEngine)?))
     }
 
     fn with_gpus(&self, count: u16) -> Option<Arc<dyn Runtime>> {
@@ -169,13 +171,15 @@ impl Boxes {
         };
         let wall_time = Duration::from_millis(request.limits.wall_ms);
         let run = self.run_to_end(prepared, directory, request, gpus);
-        match tokio::time::timeout(wall_time, run).await {
-            Ok(Ok(output)) => RunResult::Done(output),
-            Ok(Err(error)) => {
+        let run = tokio::time::timeout(wall_time, run);
+        match Allowance::unless_stopped(self.shared.allowance.as_deref(), run).await {
+            Err(reason) => RunResult::NoResult(reason),
+            Ok(Ok(Ok(output))) => RunResult::Done(output),
+            Ok(Ok(Err(error))) => {
                 tracing::warn!(%error, "a task could not run in its box");
                 RunResult::NoResult(NoResult::HostFailure)
             }
-            Err(_) => RunResult::NoResult(NoResult::WallTime),
+            Ok(Err(_)) => RunResult::NoResult(NoResult::WallTime),
         }
     }
 
@@ -199,10 +203,6 @@ impl Boxes {
             boxes.chown_tree(dir.path(), user).map(|()| dir)
         });
         let dir = dir.await??;
-        let defaults = service
-            .variables
-            .iter()
-            .filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
         // The outputs are in memory until the end, and count for the box.
         let resources = Resources {
             memory_bytes: limits.memory_bytes.saturating_add(limits.output_bytes),
@@ -210,7 +210,7 @@ impl Boxes {
         };
         let spec = BoxSpec {
             args,
-            env: defaults.chain(env).collect(),
+            env: default_variables(service).chain(env).collect(),
             limits: resources,
             gpus,
             ..BoxSpec::default()
@@ -230,7 +230,7 @@ impl Boxes {
             output_bytes: limits.output_bytes,
         });
         let mut running = self.create_from(plan, image, resources).await?;
-        let outputs = running.open_outputs()?;
+        let outputs = running.open(OUTPUTS)?;
         let (stdout, stderr) = running.start()?;
         let (mut printed, mut errors) = (Vec::new(), Vec::new());
         let reading = future::try_join(

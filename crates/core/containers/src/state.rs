@@ -3,6 +3,7 @@
 use crate::IoContext;
 use rustix::fs::{AtFlags, CWD, SeekFrom, Timespec, Timestamps};
 use std::{
+    collections::HashSet,
     fs::{self, File, Metadata, Permissions},
     io,
     os::fd::AsRawFd,
@@ -11,7 +12,7 @@ use std::{
 };
 
 /// An empty file takes no block, but an inode.
-const MIN_BYTES: u64 = 4_096;
+pub(crate) const MIN_BYTES: u64 = 4_096;
 
 /// Visits a directory and all below it, each directory before its content. Entries that vanish
 /// meanwhile are skipped.
@@ -74,6 +75,19 @@ pub fn state_bytes(dir: &Path) -> io::Result<u64> {
     let mut total = 0;
     walk(dir, |path, metadata| {
         total += (metadata.blocks() * 512).max(MIN_BYTES);
+        if metadata.is_dir() { make_readable(path, metadata) } else { Ok(()) }
+    })?;
+    Ok(total)
+}
+
+/// As [`state_bytes`], but a file with several names takes its blocks once.
+pub(crate) fn distinct_bytes(dir: &Path) -> io::Result<u64> {
+    let mut total = 0;
+    let mut linked = HashSet::new();
+    walk(dir, |path, metadata| {
+        if metadata.is_dir() || metadata.nlink() == 1 || linked.insert(metadata.ino()) {
+            total += (metadata.blocks() * 512).max(MIN_BYTES);
+        }
         if metadata.is_dir() { make_readable(path, metadata) } else { Ok(()) }
     })?;
     Ok(total)

@@ -1,17 +1,16 @@
 //! The first process of a box: seals it, starts the program, passes SIGTERM on, and collects orphans.
 
-use super::{BoxPlan, kernel_files, oci, root, runsc_limits, seccomp};
+use super::{BoxPlan, gvisor, kernel_files, oci, root, runsc_limits, seccomp};
 use crate::{IoContext, Isolation, exit_code};
 use caps::{CapSet, Capability};
 use concurrency::TASK_NICENESS;
 use nix::{
-    mount::{MntFlags, umount2},
     sched::{CloneFlags, unshare},
     sys::{
         prctl,
         signal::{SigSet, Signal, kill},
     },
-    unistd::{Gid, Uid, pivot_root, setgroups, setresgid, setresuid, setsid},
+    unistd::{Gid, Uid, setgroups, setresgid, setresuid, setsid},
 };
 use rustix::process::{Pid, Resource, Rlimit, WaitOptions, setrlimit, wait};
 use std::{
@@ -52,27 +51,35 @@ pub(super) fn run() -> io::Result<u8> {
     if plan.limits.is_some() && plan.isolation != Isolation::Runsc {
         kernel_files::mount_control_group()?;
     }
-    let mut command = match plan.isolation {
-        Isolation::Builtin => seal(&plan)?,
-        Isolation::Runc | Isolation::Runsc => oci::prepare(&plan)?,
+    if let (Isolation::Runsc, Some(linux)) = (plan.isolation, &plan.linux) {
+        return gvisor::run_task(&plan, linux);
+    }
+    let spawned = match plan.isolation {
+        Isolation::Builtin => seal(&plan)?.spawn(),
+        Isolation::Runc => oci::prepare_runc(&plan)?.spawn(),
+        Isolation::Runsc => runsc_limits::spawn(&mut oci::prepare_runsc(&plan)?, &plan),
     };
-    let entry = protocol::printable(&plan.command[0], 200);
-    let spawned = match (plan.isolation, plan.limits) {
-        (Isolation::Runsc, Some(limits)) => runsc_limits::spawn(&mut command, limits),
-        _ => command.spawn(),
-    };
-    let program = spawned.map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound if plan.linux.is_some() => io::Error::other(format!(
-            "the command {entry} is not in the environment, or its interpreter is not; add its \
-             package with: polity install environment --add NAME"
-        )),
-        io::ErrorKind::NotFound => {
-            io::Error::other(format!("the entry {entry} {}", why_not_found(&plan.command[0])))
-        }
-        _ => io::Error::other(format!("the entry {entry} cannot start: {error}")),
-    })?;
+    let program = spawned.map_err(|error| not_started(&plan, &error))?;
     let stop = plan.stop_signal.as_deref().map_or(Ok(Signal::SIGTERM), str::parse)?;
     wait_for(Pid::from_child(&program), plan.isolation, stop)
+}
+
+/// Explains why the program did not start.
+pub(super) fn not_started(plan: &BoxPlan, error: &io::Error) -> io::Error {
+    let entry = protocol::printable(&plan.command[0], 200);
+    io::Error::other(match (error.kind(), &plan.linux) {
+        (io::ErrorKind::NotFound, Some(linux)) if linux.image.is_some() => {
+            format!("the command {entry} is not in the image, or its interpreter is not")
+        }
+        (io::ErrorKind::NotFound, Some(_)) => format!(
+            "the command {entry} is not in the environment, or its interpreter is not; add its \
+             package with: polity install environment --add NAME"
+        ),
+        (io::ErrorKind::NotFound, None) => {
+            format!("the entry {entry} {}", why_not_found(&plan.command[0]))
+        }
+        _ => format!("the entry {entry} cannot start: {error}"),
+    })
 }
 
 /// The kernel says the same about a missing program, and about one whose interpreter is missing.
@@ -99,9 +106,7 @@ fn seal(plan: &BoxPlan) -> io::Result<Command> {
         return Err(io::Error::other("/proc is a link in the image"));
     }
     kernel_files::mount_proc("proc")?;
-    pivot_root(".", ".")
-        .and_then(|()| umount2(".", MntFlags::MNT_DETACH))
-        .context("no new root")?;
+    root::pivot_here()?;
     env::set_current_dir(&plan.directory).context("its working directory")?;
     let mut command = Command::new(&plan.command[0]);
     command.args(&plan.command[1..]).envs(&plan.env);
@@ -112,11 +117,7 @@ fn seal(plan: &BoxPlan) -> io::Result<Command> {
         linux.prepare_process()?;
     }
     if plan.has_one_user || plan.linux.is_some() {
-        // The only user appears as the one that the program expects.
-        unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)?;
-        fs::write("/proc/self/setgroups", "deny")?;
-        fs::write("/proc/self/uid_map", format!("{uid} 0 1"))?;
-        fs::write("/proc/self/gid_map", format!("{gid} 0 1"))?;
+        enter_user_namespace(plan.user)?;
     } else {
         setgroups(&plan.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
     }
@@ -139,6 +140,14 @@ fn seal(plan: &BoxPlan) -> io::Result<Command> {
         linux.prepare_command(&mut command)?;
     }
     Ok(command)
+}
+
+/// The only user and group of the new namespace appear with these ids.
+pub(super) fn enter_user_namespace((uid, gid): (u32, u32)) -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)?;
+    fs::write("/proc/self/setgroups", "deny")?;
+    fs::write("/proc/self/uid_map", format!("{uid} 0 1"))?;
+    fs::write("/proc/self/gid_map", format!("{gid} 0 1"))
 }
 
 fn wait_for(program: Pid, isolation: Isolation, stop: Signal) -> io::Result<u8> {

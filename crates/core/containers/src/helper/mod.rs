@@ -5,6 +5,7 @@
 //! outside of the box's control group and process ids. The init is the first process within them:
 //! it gives up its rights, starts the program, and waits for it.
 
+mod gvisor;
 mod init;
 mod kernel_files;
 mod linux_root;
@@ -14,9 +15,12 @@ mod root;
 mod runsc_limits;
 mod seccomp;
 mod supervisor;
+mod wall;
 
+pub(crate) use gvisor::{FAILURE_LOG, MAX_PROCESSES};
 pub(crate) use linux_root::{LOWER, LinuxRoot, Mount, SHARED_MEMORY, UPPER};
 pub(crate) use loopback::{CALLER_V4, CALLER_V6};
+pub(crate) use oci::program;
 pub(crate) use root::{OUTPUTS, open_within, path_of};
 
 use crate::{GpuLease, Isolation, cdi::GpuFiles};
@@ -69,6 +73,8 @@ pub(crate) struct BoxPlan {
     pub(crate) linux: Option<LinuxRoot>,
     /// Those of the control group, if the box has one.
     pub(crate) limits: Option<Resources>,
+    /// The cores to which runsc is pinned, in a box without a control group.
+    pub(crate) cores: Vec<usize>,
     pub(crate) enter_group: Vec<PathBuf>,
     pub(crate) leave_group: Vec<PathBuf>,
     /// A file, and the text that thaws the control group.

@@ -1,7 +1,7 @@
 //! Lets runc or runsc start the program, from a bundle as the OCI runtime specification describes it. They
 //! run within the namespaces and the control group of the box.
 
-use super::{BoxPlan, init, kernel_files, root, runsc_limits, seccomp};
+use super::{BoxPlan, init, kernel_files, root, runsc_limits, seccomp, wall};
 use crate::Isolation;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use std::{
 const DIRECTORIES: [&str; 4] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
 
 /// The executable of a runtime, unless it is the built-in one.
-pub(super) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
+pub(crate) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
     let name = match isolation {
         Isolation::Builtin => return Ok(None),
         Isolation::Runc => "runc",
@@ -28,45 +28,50 @@ pub(super) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
     })
 }
 
-pub(super) fn prepare(plan: &BoxPlan) -> io::Result<Command> {
+pub(super) fn prepare_runc(plan: &BoxPlan) -> io::Result<Command> {
     // The runtime looks for its processes by the ids that it knows.
     kernel_files::mount_proc("/proc")?;
-    fs::write(Path::new(root::STAGE).join("config.json"), serde_json::to_vec(&bundle(plan))?)?;
-    let mut command = command(plan.isolation)?;
-    if plan.isolation == Isolation::Runsc {
-        // The host of this network is the box.
-        command.args(["--network=host", "--ignore-cgroups", "--file-access=shared"]);
-        // Since 2023 it keeps writes in an overlay of its own, unless it is told not to.
-        let flags = self::command(plan.isolation)?.arg("flags").output()?;
-        if [flags.stdout, flags.stderr]
-            .iter()
-            .any(|it| String::from_utf8_lossy(it).contains("-overlay2"))
-        {
-            command.arg("--overlay2=none");
-        }
-        command.args(["run", "--pid-file", runsc_limits::PID_FILE, "box"]);
-    } else {
-        command.args(["--rootless=true", "run", "box"]);
+    let config = serde_json::to_vec(&bundle(plan, root::ROOT))?;
+    fs::write(Path::new(root::STAGE).join("config.json"), config)?;
+    let mut command = Command::new(program(Isolation::Runc)?.ok_or(io::ErrorKind::NotFound)?);
+    command.current_dir(root::STAGE).arg(format!("--root={}/state", root::STAGE));
+    command.args(["--rootless=true", "run", "box"]);
+    Ok(command)
+}
+
+/// Enters the [`wall`].
+pub(super) fn prepare_runsc(plan: &BoxPlan) -> io::Result<Command> {
+    wall::enter()?;
+    fs::write("config.json", serde_json::to_vec(&bundle(plan, wall::BOX_ROOT))?)?;
+    let mut command = runsc_command();
+    // The host of this network is the box.
+    command.args(["--network=host", "--ignore-cgroups", "--file-access=shared"]);
+    // Since 2023 it keeps writes in an overlay of its own, unless it is told not to.
+    let flags = runsc_command().arg("flags").output()?;
+    if [flags.stdout, flags.stderr]
+        .iter()
+        .any(|it| String::from_utf8_lossy(it).contains("-overlay2"))
+    {
+        command.arg("--overlay2=none");
     }
+    command.args(["run", "--pid-file", runsc_limits::PID_FILE, "box"]);
     Ok(command)
 }
 
 /// Unlike runc, runsc passes no signal on.
 pub(super) fn signal_in_runsc(signal: Signal) -> io::Result<()> {
     // It fails if the program has ended, or has not begun. The node kills what does not end.
-    command(Isolation::Runsc)?
-        .args(["kill", "box", &(signal as i32).to_string()])
-        .status()
-        .map(drop)
+    runsc_command().args(["kill", "box", &(signal as i32).to_string()]).status().map(drop)
 }
 
-fn command(isolation: Isolation) -> io::Result<Command> {
-    let mut command = Command::new(program(isolation)?.ok_or(io::ErrorKind::NotFound)?);
-    command.current_dir(root::STAGE).arg(format!("--root={}/state", root::STAGE));
-    Ok(command)
+/// For a process within the [`wall`].
+pub(super) fn runsc_command() -> Command {
+    let mut command = Command::new(wall::RUNSC);
+    command.current_dir("/").arg("--root=/state");
+    command
 }
 
-fn bundle(plan: &BoxPlan) -> Value {
+fn bundle(plan: &BoxPlan, root: &str) -> Value {
     let capabilities = init::CAPABILITIES.map(|it| it.to_string());
     let (uid, gid) = if plan.has_one_user { (0, 0) } else { plan.user };
     let held = if plan.user.0 == 0 { &capabilities[..] } else { &[] };
@@ -79,7 +84,7 @@ fn bundle(plan: &BoxPlan) -> Value {
     json!({
         "hostname": super::HOSTNAME,
         "ociVersion": "1.0.2",
-        "root": { "path": root::ROOT },
+        "root": { "path": root },
         "process": {
             "args": plan.command,
             "env": plan.env.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>(),

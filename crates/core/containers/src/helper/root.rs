@@ -5,7 +5,10 @@
 
 use super::BoxPlan;
 use crate::{IoContext, Isolation};
-use nix::mount::{MsFlags, mount};
+use nix::{
+    mount::{MntFlags, MsFlags, mount, umount2},
+    unistd::pivot_root,
+};
 use rustix::{
     fs::{self as at, AtFlags, FileType, Mode, OFlags, ResolveFlags, StatVfsMountFlags},
     io::Errno,
@@ -69,6 +72,11 @@ pub(super) fn make_mounts_private() -> io::Result<()> {
         .context("no private mounts")
 }
 
+/// Makes the working directory the root, and detaches the old one.
+pub(super) fn pivot_here() -> io::Result<()> {
+    pivot_root(".", ".").and_then(|()| umount2(".", MntFlags::MNT_DETACH)).context("no new root")
+}
+
 pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     rustix::process::umask(Mode::from_raw_mode(0o022));
     mount_memory(STAGE, None, 0o700)?;
@@ -92,7 +100,6 @@ pub(super) fn build(plan: &BoxPlan, sources: Sources) -> io::Result<()> {
     [path_of(&root.directory("/tmp")?), shared]
         .iter()
         .try_for_each(|path| at::chmod(path, Mode::from_raw_mode(0o1777)))?;
-    root.write_file("/etc/hosts", b"127.0.0.1 localhost box\n::1 localhost\n")?;
     root.complete_etc()?;
     plan.files.iter().try_for_each(|(path, bytes)| root.write_file(path, bytes))?;
     for (path, target) in &plan.gpu_files.links {
@@ -169,7 +176,8 @@ impl Root {
     }
 
     /// Adds the files that images leave to their runtime.
-    fn complete_etc(&self) -> io::Result<()> {
+    pub(super) fn complete_etc(&self) -> io::Result<()> {
+        self.write_file("/etc/hosts", b"127.0.0.1 localhost box\n::1 localhost\n")?;
         let etc = self.directory("/etc")?;
         let lacks = |name: &str| {
             !at::statat(&etc, name, AtFlags::SYMLINK_NOFOLLOW).is_ok_and(|it| it.st_size > 0)

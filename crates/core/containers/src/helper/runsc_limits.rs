@@ -2,14 +2,15 @@
 //!
 //! gVisor has its own `/proc` and `/sys`, without the control group. It gives its program a machine with
 //! the memory and the cores that runsc finds at its start, so runsc starts on one of the box's size.
+//! Without a control group, a borrower's box stays on those cores.
 
-use super::root;
+use super::{BoxPlan, root};
+use crate::cores::allowed_cores;
 use nix::{
     errno::Errno,
     sched::{CpuSet, sched_getaffinity, sched_setaffinity},
     unistd::Pid,
 };
-use protocol::service::Resources;
 use rustix::process::{WaitId, WaitIdOptions, waitid};
 use std::{
     fs, io,
@@ -18,25 +19,31 @@ use std::{
 };
 
 /// runsc writes this file when gVisor has counted its cores.
-pub(super) const PID_FILE: &str = "/dev/shm/runsc.pid";
-const MEMORY_FILE: &str = "/dev/shm/meminfo";
+pub(super) const PID_FILE: &str = "/runsc.pid";
+const MEMORY_FILE: &str = "/meminfo";
 const THIS_THREAD: Pid = Pid::from_raw(0);
 /// Polls of the file, 2 ms apart.
 const START_POLLS: u32 = 30_000;
 /// Passes over all threads, which may be starting further ones.
 const MAX_PASSES: u32 = 100;
 
-pub(super) fn spawn(runsc: &mut Command, limits: Resources) -> io::Result<Child> {
-    fs::write(MEMORY_FILE, format!("MemTotal: {} kB\n", limits.memory_bytes >> 10))?;
-    root::bind(MEMORY_FILE, "/proc/meminfo")?;
-    let all = sched_getaffinity(THIS_THREAD)?;
-    let mut cores: Vec<_> = (0..CpuSet::count()).filter(|it| all.is_set(*it) == Ok(true)).collect();
-    // Boxes that start together should not all choose the first cores.
-    let current = nix::sched::sched_getcpu()?;
-    cores.sort_by_key(|core| *core < current);
+/// The caller is within the wall.
+pub(super) fn spawn(runsc: &mut Command, plan: &BoxPlan) -> io::Result<Child> {
+    let Some(limits) = plan.limits else {
+        if !plan.cores.is_empty() {
+            sched_setaffinity(THIS_THREAD, &set_of(&plan.cores)?)?;
+        }
+        return runsc.spawn();
+    };
+    // A task sees the memory of the machine, as it does without gVisor.
+    if plan.linux.is_none() {
+        fs::write(MEMORY_FILE, format!("MemTotal: {} kB\n", limits.memory_bytes >> 10))?;
+        root::bind(MEMORY_FILE, "/proc/meminfo")?;
+    }
+    let mut cores = allowed_cores()?;
+    let all = set_of(&cores)?;
     cores.truncate(limits.millicores.div_ceil(1_000).max(1) as usize);
-    let mut few = CpuSet::new();
-    cores.into_iter().try_for_each(|core| few.set(core))?;
+    let few = set_of(&cores)?;
     sched_setaffinity(THIS_THREAD, &few)?;
     let child = runsc.spawn()?;
     if few != all {
@@ -44,6 +51,12 @@ pub(super) fn spawn(runsc: &mut Command, limits: Resources) -> io::Result<Child>
         unpin_threads(&few, &all)?;
     }
     Ok(child)
+}
+
+fn set_of(cores: &[usize]) -> io::Result<CpuSet> {
+    let mut set = CpuSet::new();
+    cores.iter().try_for_each(|core| set.set(*core))?;
+    Ok(set)
 }
 
 fn wait_for_start() -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! Creates a box, starts its init on request, and ends it when the node goes.
 
-use super::{BoxPlan, Channel, INIT, SupervisorCommand, linux_root, loopback, root};
-use crate::{IoContext, exit_code};
+use super::{BoxPlan, Channel, FAILURE_LOG, INIT, SupervisorCommand, linux_root, loopback, root};
+use crate::{IoContext, Isolation, exit_code};
 use nix::{
     sched::{CloneFlags, unshare},
     unistd::{Gid, Uid, setgroups, sethostname, setresgid, setresuid},
@@ -98,7 +98,11 @@ fn build(plan: &mut BoxPlan) -> io::Result<()> {
     };
     let sources = linux.open_sources()?;
     enter_namespaces(plan)?;
-    linux.build(&sources, plan.scratch_bytes)?;
+    linux.build(&sources, plan.scratch_bytes, plan.isolation)?;
+    if plan.isolation == Isolation::Runsc {
+        // The node takes no outcome unless the init empties the file.
+        fs::write(FAILURE_LOG, "\n")?;
+    }
     linux_root::stop_ignoring_signals()?;
     if linux.is_traced {
         // After a change of user, root in a container could not attach otherwise.

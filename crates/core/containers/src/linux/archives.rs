@@ -1,6 +1,6 @@
 //! Gets the archives that a node lacks from other nodes. A node never asks a channel.
 
-use super::{LinuxError, LinuxMachine};
+use super::{LinuxError, build_site::BuildSite};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use objects::{Cid, DirectoryWalker, FileWalker};
@@ -13,26 +13,38 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::Path,
 };
-use tokio::runtime::Handle;
 
-/// `dir` is the directory of environments, and `scratch` is on its disk. It blocks.
+/// For each archive, the blocks that are not its bytes take less than this, and 1% of its size.
+const OVERHEAD_BYTES: u64 = 4 << 10;
+
+/// `dir` is the directory that keeps archives, and `scratch` is on its disk. It blocks.
 pub(super) fn fetch_missing(
     lock: &Lock,
     dir: &Path,
     scratch: &Path,
-    machine: &LinuxMachine,
+    site: &BuildSite<'_>,
 ) -> Result<(), LinuxError> {
     let is_missing = |package: &Package| !dir.join(package.archive_path()).is_file();
     let missing: Vec<_> = lock.all_archives().filter(is_missing).collect();
     let Some(first) = missing.first() else { return Ok(()) };
-    let (blobs, fetch) =
-        machine.store.as_ref().ok_or_else(|| problem(first, "is not on this machine"))?;
-    let runtime = Handle::current();
-    runtime
-        .block_on(fetch(lock.archives))
+    let (blobs, fetch) = site
+        .state
+        .machine
+        .store
+        .as_ref()
+        .ok_or_else(|| problem(first, "is not on this machine"))?;
+    let size_of = |package: Package| package.size_bytes.saturating_add(OVERHEAD_BYTES);
+    let size_bytes = lock.all_archives().map(size_of).fold(0, u64::saturating_add);
+    let _claim = site.state.disk().map(|share| share.claim(size_bytes)).transpose()?;
+    let fetching = || match &site.state.allowance {
+        Some(it) => (it.fetch)(lock.archives, size_bytes.saturating_add(size_bytes / 100)),
+        None => fetch(lock.archives),
+    };
+    site.wait_for(async { fetching().await })?
         .map_err(|error| problem(first, &format!("did not arrive from other nodes ({error})")))?;
     let read = |cid: Cid| -> io::Result<Bytes> {
-        let block = runtime.block_on(blobs.get(cid)).map_err(io::Error::other)?;
+        let block = site.wait_for(blobs.get(cid)).map_err(io::Error::other)?;
+        let block = block.map_err(io::Error::other)?;
         block.ok_or_else(|| io::Error::other(format!("the block {cid} of a package is missing")))
     };
     let mut roots = HashMap::new();
@@ -93,7 +105,7 @@ fn problem(package: &Package, problem: &str) -> LinuxError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fetch;
+    use crate::{Fetch, LinuxMachine, LinuxTasks};
     use futures::FutureExt;
     use protocol::port::Blobs;
     use std::sync::Arc;
@@ -128,7 +140,9 @@ mod tests {
         fs::create_dir_all(disk::parent_dir(&installer)).unwrap();
         fs::write(installer, "").unwrap();
         let work = move || {
-            let result = fetch_missing(&lock, dir.path(), dir.path(), &machine);
+            let state = &LinuxTasks::new(machine).state;
+            let site = BuildSite { state, waiting: None, on_progress: &|_| () };
+            let result = fetch_missing(&lock, dir.path(), dir.path(), &site);
             (result, fs::read_to_string(dir.path().join(lock.packages[0].archive_path())).ok())
         };
         concurrency::blocking(work).await.unwrap()

@@ -4,7 +4,9 @@
 //! that. Its users hold a shared lock on a file in `in-use`, whose time is that of the last use.
 
 use super::{
-    LinuxError, LinuxMachine, archives, environment_files,
+    LinuxError, archives,
+    build_site::BuildSite,
+    environment_files,
     installation::install,
     scratch_dir::{ScratchDir, lock_file, try_lock},
 };
@@ -32,7 +34,7 @@ const MANIFEST: &str = "manifest.json";
 const COMPARED: usize = 16;
 
 #[derive(Clone)]
-pub(super) struct Environments {
+pub(crate) struct Environments {
     dir: PathBuf,
 }
 
@@ -62,6 +64,11 @@ impl Environment {
 }
 
 impl Environments {
+    /// Touches no file.
+    pub(crate) fn at(dir: &Path) -> Self {
+        Self { dir: dir.into() }
+    }
+
     pub(super) fn first_writable(dirs: &[PathBuf]) -> Result<Self, LinuxError> {
         let mut problem = "there is no home directory".to_string();
         for dir in dirs {
@@ -91,6 +98,10 @@ impl Environments {
         Ok(Self { dir: std::path::absolute(dir)? })
     }
 
+    pub(crate) fn built_dir(&self) -> PathBuf {
+        self.dir.join(BUILT)
+    }
+
     pub(super) fn scratch_parent(&self) -> PathBuf {
         self.dir.join("scratch")
     }
@@ -99,9 +110,9 @@ impl Environments {
     pub(super) fn open(
         &self,
         lock: &Lock,
-        machine: &LinuxMachine,
-        on_progress: &dyn Fn(u16),
+        site: &BuildSite<'_>,
     ) -> Result<Environment, LinuxError> {
+        let _writing = site.state.disk().map(|share| share.begin_writing());
         let name = name_of(lock);
         let dir = self.dir.join(BUILT).join(&name);
         let in_use = lock_file(&self.dir.join(IN_USE).join(&name))?;
@@ -109,12 +120,11 @@ impl Environments {
         in_use.set_modified(SystemTime::now())?;
         let path = dir.join(MANIFEST);
         if !fs::exists(&path)? {
-            on_progress(0);
+            (site.on_progress)(0);
             let turn = lock_file(&self.dir.join(IN_USE).join(format!("{name}.build")))?;
             turn.lock()?;
             if !fs::exists(&path)? {
-                self.build(lock, &dir, machine, on_progress)
-                    .map_err(|error| error.in_dir(&self.dir))?;
+                self.build(lock, &dir, site).map_err(|error| error.in_dir(&self.dir))?;
             }
         }
         let manifest = serde_json::from_slice(&fs::read(&path)?)
@@ -122,25 +132,24 @@ impl Environments {
         Ok(Environment { dir, manifest, _use: in_use })
     }
 
-    fn build(
-        &self,
-        lock: &Lock,
-        target: &Path,
-        machine: &LinuxMachine,
-        on_progress: &dyn Fn(u16),
-    ) -> Result<(), LinuxError> {
+    fn build(&self, lock: &Lock, target: &Path, site: &BuildSite<'_>) -> Result<(), LinuxError> {
         // Something else, such as a cleaner of caches, may have removed a part of it.
         state::remove_tree(target)?;
-        let scratch = ScratchDir::new(&self.scratch_parent())?;
-        archives::fetch_missing(lock, &self.dir, &scratch.path, machine)?;
+        let mut scratch = ScratchDir::new(&self.scratch_parent())?;
+        scratch.watch = site.state.disk().map(|share| share.watch(&scratch.path)).transpose()?;
+        // A borrower's archives last as long as the installation, and no lock reaches any others.
+        let archives =
+            if scratch.watch.is_some() { scratch.path.join("fetched") } else { self.dir.clone() };
+        archives::fetch_missing(lock, &archives, &scratch.path, site)?;
         let new = scratch.path.join("new");
         fs::create_dir(&new)?;
-        let manifest = install(lock, &self.dir, &scratch.path, &new, machine, on_progress)?;
+        let manifest = install(lock, &archives, &scratch, &new, site)?;
         // Only now, when no code of a package can write to the files any more.
         environment_files::share(&new, &self.newest()?, &scratch.path.join("link"))?;
         fs::write(new.join(MANIFEST), serde_json::to_vec(&manifest).map_err(io::Error::from)?)?;
         rustix::fs::syncfs(File::open(&new)?).map_err(io::Error::from)?;
-        Ok(fs::rename(new, target)?)
+        let publish = || fs::rename(&new, target);
+        Ok(scratch.watch.as_ref().map_or_else(publish, |watch| watch.claim.store(publish))?)
     }
 
     fn newest(&self) -> io::Result<Vec<File>> {
@@ -158,34 +167,59 @@ impl Environments {
     pub(super) fn remove_unused(&self, unused_for: Duration) -> io::Result<(usize, u64)> {
         let mut count = 0;
         let mut freed_bytes = 0;
-        for entry in fs::read_dir(self.dir.join(BUILT))? {
-            let entry = entry?;
-            let in_use = lock_file(&self.dir.join(IN_USE).join(entry.file_name()))?;
-            let idle = in_use.metadata()?.modified()?.elapsed().unwrap_or_default();
-            if idle < unused_for || !try_lock(&in_use)? {
+        for (used, dir) in self.last_uses()? {
+            if used.elapsed().unwrap_or_default() < unused_for {
                 continue;
             }
-            let dir = entry.path();
-            // Without its manifest, the rest is not an environment.
-            if disk::if_present(fs::remove_file(dir.join(MANIFEST)))?.is_some() {
-                File::open(&dir)?.sync_all()?;
-                count += 1;
+            if let Some((was_whole, bytes)) = self.remove_if_unused(&dir)? {
+                count += usize::from(was_whole);
+                freed_bytes += bytes;
             }
-            state::walk(&dir, |_, metadata| {
-                if metadata.is_dir() || metadata.nlink() == 1 {
-                    freed_bytes += metadata.blocks() * 512;
-                }
-                Ok(())
-            })?;
-            state::remove_tree(&dir)?;
         }
         ScratchDir::remove_abandoned(&self.scratch_parent())?;
         Ok((count, freed_bytes))
     }
+
+    /// The directory of each environment, with the time of its last use.
+    pub(crate) fn last_uses(&self) -> io::Result<Vec<(SystemTime, PathBuf)>> {
+        let mut all = Vec::new();
+        for entry in disk::if_present(fs::read_dir(self.built_dir()))?.into_iter().flatten() {
+            let dir = entry?.path();
+            all.push((self.use_file(&dir)?.metadata()?.modified()?, dir));
+        }
+        Ok(all)
+    }
+
+    fn use_file(&self, dir: &Path) -> io::Result<File> {
+        lock_file(&self.dir.join(IN_USE).join(dir.file_name().unwrap_or_default()))
+    }
+
+    /// Returns whether the directory had a whole environment, and the bytes that became free. `None`
+    /// if it is in use.
+    pub(crate) fn remove_if_unused(&self, dir: &Path) -> io::Result<Option<(bool, u64)>> {
+        let in_use = self.use_file(dir)?;
+        if !try_lock(&in_use)? {
+            return Ok(None);
+        }
+        // Without its manifest, the rest is not an environment.
+        let was_whole = disk::if_present(fs::remove_file(dir.join(MANIFEST)))?.is_some();
+        if was_whole {
+            File::open(dir)?.sync_all()?;
+        }
+        let mut freed_bytes = 0;
+        state::walk(dir, |_, metadata| {
+            if metadata.is_dir() || metadata.nlink() == 1 {
+                freed_bytes += metadata.blocks() * 512;
+            }
+            Ok(())
+        })?;
+        state::remove_tree(dir)?;
+        Ok(Some((was_whole, freed_bytes)))
+    }
 }
 
-/// Covers all that an installation sees of its lock.
-fn name_of(lock: &Lock) -> String {
+/// Covers all that an installation sees of its lock. All versions of the box share an environment.
+pub(super) fn name_of(lock: &Lock) -> String {
     let mut text = lock.day.to_string();
     for package in &lock.packages {
         text.extend(["\n", package.file_name.as_str(), " ", package.sha256.as_str()]);

@@ -2,6 +2,10 @@
 //! only read-only or below an overlay.
 
 use super::{LinuxError, linux_box::BoxUser, on_thread, scratch_dir::ScratchDir};
+use crate::{
+    sandbox::{DiskClaim, DiskShare},
+    state::MIN_BYTES,
+};
 use bytes::Bytes;
 use concurrency::lock;
 use disk::{Disk, RealDisk};
@@ -34,7 +38,7 @@ pub(super) struct InputCache {
 
 pub(super) struct CachedInput {
     input: Input,
-    file: OnceCell<TempPath>,
+    file: OnceCell<(TempPath, Option<DiskClaim>)>,
 }
 
 pub(super) enum InputSource {
@@ -90,12 +94,19 @@ impl CachedInput {
         &self,
         stored: &StoredInputs,
         dir: &ScratchDir,
+        share: Option<&Arc<DiskShare>>,
     ) -> Result<(String, InputSource), LinuxError> {
-        let file = self.file.get_or_try_init(|| self.write(stored, dir.path.clone())).await?;
+        let write = || self.write(stored, dir.path.clone(), share.cloned());
+        let (file, _) = self.file.get_or_try_init(write).await?;
         Ok((self.input.name.clone(), InputSource::Disk(file.to_path_buf())))
     }
 
-    async fn write(&self, stored: &StoredInputs, dir: PathBuf) -> Result<TempPath, LinuxError> {
+    async fn write(
+        &self,
+        stored: &StoredInputs,
+        dir: PathBuf,
+        share: Option<Arc<DiskShare>>,
+    ) -> Result<(TempPath, Option<DiskClaim>), LinuxError> {
         let Input { cid, size_bytes, .. } = self.input;
         let needed_bytes =
             size_bytes.saturating_add(stored.spill_dir.reserve_bytes.min(size_bytes));
@@ -103,9 +114,10 @@ impl CachedInput {
             if RealDisk.free_bytes(&dir)? < needed_bytes {
                 return Err(LinuxError::DiskFull(dir));
             }
-            Ok(NamedTempFile::new_in(dir)?.into_parts())
+            let claim = share.map(|share| share.claim(size_bytes.max(MIN_BYTES))).transpose()?;
+            Ok((NamedTempFile::new_in(dir)?.into_parts(), claim))
         };
-        let (file, path) = on_thread(create).await?;
+        let ((file, path), claim) = on_thread(create).await?;
         let mut file = tokio::fs::File::from_std(file);
         let reads = stream::iter((0..size_bytes).step_by(CHUNK_BYTES))
             .map(|at| stored.reader.read(cid, at..size_bytes.min(at + CHUNK_BYTES as u64)));
@@ -114,7 +126,7 @@ impl CachedInput {
             file.write_all(&chunk.map_err(LinuxError::Stopped)?).await?;
         }
         file.flush().await?;
-        Ok(path)
+        Ok((path, claim))
     }
 }
 

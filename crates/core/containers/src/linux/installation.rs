@@ -4,18 +4,20 @@
 //! All later steps are those of `install.sh`, under the conditions of a task.
 
 use super::{
-    LinuxError, LinuxMachine, archives,
+    LinuxError, archives,
+    build_site::BuildSite,
     environment_files::{FileVersions, normalize, overlapping, stem},
     environments::{HOME_DIR, Manifest, PREFIX_DIR},
-    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT},
+    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT, Walls},
     repeat::{Conditions, PREFIX, package_variables},
+    scratch_dir::ScratchDir,
     usage::Bounds,
 };
-use crate::{helper::Mount, state::remove_tree};
+use crate::{Isolation, helper::Mount, state::remove_tree};
 use identity::Digest;
 use protocol::{
     DAY_MS, Limits,
-    linux::{HOME, Lock, Package, PackageFormat},
+    linux::{BoxVersion, HOME, Lock, Package, PackageFormat},
 };
 use std::{
     cell::Cell,
@@ -23,7 +25,6 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::runtime::Handle;
 
 const SCRIPT: &str = "/polity/install.sh";
 const STEP_LIMITS: Limits = Limits { output_bytes: 64 << 20, wall_ms: DAY_MS, ..Limits::UNLIMITED };
@@ -48,32 +49,46 @@ struct Installation<'a> {
     conditions: Conditions,
     bounds: Bounds,
     manifest: Manifest,
-    on_progress: &'a dyn Fn(u16),
+    site: &'a BuildSite<'a>,
+    walls: Walls,
     reported: Cell<usize>,
 }
 
-/// Fills `target` with the archives below `environments`. It blocks.
+/// Fills `target` with the archives below `cache`. It blocks.
 pub(super) fn install(
     lock: &Lock,
-    environments: &Path,
-    scratch: &Path,
+    cache: &Path,
+    scratch: &ScratchDir,
     target: &Path,
-    machine: &LinuxMachine,
-    on_progress: &dyn Fn(u16),
+    site: &BuildSite<'_>,
 ) -> Result<Manifest, LinuxError> {
+    let machine = &site.state.machine;
+    let walls = site.walls(scratch.watch.clone())?;
+    let cores = walls.lease.as_ref().map_or(machine.cores, |lease| lease.cores.into()).to_string();
+    let scratch = &*scratch.path;
+    let is_under_gvisor = walls.isolation == Isolation::Runsc;
+    // Both versions install the same files, but version 1 would wait in each step under gVisor.
+    let version = if is_under_gvisor { BoxVersion::V2 } else { BoxVersion::V1 };
     let start_seconds = lock.day.start().0 / 1_000;
     let mut installation = Installation {
         scratch,
         prefix: target.join(PREFIX_DIR),
         user: BoxUser::find()?,
-        conditions: Conditions { seed: Digest::default(), start_seconds, cpus: 1 },
-        bounds: Bounds::new(STEP_LIMITS, machine, RESERVE_BYTES),
+        conditions: Conditions {
+            version,
+            is_under_gvisor,
+            seed: Digest::default(),
+            start_seconds,
+            cpus: 1,
+        },
+        bounds: Bounds::new(STEP_LIMITS, machine.memory_bytes, RESERVE_BYTES),
         manifest: Manifest { variables: package_variables(lock), ..Manifest::default() },
-        on_progress,
+        site,
+        walls,
         reported: Cell::new(0),
     };
     installation.user.create_dir(&scratch.join("archives"))?;
-    archives::gather(lock, environments, &scratch.join("archives"))?;
+    archives::gather(lock, cache, &scratch.join("archives"))?;
     let (conda, mut others): (Vec<_>, Vec<_>) =
         lock.packages.iter().partition(|package| package.format == PackageFormat::Conda);
     others.sort_by_key(|package| package.format);
@@ -87,7 +102,6 @@ pub(super) fn install(
     let scripted: Vec<_> = conda.into_iter().filter(has_script).chain(others).collect();
     installation.run_scripts(&scripted)?;
     installation.report(INSTALLED);
-    let cores = machine.cores.to_string();
     installation.run_step("the caches", &["caches", &cores], Mount::Writable)?;
     normalize(&installation.prefix)?;
     installation.run_step("the list of fonts", &["home"], Mount::ReadOnly)?;
@@ -209,7 +223,8 @@ impl Installation<'_> {
         }
         step.mount("/archives", Mount::ReadOnly(self.scratch.join("archives")));
         step.directory = "/tmp".into();
-        let code = Handle::current().block_on(async {
+        step.walls = self.walls.clone();
+        let code = self.site.wait_for(async {
             let mut running = std::pin::pin!(step.run(self.scratch, self.bounds, None));
             loop {
                 match tokio::time::timeout(PROGRESS_INTERVAL, &mut running).await {
@@ -217,7 +232,7 @@ impl Installation<'_> {
                     Err(_) => self.report(progress()),
                 }
             }
-        })?;
+        })??;
         if code == Some(0) {
             return Ok(());
         }
@@ -236,7 +251,7 @@ impl Installation<'_> {
     fn report(&self, permille: usize) {
         if permille > self.reported.get() {
             self.reported.set(permille);
-            (self.on_progress)(permille as u16);
+            (self.site.on_progress)(permille as u16);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The box of a Linux task, or of one step of an installation.
+//! The box of a Linux task or an image task, or of one step of an installation.
 
 use super::{
     FILE_SECONDS, LinuxError,
@@ -6,9 +6,10 @@ use super::{
     usage::{Bounds, Usage},
 };
 use crate::{
-    RunningBox,
-    helper::{BoxPlan, HOSTNAME, LinuxRoot, Mount},
+    Isolation, RunningBox,
+    helper::{BoxPlan, FAILURE_LOG, HOSTNAME, LinuxRoot, Mount},
     ids::{FIRST_ID, Ids},
+    sandbox::{DiskWatch, Lease},
     state,
 };
 use concurrency::blocking;
@@ -18,10 +19,13 @@ use rustix::fs::Timespec;
 use std::{
     collections::BTreeMap,
     fs::{self, File, Permissions},
-    io,
+    io::{self, Read},
     os::unix::fs::{PermissionsExt, fchown},
     path::Path,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::{
@@ -34,17 +38,31 @@ pub(super) const STDOUT: &str = "stdout";
 pub(super) const STDERR: &str = "stderr";
 const USER_ID: u32 = 1_000;
 const PIPE_BYTES: usize = 64 << 10;
+/// runsc names the cause of a failure first, and may then print all its options or its stacks.
+const LOG_BYTES: u64 = 4 << 10;
 
 pub(super) struct LinuxBox {
-    command: Vec<String>,
+    pub(super) command: Vec<String>,
     pub(super) variables: BTreeMap<String, String>,
     pub(super) directory: String,
+    /// The ids under which the one user and the one group of the box appear.
+    pub(super) user: (u32, u32),
     pub(super) root: LinuxRoot,
+    pub(super) walls: Walls,
+}
+
+/// What confines a box. By default, that is its namespaces alone.
+#[derive(Clone, Default)]
+pub(super) struct Walls {
+    pub(super) isolation: Isolation,
+    /// For a borrower, the box's part of the share.
+    pub(super) lease: Option<Arc<Lease>>,
+    pub(super) disk: Option<Arc<DiskWatch>>,
 }
 
 /// The user of the machine who stands for the one user of a box. It is not root if that can be avoided.
 #[derive(Clone, Copy)]
-pub(super) struct BoxUser(Ids);
+pub(super) struct BoxUser(pub(super) Ids);
 
 impl LinuxBox {
     pub(super) fn empty(command: Vec<String>) -> Self {
@@ -52,7 +70,9 @@ impl LinuxBox {
             command,
             variables: BTreeMap::new(),
             directory: "/".into(),
+            user: (USER_ID, USER_ID),
             root: LinuxRoot::default(),
+            walls: Walls::default(),
         }
     }
 
@@ -92,6 +112,7 @@ impl LinuxBox {
         new.root.files.extend(files.map(|(path, text)| (path.to_string(), text.into_bytes())));
         new.root.files.extend(conditions.files());
         new.root.covered.extend(COVERED.map(|(path, file)| (path.to_string(), file.to_string())));
+        new.root.uptime_seconds = conditions.uptime_seconds();
         new.mount(PREFIX, environment);
         new
     }
@@ -100,17 +121,29 @@ impl LinuxBox {
         self.root.mounts.insert(path.into(), source);
     }
 
-    pub(super) async fn create(self, shared_memory_bytes: u64) -> io::Result<RunningBox> {
+    pub(super) async fn create(self, memory_bytes: u64) -> io::Result<RunningBox> {
         let plan = BoxPlan {
             command: self.command,
             env: self.variables,
             directory: self.directory,
-            user: (USER_ID, USER_ID),
-            scratch_bytes: shared_memory_bytes,
+            user: self.user,
+            isolation: self.walls.isolation,
+            // With more room than the limit, the node sees that it was passed.
+            scratch_bytes: 2 * memory_bytes,
             linux: Some(self.root),
             ..BoxPlan::default()
         };
-        blocking(move || RunningBox::create(plan, BoxUser::find()?.0, None, None)).await?
+        blocking(move || {
+            let ids = BoxUser::find()?.0;
+            match self.walls.lease {
+                Some(lease) => {
+                    let limits = lease.task_limits(memory_bytes);
+                    lease.create_box(plan, ids, limits, None)
+                }
+                None => RunningBox::create(plan, ids, None, None),
+            }
+        })
+        .await?
     }
 
     /// Returns the exit code, or `None` if the command printed too much. The streams go to files in
@@ -118,25 +151,27 @@ impl LinuxBox {
     pub(super) async fn run(
         self,
         dir: &Path,
-        bounds: Bounds,
+        mut bounds: Bounds,
         watcher: Option<&dyn RunWatcher>,
     ) -> Result<Option<u8>, LinuxError> {
-        Self::follow(self.create_within(bounds).await?, dir, bounds, watcher).await
-    }
-
-    pub(super) async fn create_within(self, bounds: Bounds) -> io::Result<RunningBox> {
-        // With more room than the limit, the node sees that it was passed.
-        self.create(2 * bounds.memory_bytes).await
+        let walls = self.walls.clone();
+        if let Some(lease) = &walls.lease {
+            bounds.memory_bytes = bounds.memory_bytes.min(lease.memory_bytes);
+        }
+        Self::follow(self.create(bounds.memory_bytes).await?, walls, dir, bounds, watcher).await
     }
 
     /// As [`Self::run`], for a box that is created already.
     pub(super) async fn follow(
         mut running: RunningBox,
+        walls: Walls,
         dir: &Path,
         bounds: Bounds,
         watcher: Option<&dyn RunWatcher>,
     ) -> Result<Option<u8>, LinuxError> {
-        let usage = Usage::begin(running.supervisor_id(), dir, bounds)?;
+        let is_under_gvisor = walls.isolation == Isolation::Runsc;
+        let failure_log = is_under_gvisor.then(|| running.open(FAILURE_LOG)).transpose()?;
+        let usage = Usage::begin(running.supervisor_id(), walls, dir, bounds)?;
         let (stdout, stderr) = running.start()?;
         if let Some(watcher) = watcher {
             watcher.started();
@@ -166,17 +201,32 @@ impl LinuxBox {
         let ending = future::try_join3(save(stdout, false), save(stderr, true), running.ended());
         let result = tokio::select! {
             ended = ending => match ended {
-                Ok(((), (), end)) => usage.check_end(end.code).map(|()| Some(end.code)),
+                Ok(((), (), end)) => usage
+                    .check_end(end)
+                    .await
+                    .and_then(|()| failure_log.map_or(Ok(()), check_gvisor_log))
+                    .map(|()| Some(end.code)),
                 Err(_) if printed_bytes.load(Ordering::Relaxed) > bounds.output_bytes => Ok(None),
                 Err(error) => Err(error.into()),
             },
-            exceeded = usage.exceeded() => Err(exceeded),
+            exceeded = usage.exceeded(&running) => Err(exceeded),
             () = tokio::time::sleep(bounds.wall_time) => Err(LinuxError::Stopped(NoResult::WallTime)),
         };
         let was_killed = running.was_killed();
         running.remove().await;
         if was_killed? { Err(LinuxError::Stopped(NoResult::Cancelled)) } else { result }
     }
+}
+
+/// Fails unless the log is empty, which means that gVisor has run the command to its end.
+fn check_gvisor_log(log: File) -> Result<(), LinuxError> {
+    let mut bytes = Vec::new();
+    if log.take(LOG_BYTES).read_to_end(&mut bytes)? == 0 {
+        return Ok(());
+    }
+    let text = String::from_utf8_lossy(&bytes);
+    let cause = text.trim().lines().next().unwrap_or("it was killed");
+    Err(LinuxError::Gvisor(protocol::printable(cause, 1_000)))
 }
 
 impl BoxUser {

@@ -1,11 +1,15 @@
 //! Linux tasks: builds the environments of locks, and runs commands in them (decision 110).
+//! Image tasks run in the same way, with an image as their root.
 //!
 //! These boxes need neither root nor control groups. Each has one user, and a root that consists of
 //! its environment and a few fixed files.
 
 mod archives;
+mod build_site;
 mod environment_files;
 mod environments;
+mod gvisor_test;
+mod image_task;
 mod inputs;
 mod installation;
 mod linux_box;
@@ -18,23 +22,33 @@ mod task;
 mod trial;
 mod usage;
 
+pub(crate) use environments::Environments;
+pub(crate) use gvisor_test::test_gvisor;
 pub(crate) use trial::traced_calls;
 
-use crate::Fetch;
+use crate::{
+    Fetch, Isolation,
+    cores::Cores,
+    images::Images,
+    sandbox::{Allowance, DiskShare},
+};
+use build_site::{BuildSite, WaitingTasks};
 use bytes::Bytes;
 use concurrency::{blocking, lock};
-use environments::{Environment, Environments};
+use environments::Environment;
 use futures::{FutureExt, StreamExt, channel::mpsc, future, stream};
 use identity::Digest;
+use image_task::ImageProgram;
 use inputs::InputCache;
 use objects::Cid;
 use protocol::{
     NoResult,
-    linux::{Lock, linux_engine},
+    linux::{BoxVersion, Lock},
     port::{
         Answer, Blobs, Events, Preparation, PreparedProgram, ProgramInfo, RunOutput, RunRequest,
         RunResult, Runtime,
     },
+    service::image_engine,
 };
 use scratch_dir::ScratchDir;
 use std::{
@@ -44,11 +58,11 @@ use std::{
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 
 /// The time of all inputs and of all files of an environment: the start of the year 2000.
-const FILE_SECONDS: u32 = 946_684_800;
-/// Locks that stay prepared.
+pub(crate) const FILE_SECONDS: u32 = 946_684_800;
+/// Programs that stay prepared.
 const PREPARED: usize = 64;
 /// How long the other tasks of a lock fail at once after its installation has failed.
 const FAILURE_MEMORY: Duration = Duration::from_secs(60);
@@ -66,19 +80,47 @@ pub struct LinuxMachine {
     pub store: Option<(Arc<dyn Blobs>, Fetch)>,
 }
 
-/// The runtime of Linux tasks. It touches no file before its first use. Cheap to clone.
+/// The runtime of Linux tasks and image tasks. It touches no file before its first use. Cheap to
+/// clone.
 #[derive(Clone)]
-pub struct LinuxTasks(Arc<LinuxState>);
+pub struct LinuxTasks {
+    state: Arc<LinuxState>,
+    engine: TaskEngine,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TaskEngine {
+    Linux(BoxVersion),
+    Image,
+}
+
+#[derive(Clone)]
+enum TaskProgram {
+    Linux(Arc<Lock>, BoxVersion),
+    Image(Arc<ImageProgram>),
+}
+
+struct Prepared {
+    key: (TaskEngine, Cid),
+    /// `None` for bytes that are no program.
+    program: Option<TaskProgram>,
+}
 
 struct LinuxState {
     machine: LinuxMachine,
-    free_cores: Semaphore,
-    is_supported: OnceCell<()>,
-    environments: OnceCell<Environments>,
+    /// Only runsc makes a difference.
+    isolation: Isolation,
+    /// The share of the borrower whose tasks these are.
+    allowance: Option<Arc<Allowance>>,
+    cores: Arc<Cores>,
+    has_walls: OnceCell<()>,
+    environments: tokio::sync::Mutex<Option<Environments>>,
+    waiting: WaitingTasks,
+    images: OnceCell<Arc<Images>>,
     inputs: InputCache,
-    scratch: OnceCell<Arc<ScratchDir>>,
+    scratch: tokio::sync::Mutex<Option<Arc<ScratchDir>>>,
     /// The newest first.
-    prepared: Mutex<VecDeque<(Cid, Arc<Lock>)>>,
+    prepared: Mutex<VecDeque<Prepared>>,
     last_failure: Mutex<Option<(Cid, Instant)>>,
 }
 
@@ -103,6 +145,14 @@ pub enum LinuxError {
     DiskFull(PathBuf),
     #[error("it needs more than the {} MiB of memory that it may use", .0 >> 20)]
     OutOfMemory(u64),
+    #[error("it needs more than the {} MiB of disk that its owner may use on this machine", .0 >> 20)]
+    ShareFull(u64),
+    #[error("it has started too many processes")]
+    TooManyProcesses,
+    #[error("gVisor has stopped: {0}")]
+    Gvisor(String),
+    #[error("{0}")]
+    BadImage(String),
     #[error("{0}")]
     Stopped(NoResult),
     #[error(transparent)]
@@ -110,30 +160,64 @@ pub enum LinuxError {
 }
 
 impl LinuxTasks {
+    /// A runtime for version 1 of the box, on the machine's own kernel.
     pub fn new(machine: LinuxMachine) -> Self {
-        Self(Arc::new(LinuxState {
-            free_cores: Semaphore::new(machine.cores),
-            machine,
-            is_supported: OnceCell::new(),
-            environments: OnceCell::new(),
-            inputs: InputCache::default(),
-            scratch: OnceCell::new(),
-            prepared: Mutex::default(),
-            last_failure: Mutex::default(),
-        }))
+        let cores = Cores::new(machine.cores);
+        LinuxState::new(machine, Isolation::Builtin, cores).into_runtime()
+    }
+
+    pub(crate) fn of_node(
+        machine: LinuxMachine,
+        isolation: Isolation,
+        cores: Arc<Cores>,
+        images: Images,
+    ) -> Self {
+        let isolation = if isolation == Isolation::Runsc { isolation } else { Isolation::Builtin };
+        let images = Arc::new(images).into();
+        LinuxState { images, ..LinuxState::new(machine, isolation, cores) }.into_runtime()
+    }
+
+    pub(crate) fn of_borrower(allowance: Arc<Allowance>, store: (Arc<dyn Blobs>, Fetch)) -> Self {
+        let machine = LinuxMachine {
+            environment_dirs: vec![allowance.disk.environments_dir.clone()],
+            tasks_dir: None,
+            cores: allowance.cores.count as usize,
+            memory_bytes: 0,
+            store: Some(store),
+        };
+        let state = LinuxState::new(machine, Isolation::Runsc, allowance.cores.clone());
+        let images = allowance.disk.task_images.clone().into();
+        LinuxState { images, allowance: Some(allowance), ..state }.into_runtime()
     }
 
     /// The same runtime for a version of the box, or for images. `None` for any other engine.
     pub fn for_engine(&self, engine: Digest) -> Option<Self> {
-        (engine == linux_engine()).then(|| self.clone())
+        let engine = match BoxVersion::of_engine(engine) {
+            Some(version) => TaskEngine::Linux(version),
+            None if engine == image_engine() => TaskEngine::Image,
+            None => return None,
+        };
+        Some(Self { state: self.state.clone(), engine })
     }
 
-    /// Checks the processor, and tries an empty box.
+    /// Checks the processor, and tries a box.
     ///
     /// # Errors
-    /// Why this machine runs no Linux tasks, and what would change that.
+    /// Why this machine runs no such tasks, and what would change that.
     pub async fn check(&self) -> Result<(), LinuxError> {
-        self.0.is_supported.get_or_try_init(support::check).await.copied()
+        if self.engine != TaskEngine::Image {
+            support::check_processor()?;
+        }
+        if let Some(allowance) = &self.state.allowance {
+            return allowance.check().await.map(drop).map_err(LinuxError::Unsupported);
+        }
+        let try_walls = || async {
+            match self.state.isolation {
+                Isolation::Runsc => test_gvisor().await.map(drop).map_err(LinuxError::Unsupported),
+                _ => support::check_namespaces().await,
+            }
+        };
+        self.state.has_walls.get_or_try_init(try_walls).await.copied()
     }
 
     /// Builds the environment of a lock, unless it is built. `on_progress` gets thousandths. Returns
@@ -168,25 +252,72 @@ impl LinuxTasks {
     /// # Errors
     /// Why the task has no outcome.
     pub async fn execute(&self, request: RunRequest) -> Result<RunOutput, LinuxError> {
-        self.run_task(Arc::new(Lock::decode(&request.bytes)?), request).await
+        let cid = request.program;
+        let decoded = self.decode(&request.bytes).inspect_err(|_| self.remember(cid, None))?;
+        let output = self.run_task(decoded.clone(), request).await?;
+        self.remember(cid, Some(decoded));
+        Ok(output)
+    }
+
+    /// Lets go of all files, because their directory is about to be removed.
+    pub(crate) async fn forget_files(&self) {
+        lock(&self.state.prepared).clear();
+        self.state.inputs.keep(Vec::new());
+        self.state.scratch.lock().await.take();
+        self.state.environments.lock().await.take();
+    }
+
+    fn remember(&self, cid: Cid, program: Option<TaskProgram>) {
+        let key = (self.engine, cid);
+        let mut prepared = lock(&self.state.prepared);
+        prepared.retain(|known| known.key != key);
+        prepared.push_front(Prepared { key, program });
+        prepared.truncate(PREPARED);
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<TaskProgram, LinuxError> {
+        if let TaskEngine::Linux(version) = self.engine {
+            return Ok(TaskProgram::Linux(Arc::new(Lock::decode(bytes)?), version));
+        }
+        let (service, program) = crate::runtime::decode(bytes).map_err(LinuxError::BadImage)?;
+        Ok(TaskProgram::Image(Arc::new(ImageProgram { service, program })))
+    }
+
+    async fn unless_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, LinuxError>>,
+    ) -> Result<T, LinuxError> {
+        let done = Allowance::unless_stopped(self.state.allowance.as_deref(), Box::pin(work)).await;
+        done.map_err(LinuxError::Stopped)?
     }
 
     async fn environments(&self) -> Result<Environments, LinuxError> {
-        let choose = || {
-            let dirs = self.0.machine.environment_dirs.clone();
-            on_thread(move || Environments::first_writable(&dirs))
-        };
-        self.0.environments.get_or_try_init(choose).await.cloned()
+        let mut known = self.state.environments.lock().await;
+        if let Some(environments) = &*known {
+            return Ok(environments.clone());
+        }
+        let dirs = self.state.machine.environment_dirs.clone();
+        Ok(known.insert(on_thread(move || Environments::first_writable(&dirs)).await?).clone())
+    }
+
+    async fn scratch(&self) -> Result<Arc<ScratchDir>, LinuxError> {
+        let mut known = self.state.scratch.lock().await;
+        if let Some(scratch) = &*known {
+            return Ok(scratch.clone());
+        }
+        let parent = self.scratch_parent().await?;
+        Ok(known.insert(on_thread(move || Ok(Arc::new(ScratchDir::new(&parent)?))).await?).clone())
     }
 
     async fn scratch_parent(&self) -> Result<PathBuf, LinuxError> {
-        match &self.0.machine.tasks_dir {
+        match &self.state.machine.tasks_dir {
             Some(dir) => Ok(dir.clone()),
             None => Ok(self.environments().await?.scratch_parent()),
         }
     }
 
-    /// A build goes on if the future is dropped. It sends each thousandth at most once.
+    /// A build goes on if the future is dropped; a borrower's build only while another one waits for
+    /// it. It sends each thousandth at most once.
     async fn open(
         &self,
         locked: Arc<Lock>,
@@ -194,11 +325,17 @@ impl LinuxTasks {
     ) -> Result<Environment, LinuxError> {
         self.check().await?;
         let environments = self.environments().await?;
-        let state = self.0.clone();
+        let state = self.state.clone();
         let report = move |permille| {
             let _unheard = progress.unbounded_send(permille);
         };
-        on_thread(move || environments.open(&locked, &state.machine, &report)).await
+        let joined =
+            state.allowance.as_ref().map(|_| state.waiting.join(environments::name_of(&locked)));
+        let (waiting, _waits) = joined.unzip();
+        on_thread(move || {
+            environments.open(&locked, &BuildSite { state: &state, waiting, on_progress: &report })
+        })
+        .await
     }
 
     async fn load(
@@ -207,35 +344,71 @@ impl LinuxTasks {
         bytes: Bytes,
         progress: mpsc::UnboundedSender<u16>,
     ) -> Result<Preparation, NoResult> {
-        let last_failure = *lock(&self.0.last_failure);
+        let last_failure = *lock(&self.state.last_failure);
         if last_failure.is_some_and(|(cid, at)| cid == program && at.elapsed() < FAILURE_MEMORY) {
             return Err(NoResult::BadProgram);
         }
-        let locked = Arc::new(Lock::decode(&bytes).map_err(|error| no_result(error.into()))?);
-        let opened = self.open(locked.clone(), progress).await;
+        let decoded = self.decode(&bytes).map_err(no_result)?;
+        let opening = async {
+            match &decoded {
+                TaskProgram::Linux(locked, _) => {
+                    self.open(locked.clone(), progress).await.map(drop)
+                }
+                TaskProgram::Image(image) => self.open_image(&image.program).await.map(drop),
+            }
+        };
+        let opened = self.unless_stopped(opening).await;
         if matches!(opened, Err(LinuxError::Installation { .. })) {
-            *lock(&self.0.last_failure) = Some((program, Instant::now()));
+            *lock(&self.state.last_failure) = Some((program, Instant::now()));
         }
         opened.map_err(no_result)?;
-        let mut prepared = lock(&self.0.prepared);
-        prepared.push_front((program, locked));
-        prepared.truncate(PREPARED);
+        self.remember(program, Some(decoded));
         Ok(Preparation::Ready)
+    }
+}
+
+impl LinuxState {
+    fn new(machine: LinuxMachine, isolation: Isolation, cores: Arc<Cores>) -> Self {
+        Self {
+            machine,
+            isolation,
+            allowance: None,
+            cores,
+            has_walls: OnceCell::new(),
+            environments: tokio::sync::Mutex::default(),
+            waiting: WaitingTasks::default(),
+            images: OnceCell::new(),
+            inputs: InputCache::default(),
+            scratch: tokio::sync::Mutex::default(),
+            prepared: Mutex::default(),
+            last_failure: Mutex::default(),
+        }
+    }
+
+    fn into_runtime(self) -> LinuxTasks {
+        LinuxTasks { state: Arc::new(self), engine: TaskEngine::Linux(BoxVersion::V1) }
+    }
+
+    fn disk(&self) -> Option<&Arc<DiskShare>> {
+        self.allowance.as_ref().map(|allowance| &allowance.disk)
     }
 }
 
 impl Runtime for LinuxTasks {
     fn fingerprint(&self) -> Digest {
-        linux_engine()
+        match self.engine {
+            TaskEngine::Linux(version) => version.engine(),
+            TaskEngine::Image => image_engine(),
+        }
     }
 
-    /// A node that has only this runtime for its boxes accepts no images.
-    fn other_engine(&self, _fingerprint: Digest) -> Result<Arc<dyn Runtime>, NoResult> {
-        Err(NoResult::Refused)
+    /// A node that has only this runtime for its boxes refuses the tasks of `Kind::Box`.
+    fn other_engine(&self, fingerprint: Digest) -> Result<Arc<dyn Runtime>, NoResult> {
+        Ok(Arc::new(self.for_engine(fingerprint).ok_or(NoResult::Refused)?))
     }
 
     fn inspect(&self, program: &[u8]) -> Result<ProgramInfo, String> {
-        Lock::decode(program).map_err(|error| error.to_string())?;
+        self.decode(program).map_err(|error| error.to_string())?;
         Ok(ProgramInfo { memory_bytes: 0, memory_limit_bytes: None, imports: Vec::new() })
     }
 
@@ -243,15 +416,25 @@ impl Runtime for LinuxTasks {
         let (sender, steps) = mpsc::unbounded();
         let loading = self.clone().load(program, bytes, sender).shared();
         let steps = steps.map(|permille| Ok(Preparation::Progress(permille)));
-        steps.take_until(loading.clone()).chain(stream::once(loading)).boxed()
+        // An image is unpacked without steps.
+        let begun = (self.engine == TaskEngine::Image).then_some(Ok(Preparation::Progress(0)));
+        let steps = stream::iter(begun).chain(steps.take_until(loading.clone()));
+        steps.chain(stream::once(loading)).boxed()
     }
 
     fn prepared(&self, program: Cid) -> Answer<'_, Option<PreparedProgram>> {
-        let found = lock(&self.0.prepared).iter().find(|(cid, _)| *cid == program).cloned();
+        let prepared = lock(&self.state.prepared);
+        let found = prepared.iter().find(|known| known.key == (self.engine, program));
         let tasks = self.clone();
-        let runner = found.map(|(_, locked)| {
+        let runner = found.map(|known| known.program.clone()).map(|decoded| {
             Box::new(move |request| {
-                async move { run_result(tasks.run_task(locked, request).await) }.boxed()
+                async move {
+                    let Some(decoded) = decoded else {
+                        return RunResult::NoResult(NoResult::BadProgram);
+                    };
+                    run_result(tasks.run_task(decoded, request).await)
+                }
+                .boxed()
             }) as PreparedProgram
         });
         future::ready(runner).boxed()
@@ -282,9 +465,15 @@ fn no_result(error: LinuxError) -> NoResult {
     tracing::warn!(%error, "a Linux task has no outcome");
     match error {
         LinuxError::Unsupported(_) => NoResult::Refused,
-        LinuxError::Lock(_) | LinuxError::Installation { .. } => NoResult::BadProgram,
+        LinuxError::Lock(_) | LinuxError::BadImage(_) | LinuxError::Installation { .. } => {
+            NoResult::BadProgram
+        }
         LinuxError::Archive { .. } => NoResult::MissingObject,
-        LinuxError::DiskFull(_) | LinuxError::Io(_) => NoResult::HostFailure,
+        LinuxError::DiskFull(_)
+        | LinuxError::ShareFull(_)
+        | LinuxError::TooManyProcesses
+        | LinuxError::Gvisor(_)
+        | LinuxError::Io(_) => NoResult::HostFailure,
         LinuxError::OutOfMemory(_) => NoResult::HostOutOfMemory,
         LinuxError::Stopped(reason) => reason,
     }

@@ -1,9 +1,9 @@
 //! The files and variables that make a Linux task give the same bytes on every run and machine.
 //!
-//! All of this is version 1 of [`protocol::linux::linux_engine`], and signed results depend on it.
+//! All of this belongs to a [`BoxVersion`], and signed results depend on it.
 
 use identity::Digest;
-use protocol::linux::{CPUS_VARIABLE, Day, Lock, Package};
+use protocol::linux::{BoxVersion, CPUS_VARIABLE, Day, Lock, Package};
 use std::collections::BTreeMap;
 
 /// The place of the environment in a box. `preload/preload.h` also names it.
@@ -22,7 +22,6 @@ const USER_PROFILE: &str = "/polity/user_profile.R";
 const FIXED_FILES: &[(&str, &[u8])] = &[
     // Unlike LD_PRELOAD, this also reaches a child that gets no variables from its parent.
     ("/etc/ld.so.preload", LIBRARY.as_bytes()),
-    (LIBRARY, include_bytes!("../../preload/preload.so")),
     (SITE_PROFILE, include_bytes!("site_profile.R")),
     (USER_PROFILE, include_bytes!("user_profile.R")),
     ("/etc/jupyter/jupyter_config.json", include_bytes!("jupyter_config.json")),
@@ -43,9 +42,11 @@ const FIXED_VARIABLES: &[(&str, &str)] = &[
     ("RENV_CONFIG_AUTOLOADER_ENABLED", "FALSE"),
 ];
 
+const TUNABLES: &str = "GLIBC_TUNABLES";
+
 /// These keep libraries that choose their code by the processor at x86-64-v3.
 const LEVEL_VARIABLES: &[(&str, &str)] = &[
-    ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-AVX512F,-AVX512CD,-AVX512BW,-AVX512DQ,-AVX512VL,-FMA4"),
+    (TUNABLES, "glibc.cpu.hwcaps=-AVX512F,-AVX512CD,-AVX512BW,-AVX512DQ,-AVX512VL,-FMA4"),
     ("OPENBLAS_CORETYPE", "Haswell"),
     // In KiB, as in `preload/machine.c`. OpenBLAS 0.3.34 recognizes AMD's Zen 4 and 5 by the size of
     // this cache. It then divides its sums into larger blocks, which changes the rounding.
@@ -68,8 +69,10 @@ const CORE_VARIABLES: [&str; 3] = [CPUS_VARIABLE, "GOMAXPROCS", "JULIA_CPU_THREA
 const PROCESSOR_FLAGS: &str = "fpu cx8 cmov mmx fxsr sse sse2 syscall lm pni ssse3 fma cx16 sse4_1 \
                                sse4_2 movbe popcnt xsave avx f16c lahf_lm abm bmi1 avx2 bmi2";
 
-/// The signed values from which a task's random numbers, clock and cores follow.
+/// The signed values from which a task's random numbers, clock and cores follow, and its kernel.
 pub(crate) struct Conditions {
+    pub version: BoxVersion,
+    pub is_under_gvisor: bool,
     pub seed: Digest,
     /// Since 1970.
     pub start_seconds: u64,
@@ -90,13 +93,28 @@ impl Conditions {
             fixed.map(|&(name, value)| (name.into(), value.into())).collect();
         variables.extend(CORE_VARIABLES.map(|name| (name.to_owned(), self.cpus.to_string())));
         variables.insert("SOURCE_DATE_EPOCH".into(), self.start_seconds.to_string());
+        // Without a final comma, glibc 2.34 reads past this variable, and off gVisor's stack.
+        if self.version != BoxVersion::V1 || self.is_under_gvisor {
+            variables.entry(TUNABLES.into()).or_default().push(',');
+        }
         variables
+    }
+
+    /// The library of version 1 takes a monotonic time below one second for none, and under gVisor
+    /// that clock starts at zero.
+    pub(crate) fn uptime_seconds(&self) -> u32 {
+        u32::from(self.version == BoxVersion::V1)
     }
 
     /// By their absolute paths in the box.
     pub(crate) fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let mut files: BTreeMap<String, Vec<u8>> =
             FIXED_FILES.iter().map(|&(path, bytes)| (path.into(), bytes.into())).collect();
+        let library: &[u8] = match self.version {
+            BoxVersion::V1 => include_bytes!("../../preload/released/version-1.so"),
+            BoxVersion::V2 => include_bytes!("../../preload/preload.so"),
+        };
+        files.insert(LIBRARY.into(), library.into());
         files.insert("/polity/conditions".into(), self.encode());
         let cores = (0..self.cpus).map(|core| self.describe_core(core));
         files.insert(CPUINFO.into(), cores.flat_map(String::into_bytes).collect());
@@ -159,17 +177,29 @@ fn numpy_level(version: &str) -> &'static [(&'static str, &'static str)] {
 mod tests {
     use super::*;
 
-    #[test]
-    fn version_1_never_changes() {
+    const ADVICE: &str =
+        "signed results depend on these bytes: after a release, keep them and add a version";
+
+    fn digest_of(version: BoxVersion, is_under_gvisor: bool) -> String {
         let seed = Digest::plain(b"seed");
         let start_seconds = Conditions::start_seconds_on("2021-03-01".parse().unwrap(), &seed);
-        let conditions = Conditions { seed, start_seconds, cpus: 2 };
+        let conditions = Conditions { version, is_under_gvisor, seed, start_seconds, cpus: 2 };
         let numpy = ["1.25.2", "1.26.0", "2.3.5", "2.4.0"].map(numpy_level);
         let all = (PREFIX, COVERED, conditions.variables(), conditions.files(), numpy);
-        assert_eq!(
-            Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string(),
-            "effzotqikw6wvsltzcwr5yiptj464uspgfjc57onipa46kzuyica",
-            "signed results depend on these bytes: after a release, keep them and add a version"
-        );
+        Digest::plain(&serde_json::to_vec(&all).unwrap()).to_string()
+    }
+
+    #[test]
+    fn version_1_never_changes() {
+        let pinned = "effzotqikw6wvsltzcwr5yiptj464uspgfjc57onipa46kzuyica";
+        assert_eq!(digest_of(BoxVersion::V1, false), pinned, "{ADVICE}");
+    }
+
+    #[test]
+    fn version_2_never_changes_and_is_the_same_under_gvisor() {
+        let pinned = "rzkvxhg2abdw6xlb5jtodq3z7yvuvp7oll5ndhukvtx5tnqaqctq";
+        for is_under_gvisor in [false, true] {
+            assert_eq!(digest_of(BoxVersion::V2, is_under_gvisor), pinned, "{ADVICE}");
+        }
     }
 }

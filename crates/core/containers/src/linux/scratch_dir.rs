@@ -1,6 +1,6 @@
 //! Temporary directories that are removed even if their process is killed.
 
-use crate::{IoContext, state::remove_tree};
+use crate::{IoContext, sandbox::DiskWatch, state::remove_tree};
 use std::{
     fs::{self, DirBuilder, File, TryLockError},
     io,
@@ -15,6 +15,8 @@ const LOCK: &str = "lock";
 pub(super) struct ScratchDir {
     pub(super) path: PathBuf,
     lock: Option<File>,
+    /// Counts the files against a borrower's share until they are removed.
+    pub(super) watch: Option<Arc<DiskWatch>>,
     _parent: Option<Arc<Self>>,
 }
 
@@ -24,7 +26,7 @@ impl ScratchDir {
         let path = new_dir(parent)?;
         let lock = lock_file(&path.join(LOCK))?;
         lock.lock()?;
-        Ok(Self { path, lock: Some(lock), _parent: None })
+        Ok(Self { path, lock: Some(lock), watch: None, _parent: None })
     }
 
     /// Removes what killed processes have left. Others wait until the caller drops the file.
@@ -46,7 +48,12 @@ impl ScratchDir {
     }
 
     pub(super) fn child(self: &Arc<Self>) -> io::Result<Self> {
-        Ok(Self { path: new_dir(&self.path)?, lock: None, _parent: Some(self.clone()) })
+        Ok(Self {
+            path: new_dir(&self.path)?,
+            lock: None,
+            watch: None,
+            _parent: Some(self.clone()),
+        })
     }
 }
 

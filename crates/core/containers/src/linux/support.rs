@@ -7,7 +7,7 @@ use tokio::io::AsyncReadExt;
 
 const ABSENT_COMMAND: &str = "/absent-command";
 
-pub(super) async fn check() -> Result<(), LinuxError> {
+pub(super) fn check_processor() -> Result<(), LinuxError> {
     if !has_processor_level() {
         return Err(LinuxError::Unsupported(
             "Linux tasks need an x86-64 processor with AVX2 (level x86-64-v3), which this \
@@ -15,6 +15,10 @@ pub(super) async fn check() -> Result<(), LinuxError> {
                 .into(),
         ));
     }
+    Ok(())
+}
+
+pub(super) async fn check_namespaces() -> Result<(), LinuxError> {
     helper::check_available(Isolation::Builtin)?;
     let Err(error) = try_empty_box().await else { return Ok(()) };
     let setting = |name: &str| {

@@ -1,17 +1,18 @@
-//! Runs one Linux task. It finds its inputs in `/in`, and works in `/out`, which has them at their
-//! places. Its home and `/tmp` are on the disk, too.
+//! Runs one Linux task or image task. It finds its inputs in `/in`, and works in `/out`, which has
+//! them at their places. Its home and `/tmp` are on the disk, too.
 
 use super::{
-    LinuxError, LinuxTasks,
+    LinuxError, LinuxTasks, TaskProgram,
     environments::Environment,
+    image_task::ImageProgram,
     inputs::{CachedInput, InputLayout, InputSource, write_tree},
-    linux_box::{BoxUser, LinuxBox},
+    linux_box::{BoxUser, LinuxBox, Walls},
     on_thread, outputs, recorded,
     repeat::Conditions,
-    scratch_dir::ScratchDir,
     usage::Bounds,
 };
 use crate::{
+    Isolation, UnpackedImage,
     helper::{LOWER, Mount},
     state,
 };
@@ -19,7 +20,7 @@ use futures::channel::mpsc;
 use identity::Digest;
 use protocol::{
     Input, InputPlace, NoResult,
-    linux::{CPUS_VARIABLE, HOME, Lock, Recording, WORKING_DIR},
+    linux::{BoxVersion, CPUS_VARIABLE, HOME, Lock, Recording, WORKING_DIR},
     port::{RunOutput, RunRequest},
 };
 use std::{collections::BTreeMap, fs, io, path::Path, str::FromStr, sync::Arc};
@@ -33,6 +34,12 @@ const UNLISTED: &str = "/polity/unlisted";
 /// As many as `cpu_set_t` has.
 const MAX_CPUS: u32 = 1_024;
 
+/// The files that a task runs on. They stay on the disk while this exists.
+enum TaskRoot {
+    Environment(Environment, Conditions),
+    Image(UnpackedImage, Arc<ImageProgram>),
+}
+
 struct TaskInputs {
     files: BTreeMap<String, InputSource>,
     places: Vec<InputPlace>,
@@ -43,39 +50,63 @@ struct TaskInputs {
 impl LinuxTasks {
     pub(super) async fn run_task(
         &self,
-        locked: Arc<Lock>,
+        program: TaskProgram,
         request: RunRequest,
     ) -> Result<RunOutput, LinuxError> {
-        if request.args.is_empty() || request.host.is_some() {
+        self.unless_stopped(self.run_to_end(program, request)).await
+    }
+
+    async fn run_to_end(
+        &self,
+        program: TaskProgram,
+        request: RunRequest,
+    ) -> Result<RunOutput, LinuxError> {
+        let has_command = match &program {
+            TaskProgram::Linux(..) => !request.args.is_empty(),
+            TaskProgram::Image(image) => !image.program.command(request.args.clone()).is_empty(),
+        };
+        if !has_command || request.host.is_some() {
             return Err(LinuxError::Stopped(NoResult::BadProgram));
         }
-        let conditions = conditions_of(&locked, request.seed, &request.env);
-        let cores = conditions.cpus.min(self.0.machine.cores as u32);
-        let _cores = self.0.free_cores.acquire_many(cores).await;
-        let environment = self.open(locked, mpsc::unbounded().0).await?;
-        let parent = self.scratch_parent().await?;
-        let create = || {
-            let parent = parent.clone();
-            on_thread(move || Ok(Arc::new(ScratchDir::new(&parent)?)))
+        let state = &self.state;
+        if let Some(disk) = state.disk() {
+            disk.check_size(input_bytes(&request))?;
+        }
+        // Before the cores are taken, because a borrower's installation needs one of them.
+        let root = match program {
+            TaskProgram::Linux(locked, version) => {
+                let conditions = self.conditions_of(&locked, version, request.seed, &request.env);
+                TaskRoot::Environment(self.open(locked, mpsc::unbounded().0).await?, conditions)
+            }
+            TaskProgram::Image(image) => {
+                TaskRoot::Image(self.open_image(&image.program).await?, image)
+            }
         };
-        let scratch = self.0.scratch.get_or_try_init(create).await?.clone();
-        let cached = request.stored.as_ref().map(|stored| self.0.inputs.claim(stored));
+        let cpus = cpus_of(&request.env);
+        let (lease, _cores) = match &state.allowance {
+            Some(allowance) => (Some(allowance.lease_for_task(cpus).await), None),
+            None => (None, Some(state.cores.take(cpus).await)),
+        };
+        let walls = Walls { isolation: state.isolation, lease, disk: None };
+        let parent = self.scratch_parent().await?;
+        let cached = request.stored.as_ref().map(|stored| state.inputs.claim(stored));
         let cached = cached.unwrap_or_default();
         // The inputs of the last task make room, unless this one shares them.
-        self.0.inputs.keep(Vec::new());
-        let result = self.run_in(scratch, &environment, &conditions, &cached, request).await;
-        self.0.inputs.keep(cached);
+        state.inputs.keep(Vec::new());
+        let result = self.run_in(Arc::new(root), &walls, &cached, request).await;
+        state.inputs.keep(cached);
         result.map_err(|error| error.in_dir(&parent))
     }
 
     async fn run_in(
         &self,
-        scratch: Arc<ScratchDir>,
-        environment: &Environment,
-        conditions: &Conditions,
+        root: Arc<TaskRoot>,
+        walls: &Walls,
         cached: &[Arc<CachedInput>],
         request: RunRequest,
     ) -> Result<RunOutput, LinuxError> {
+        let scratch = self.scratch().await?;
+        let share = self.state.disk().cloned();
         let RunRequest { args, inputs, stdin, stored, mut env, limits, watcher, .. } = request;
         let mut inputs = TaskInputs {
             files: inputs
@@ -84,7 +115,10 @@ impl LinuxTasks {
                 .collect(),
             places: InputPlace::take_from(&mut env),
             stdin: InputSource::Memory(stdin.unwrap_or_default()),
-            recording: Recording::from_variables(&env)?,
+            recording: match *root {
+                TaskRoot::Environment(..) => Recording::from_variables(&env)?,
+                TaskRoot::Image(..) => None,
+            },
         };
         // The trial ran without them, and the size of the variables moves addresses.
         env.retain(|(name, _)| !Recording::is_variable(name));
@@ -94,35 +128,81 @@ impl LinuxTasks {
         });
         if let Some(stored) = &stored {
             for input in cached {
-                let (name, source) = input.source(stored, &scratch).await?;
+                let (name, source) = input.source(stored, &scratch, share.as_ref()).await?;
                 inputs.files.insert(name, source);
             }
             if let Some(stdin) = &stored_stdin {
-                inputs.stdin = stdin.source(stored, &scratch).await?.1;
+                inputs.stdin = stdin.source(stored, &scratch, share.as_ref()).await?.1;
             }
         }
-        let mut task = task_box(args, environment, conditions);
-        task.variables.extend(env);
-        let home = environment.home();
         let is_recorded = inputs.recording.is_some();
+        let (staged, walls) = (root.clone(), walls.clone());
         let stage = move || {
-            let dir = scratch.child()?;
-            let user = BoxUser::find()?;
-            inputs.write(&dir.path, user, &mut task)?;
-            add_private_dirs(&dir.path, &home, user, &mut task)?;
-            if let Some(recording) = &inputs.recording {
-                task.enter_project(recording, user)?;
-            }
+            let mut dir = scratch.child()?;
+            let mut task = staged.stage(&dir.path, &inputs, args, env)?;
+            dir.watch = share.map(|share| share.watch(&dir.path)).transpose()?;
+            task.walls = Walls { disk: dir.watch.clone(), ..walls };
             Ok((dir, task))
         };
         let (dir, task) = on_thread(stage).await?;
         let reserve_bytes = stored.as_ref().map_or(0, |stored| stored.spill_dir.reserve_bytes);
-        let bounds = Bounds::new(limits, &self.0.machine, reserve_bytes);
+        let bounds = Bounds::new(limits, self.state.machine.memory_bytes, reserve_bytes);
         let code = task.run(&dir.path, bounds, watcher.as_deref()).await?;
+        if let Some(watch) = &dir.watch {
+            watch.finish();
+        }
         let may_spill = stored.is_some();
         let collect =
             move || Ok(outputs::collect(dir, code, limits.output_bytes, may_spill, is_recorded)?);
         on_thread(collect).await
+    }
+
+    pub(super) fn conditions_of(
+        &self,
+        locked: &Lock,
+        version: BoxVersion,
+        seed: Digest,
+        env: &[(String, String)],
+    ) -> Conditions {
+        Conditions {
+            version,
+            is_under_gvisor: self.state.isolation == Isolation::Runsc,
+            seed,
+            start_seconds: variable(env, "SOURCE_DATE_EPOCH")
+                .unwrap_or_else(|| Conditions::start_seconds_on(locked.day, &seed)),
+            cpus: cpus_of(env),
+        }
+    }
+}
+
+impl TaskRoot {
+    /// Writes the files of a task into `dir`, and returns its box.
+    fn stage(
+        &self,
+        dir: &Path,
+        inputs: &TaskInputs,
+        args: Vec<String>,
+        env: Vec<(String, String)>,
+    ) -> Result<LinuxBox, LinuxError> {
+        let user = BoxUser::find()?;
+        match self {
+            Self::Environment(environment, conditions) => {
+                let mut task = task_box(args, environment, conditions);
+                task.variables.extend(env);
+                inputs.write(dir, user, &mut task)?;
+                add_private_dirs(dir, &environment.home(), user, &mut task)?;
+                if let Some(recording) = &inputs.recording {
+                    task.enter_project(recording, user)?;
+                }
+                Ok(task)
+            }
+            Self::Image(image, program) => {
+                let mut task = program.task_box(image, args, env);
+                inputs.write(dir, user, &mut task)?;
+                program.complete(dir, &dir.join(LOWER), user, &mut task)?;
+                Ok(task)
+            }
+        }
     }
 }
 
@@ -137,7 +217,7 @@ impl TaskInputs {
             fs::hard_link(named.join(name), path)
         })?;
         self.stdin.put(&dir.join("stdin"), user)?;
-        if !layout.unlisted.is_empty() {
+        if !layout.unlisted.is_empty() && task.root.image.is_none() {
             let lines = layout.unlisted.iter().map(|path| format!("{WORKING_DIR}/{path}\n"));
             task.root.files.insert(UNLISTED.into(), lines.flat_map(String::into_bytes).collect());
         }
@@ -158,13 +238,19 @@ impl TaskInputs {
     }
 }
 
-pub(super) fn conditions_of(locked: &Lock, seed: Digest, env: &[(String, String)]) -> Conditions {
-    Conditions {
-        seed,
-        start_seconds: variable(env, "SOURCE_DATE_EPOCH")
-            .unwrap_or_else(|| Conditions::start_seconds_on(locked.day, &seed)),
-        cpus: variable::<u32>(env, CPUS_VARIABLE).unwrap_or(1).clamp(1, MAX_CPUS),
+fn cpus_of(env: &[(String, String)]) -> u32 {
+    variable::<u32>(env, CPUS_VARIABLE).unwrap_or(1).clamp(1, MAX_CPUS)
+}
+
+/// The size of all inputs, as the request declares it.
+fn input_bytes(request: &RunRequest) -> u64 {
+    let given = request.inputs.iter().map(|(_, bytes)| bytes).chain(&request.stdin);
+    let mut sizes: Vec<_> = given.map(|bytes| bytes.len() as u64).collect();
+    if let Some(stored) = &request.stored {
+        sizes.extend(stored.own.iter().chain(&stored.common.files).map(|input| input.size_bytes));
+        sizes.extend(stored.stdin.map(|(_, size_bytes)| size_bytes));
     }
+    sizes.into_iter().fold(0, u64::saturating_add)
 }
 
 pub(super) fn task_box(

@@ -1,12 +1,14 @@
-//! Watches the memory and the disk of a box that has no control group.
+//! Watches the memory and the disk of a box, which may have no control group.
 
-use super::{LinuxError, LinuxMachine, on_thread};
-use crate::helper::SHARED_MEMORY;
+use super::{LinuxError, linux_box::Walls, on_thread};
+use crate::{BoxEnd, Isolation, LimitsReached, RunningBox, helper::SHARED_MEMORY};
 use disk::{Disk, RealDisk};
 use protocol::{Limits, NoResult};
 use std::{
     fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -14,6 +16,8 @@ use std::{
 const INTERVAL: Duration = Duration::from_millis(50);
 /// More than any machine has.
 const MAX_MEMORY_BYTES: u64 = 1 << 50;
+/// The file in which gVisor keeps all memory of its task, as `/proc` names it.
+const GVISOR_MEMORY: &str = "/memfd:runsc-memory (deleted)";
 
 #[derive(Clone, Copy)]
 pub(super) struct Bounds {
@@ -27,16 +31,20 @@ pub(super) struct Bounds {
 #[derive(Clone)]
 pub(super) struct Usage {
     supervisor: u32,
+    walls: Walls,
+    /// The path of [`GVISOR_MEMORY`], once it is found.
+    gvisor_memory: Arc<OnceLock<PathBuf>>,
     dir: PathBuf,
     bounds: Bounds,
     earlier_oom_kills: Option<u64>,
 }
 
 impl Bounds {
-    pub(super) fn new(limits: Limits, machine: &LinuxMachine, reserve_bytes: u64) -> Self {
+    /// `machine_bytes` is the memory of the machine, or zero if that is unknown.
+    pub(super) fn new(limits: Limits, machine_bytes: u64, reserve_bytes: u64) -> Self {
         let mut memory_bytes = MAX_MEMORY_BYTES;
-        if machine.memory_bytes > 0 {
-            memory_bytes = machine.memory_bytes;
+        if machine_bytes > 0 {
+            memory_bytes = machine_bytes;
         }
         if limits.memory_bytes != Limits::UNLIMITED.memory_bytes {
             memory_bytes = memory_bytes.min(limits.memory_bytes);
@@ -47,18 +55,35 @@ impl Bounds {
 }
 
 impl Usage {
-    pub(super) fn begin(supervisor: u32, dir: &Path, mut bounds: Bounds) -> io::Result<Self> {
+    pub(super) fn begin(
+        supervisor: u32,
+        walls: Walls,
+        dir: &Path,
+        mut bounds: Bounds,
+    ) -> io::Result<Self> {
         // Small tasks also run on a disk that is within its reserve.
         bounds.reserve_bytes = bounds.reserve_bytes.min(RealDisk.free_bytes(dir)? / 2);
-        Ok(Self { supervisor, dir: dir.into(), bounds, earlier_oom_kills: oom_kills() })
+        Ok(Self {
+            supervisor,
+            walls,
+            gvisor_memory: Arc::default(),
+            dir: dir.into(),
+            bounds,
+            earlier_oom_kills: oom_kills(),
+        })
     }
 
     /// Returns when the box has taken too much.
-    pub(super) async fn exceeded(&self) -> LinuxError {
+    pub(super) async fn exceeded(&self, running: &RunningBox) -> LinuxError {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let usage = self.clone();
-            let check = move || usage.check_memory().and_then(|()| usage.check_disk());
+            let reached = running.reached_limits();
+            let check = move || {
+                usage.check_group(reached?)?;
+                usage.check_memory()?;
+                usage.check_disk(false)
+            };
             if let Err(error) = on_thread(check).await {
                 return error;
             }
@@ -66,14 +91,26 @@ impl Usage {
     }
 
     /// Fails if the machine, and not the program, may have caused this end.
-    pub(super) fn check_end(&self, code: u8) -> Result<(), LinuxError> {
-        if code != 0 && oom_kills() != self.earlier_oom_kills {
+    pub(super) async fn check_end(&self, end: BoxEnd) -> Result<(), LinuxError> {
+        self.check_group(end.reached)?;
+        if end.code != 0 && oom_kills() != self.earlier_oom_kills {
             return Err(LinuxError::Stopped(NoResult::HostOutOfMemory));
         }
-        self.check_disk()
+        let usage = self.clone();
+        on_thread(move || usage.check_disk(true)).await
     }
 
-    fn check_disk(&self) -> Result<(), LinuxError> {
+    fn check_group(&self, reached: LimitsReached) -> Result<(), LinuxError> {
+        if reached.memory {
+            return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
+        }
+        if reached.processes { Err(LinuxError::TooManyProcesses) } else { Ok(()) }
+    }
+
+    fn check_disk(&self, has_ended: bool) -> Result<(), LinuxError> {
+        if let Some(watch) = &self.walls.disk {
+            watch.check(self.supervisor, has_ended)?;
+        }
         let is_full = RealDisk.free_bytes(&self.dir)? < self.bounds.reserve_bytes
             || disk::is_exhausted(&self.dir);
         if is_full { Err(LinuxError::DiskFull(self.dir.clone())) } else { Ok(()) }
@@ -85,6 +122,14 @@ impl Usage {
         let in_files =
             rustix::fs::statvfs(format!("/proc/{}/root{SHARED_MEMORY}", self.supervisor))
                 .map_or(0, |found| (found.f_blocks - found.f_bfree) * found.f_frsize);
+        if self.walls.isolation == Isolation::Runsc {
+            let bytes = in_files + self.gvisor_bytes(&processes);
+            let is_guilty = self.walls.lease.as_ref().is_some_and(|it| it.takes_too_much(bytes));
+            if is_guilty || bytes > self.bounds.memory_bytes {
+                return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
+            }
+            return Ok(());
+        }
         let exceeds = |measure: fn(u32) -> Option<(u64, u64)>| {
             let (private, shared) = (processes.iter().copied().filter_map(measure))
                 .fold((0, 0), |sum, kib| (sum.0 + (kib.0 << 10), sum.1 + (kib.1 << 10)));
@@ -95,6 +140,23 @@ impl Usage {
             return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
         }
         Ok(())
+    }
+
+    /// The memory of gVisor itself, and that of its task, which need not be mapped anywhere.
+    fn gvisor_bytes(&self, processes: &[u32]) -> u64 {
+        let find = || {
+            let listings = processes.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd")));
+            let mut files = listings.flatten().flatten().map(|entry| entry.path());
+            let path = files
+                .find(|path| fs::read_link(path).is_ok_and(|it| it == Path::new(GVISOR_MEMORY)))?;
+            Some(self.gvisor_memory.get_or_init(|| path))
+        };
+        let file = self.gvisor_memory.get().or_else(find).and_then(|path| fs::metadata(path).ok());
+        let resident: Vec<_> = processes.iter().copied().filter_map(resident_kib).collect();
+        let private_kib: u64 = resident.iter().map(|kib| kib.0).sum();
+        // If the file has another name, the largest mapping of it is the best guess.
+        let mapped_kib = resident.iter().map(|kib| kib.1).max().unwrap_or(0);
+        (private_kib << 10) + file.map_or(mapped_kib << 10, |file| file.blocks() * 512)
     }
 }
 

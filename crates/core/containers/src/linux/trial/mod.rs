@@ -12,11 +12,11 @@ mod tracer;
 pub(crate) use calls::traced_calls;
 
 use super::{
-    LinuxError, LinuxTasks,
-    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT},
+    LinuxError, LinuxTasks, TaskEngine,
+    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT, Walls},
     on_thread, outputs,
     scratch_dir::ScratchDir,
-    task::{add_private_dirs, conditions_of, task_box},
+    task::{add_private_dirs, task_box},
     usage::Bounds,
 };
 use crate::{
@@ -58,11 +58,15 @@ impl LinuxTasks {
     }
 
     async fn trial_in(&self, parent: &Path, request: TrialRequest) -> Result<Trial, LinuxError> {
+        let TaskEngine::Linux(version) = self.engine else {
+            return Err(LinuxError::Stopped(NoResult::BadProgram));
+        };
         let environment = self.open(Arc::new(request.lock.clone()), mpsc::unbounded().0).await?;
-        let conditions = conditions_of(&request.lock, request.seed, &request.variables);
+        let conditions =
+            self.conditions_of(&request.lock, version, request.seed, &request.variables);
         let mut task = task_box(request.command.clone(), &environment, &conditions);
         task.variables.extend(request.variables.clone());
-        let bounds = Bounds::new(request.limits, &self.0.machine, 0);
+        let bounds = Bounds::new(request.limits, self.state.machine.memory_bytes, 0);
         let watcher = request.watcher.clone();
         let parent = parent.to_owned();
         let home = environment.home();
@@ -72,9 +76,11 @@ impl LinuxTasks {
             Ok((dir, lookup, task))
         })
         .await?;
-        let running = task.create_within(bounds).await?;
+        let running = task.create(bounds.memory_bytes).await?;
         let tracer = Tracer::attach(running.supervisor_id(), lookup).await?;
-        let ended = LinuxBox::follow(running, &dir.path, bounds, watcher.as_deref()).await;
+        let ended =
+            LinuxBox::follow(running, Walls::default(), &dir.path, bounds, watcher.as_deref())
+                .await;
         on_thread(move || {
             // A tracer that fails ends the box, so its error is the cause.
             let lookup = tracer.join()?;
