@@ -141,6 +141,7 @@ fn encodings() -> String {
     }
     line(t, "log proof messages", &proofs::log_messages());
     keys(t);
+    lending(t);
     text
 }
 
@@ -196,6 +197,7 @@ fn profile() -> Signed<Profile> {
         gpus: vec!["one".into()],
         speed: Some(Speed { mflops: 900, memory_mib_s: 5_000, disk_mib_s: 70, fuel_ms: 9 }),
         price: 3,
+        offers: Vec::new(),
         at: Time(1_000),
     };
     Signed::new(profile, network(), &key(102))
@@ -316,6 +318,30 @@ fn disputed(t: &mut String) {
     }
     line(t, "hand-over", &HandOver { header, certificate, validators });
     line(t, "peer report", &PeerReport { info, rules: 2, in_force: 1, vote: Some(vote) });
+}
+
+/// Encodings of what only jobs at lenders have.
+fn lending(t: &mut String) {
+    for (name, kind) in [("linux", Kind::Linux), ("image", Kind::Image)] {
+        let body = fixture::lent::Lent::new(kind).body();
+        line(t, &format!("lent {name} order"), &body.order);
+        line(t, &format!("lent {name} task key"), &body.task_keys()(TaskIndex(0)));
+        line(t, &format!("lent {name} outcome"), &body.outcomes[0]);
+        line(t, &format!("lent {name} outcome digest"), &body.outcomes[0].digest());
+        line(t, &format!("lent {name} contests"), &body.contests);
+        let file = protocol::Receipt::seal(body, network(), &key(101)).encode();
+        line(t, &format!("digest of a lent {name} receipt file"), &Digest::plain(&file));
+    }
+    let offer = protocol::lending::Offer {
+        borrower: key(1).public(),
+        cores: 4,
+        memory_bytes: 1 << 30,
+        disk_bytes: 1 << 34,
+        daily_core_ms: Some(3_600_000),
+        used_core_ms: 5,
+        lacks_sandbox: true,
+    };
+    line(t, "offer", &offer);
 }
 
 /// Encodings of what only standing orders have.

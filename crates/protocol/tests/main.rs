@@ -9,6 +9,7 @@ mod durability;
 mod fixture;
 mod fleet;
 mod golden;
+mod lending;
 mod receipt;
 mod standing;
 mod validators;

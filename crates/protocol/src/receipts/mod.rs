@@ -4,6 +4,7 @@ pub(crate) mod body_hasher;
 pub(crate) mod contest;
 pub(crate) mod cover;
 pub(crate) mod file;
+pub(crate) mod lent;
 pub(crate) mod membership;
 pub(crate) mod not_agreed;
 pub(crate) mod owner_proofs;

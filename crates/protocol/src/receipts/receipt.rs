@@ -257,6 +257,7 @@ impl Receipt {
         }
         let mut settled = checked.settled?;
         let contests = body.sides(&mut settled, &validators, facts)?;
+        body.check_lending(&settled, &contests)?;
         body.check_signers(is_home)?;
         let agreed = body.agreed(&settled, facts)?;
         let has_result = |task: &TaskIndex| settled.contains_key(task) || agreed.contains_key(task);
@@ -518,6 +519,7 @@ impl Body {
         }
         let outcomes =
             self.outcomes.iter().zip(parallel_check::outcome_digests(&self.outcomes, workers));
+        // A lender that names other logs only differs, and must not spoil the receipt.
         let logs = self.order.payload.logs_for(&self.table);
         for ((task, agreed), (outcome, digest)) in settled.iter().zip(outcomes) {
             if digest != agreed.outcome || !self.fits(outcome, *task, ids) || outcome.logs != logs {
@@ -532,6 +534,7 @@ impl Body {
         outcome.task == task
             && Some(outcome.job) == ids.get(task)
             && self.order.payload.accepts_fingerprint(&outcome.fingerprint)
+            && outcome.logs.is_some() == self.order.payload.compares_native_results()
             && outcome.check().is_ok()
     }
 
