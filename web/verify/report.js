@@ -20,6 +20,7 @@ const LABELS = {
   DECIDED: ["Decided", "warning"],
   MAJORITY: ["Majority", "warning"],
   CONTESTED: ["Contested", "warning"],
+  DIFFERED: ["Differed", "warning"],
 };
 /** @type {Record<import("./types").Overview["verdict"], Tone>} */
 export const TONES = {

@@ -14,7 +14,7 @@ use node_core::{
 };
 use protocol::{
     NoResult, Outcome,
-    linux::{Lock, linux_engine},
+    linux::{BoxVersion, Lock},
     port::{Preparation, RunOutput, Runtime},
 };
 use rustix::process::{Resource, getrlimit};
@@ -53,6 +53,11 @@ impl LocalEngines {
         })
     }
 
+    /// `None` unless `engine` is a version of the box. An image never runs again.
+    fn linux_for(&self, engine: Digest) -> Option<LinuxTasks> {
+        BoxVersion::of_engine(engine).and_then(|_| self.linux().for_engine(engine))
+    }
+
     fn get(&self, interface: GuestInterface) -> anyhow::Result<Arc<Engine>> {
         let mut engines = lock(&self.wasm);
         if let Some((_, engine)) = engines.iter().find(|(known, _)| *known == interface) {
@@ -75,8 +80,8 @@ pub async fn compile_task(
     order: &RerunOrder,
     on_progress: &dyn Fn(u16),
 ) -> anyhow::Result<()> {
-    if order.engine == linux_engine() {
-        engines.linux().build(&Lock::decode(&order.program)?, on_progress).await?;
+    if let Some(linux) = engines.linux_for(order.engine) {
+        linux.build(&Lock::decode(&order.program)?, on_progress).await?;
         return Ok(());
     }
     let engine = engines.get(Engine::interface_of(order.engine).unwrap_or_default())?;
@@ -114,9 +119,9 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         host: None,
         watcher: None,
     };
-    let is_linux = order.engine == linux_engine();
-    let (done, fingerprint) = if is_linux {
-        (engines.linux().execute(request).await?, order.engine)
+    let linux = engines.linux_for(order.engine);
+    let (done, fingerprint) = if let Some(linux) = &linux {
+        (linux.execute(request).await?, order.engine)
     } else {
         let interface = Engine::interface_of(order.engine).unwrap_or_default();
         let engine = engines.get(interface)?;
@@ -126,7 +131,7 @@ pub async fn run_task(engines: &LocalEngines, order: RerunOrder) -> anyhow::Resu
         }
     };
     if let Some(dir) = &order.outputs_dir {
-        write_outputs(&done, dir, is_linux).with_context(|| dir.display().to_string())?;
+        write_outputs(&done, dir, linux.is_some()).with_context(|| dir.display().to_string())?;
     }
     OutputBlocks::new(job, task, done, fingerprint).into_outcome().await.map_err(explain)
 }

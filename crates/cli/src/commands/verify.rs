@@ -86,6 +86,10 @@ they may have been renamed. If it lacks the interpreter of a script, it names
 the command that installs that version. For the job of a model, it asks your
 node for the files that you do not name.
 
+For Linux tasks and images that ran at lenders, the report says who got the same
+bytes, and who differed. Nobody audits them, so they are never WITNESSED. Images
+cannot run again, and are never CONFIRMED.
+
 Linux tasks run again only with --allow-linux, because nothing but the kernel
 confines them. The command then fetches their packages, and looks them up in
 your own channels. A task that does not repeat refutes nobody. An interrupted

@@ -10,7 +10,7 @@ use client::{
     machine, text,
     verify::{OnProgress, RerunOrder, Runner},
 };
-use protocol::linux::linux_engine;
+use protocol::linux::BoxVersion;
 use std::{
     cell::Cell,
     fs,
@@ -62,7 +62,7 @@ pub(crate) fn with_engine(
     let run_task = |order: RerunOrder| {
         let one_at_a_time = preparing.lock();
         // A faulty machine must not blame the receipt for its own result.
-        if order.engine != linux_engine() && tested_engine.get().is_none() {
+        if BoxVersion::of_engine(order.engine).is_none() && tested_engine.get().is_none() {
             let engine = context.launch.self_test().map_err(|error| format!("{error:#}"))?;
             tested_engine.get_or_init(|| engine);
         }

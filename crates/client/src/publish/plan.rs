@@ -32,6 +32,10 @@ use std::{
 const MAX_LISTED_FAILURES: usize = 10;
 const LINUX_STEPS: &str = "Linux steps have no witnesses, so results that depend on them rest on \
     your word until somebody reruns them. Their stderr and logs stay out.";
+const LENT_STEPS: &str = "Linux steps have no witnesses, so those that ran at lenders are at most \
+    AGREED until somebody reruns them. Their stderr and logs stay out.";
+const IMAGE_STEPS: &str = "Images have no witnesses, and reviewers can neither see into them nor \
+    rerun them. The images, their stderr and their logs stay out.";
 
 /// Paths in strings are relative to the publication's directory `study`.
 #[derive(Debug, Serialize)]
@@ -227,8 +231,9 @@ impl PublishPlan {
             }
         }
         self.add_lock(step)?;
+        self.note_native(step);
         let mut tasks: Vec<_> = traced.into_iter().flatten().map(|at| &step.tasks[*at]).collect();
-        tasks.retain(|task| task.verdict < Verdict::Witnessed && step.environment().is_none());
+        tasks.retain(|task| task.verdict < Verdict::Witnessed && !step.is_native());
         if !tasks.is_empty() {
             tasks.extend(step.tasks.iter().filter(|task| task.verdict >= Verdict::Witnessed));
         }
@@ -267,6 +272,18 @@ impl PublishPlan {
         }
     }
 
+    fn note_native(&mut self, step: &Step) {
+        let note = match step.environment() {
+            Some(_) if step.is_lent() => LENT_STEPS,
+            Some(_) => LINUX_STEPS,
+            None if step.is_native() => IMAGE_STEPS,
+            None => return,
+        };
+        if !self.notes.iter().any(|known| known == note) {
+            self.notes.push(note.into());
+        }
+    }
+
     fn add_lock(&mut self, step: &Step) -> Result<(), Failure> {
         let Some(environment) = step.environment() else { return Ok(()) };
         let source = layout::environment_lock(&step.dir);
@@ -277,9 +294,6 @@ impl PublishPlan {
                 "copy the polity.lock that the step ran with to that path, or repeat the step",
             )
         })?;
-        if self.locks.is_empty() {
-            self.notes.push(LINUX_STEPS.into());
-        }
         self.locks.insert(environment.cid, lock.clone());
         self.add_in_place(&source, FileRole::Receipt, None)
     }
@@ -544,7 +558,7 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
 /// The program that runs a step's script or model.
 pub(super) fn interpreter_of(step: &Step) -> Option<Cid> {
     let has_script = step.inputs.iter().any(|input| input.kind == FileKind::Script);
-    let program = step.program.filter(|_| step.environment().is_none());
+    let program = step.program.filter(|_| !step.is_native());
     program.filter(|_| has_script || step.program_name.is_some())
 }
 

@@ -159,9 +159,9 @@ fn confirmations(description: &Description<'_>) -> String {
     )
 }
 
-/// The verdict of a Linux step does not rest on the network.
+/// The verdict of a native step rests on the network only if it names lenders.
 fn needs_network(description: &Description<'_>) -> bool {
-    description.study.steps.iter().any(|step| step.environment().is_none())
+    description.study.steps.iter().any(|step| !step.is_native() || step.is_lent())
 }
 
 fn checking(description: &Description<'_>) -> String {
@@ -200,7 +200,8 @@ fn checking(description: &Description<'_>) -> String {
 }
 
 fn rerunning(description: &Description<'_>) -> String {
-    if has_only_questions(description) {
+    let is_image = |step: &Step| step.is_native() && step.environment().is_none();
+    if has_only_questions(description) || description.study.steps.iter().all(is_image) {
         return String::new();
     }
     let programs: BTreeMap<_, _> = description

@@ -1,12 +1,20 @@
 //! The native tasks of a receipt whose replicas got different results, and what differs.
 
-use super::{owners::OwnerNames, summary::quoted};
+use super::{
+    owners::OwnerNames,
+    summary::{listed, quoted},
+};
 use crate::text;
 use identity::PublicKey;
 use objects::Cid;
 use protocol::{Body, End, Outcome, Report, Side, TaskIndex};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) const REFUTES_NOBODY: &str =
+    "Honest native programs can differ too, so this refutes nobody.";
+/// A short report names this many files of one side.
+const MAX_NAMED_FILES: usize = 3;
 
 /// A task whose replicas differed. That refutes none of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -91,6 +99,26 @@ pub fn differences(body: &Body, report: &Report) -> Vec<DifferingTask> {
     tasks
 }
 
+impl DifferingTask {
+    /// One sentence that names the task, the owners and the files.
+    pub fn text(&self, is_detailed: bool) -> String {
+        let names = |owners: &[NamedOwner]| {
+            listed(owners.iter().map(|owner| quoted(&owner.name)), is_detailed)
+        };
+        let max_files = if is_detailed { usize::MAX } else { MAX_NAMED_FILES };
+        let owners = names(&self.owners);
+        let clause = |side: &DifferingSide| {
+            format!("{} differed from {owners} in {}", names(&side.owners), side.parts(max_files))
+        };
+        let others = self.others.iter().map(clause).collect::<Vec<_>>().join("; ");
+        let task = quoted(&self.name);
+        match self.has_result {
+            true => format!("{task} has a result, but {others}."),
+            false => format!("{task} did not repeat: {others}."),
+        }
+    }
+}
+
 impl DifferingOutput {
     /// The files and the stdout in which two outcomes differ, without those that nobody signed.
     pub(super) fn between(outcomes: [&Outcome; 2]) -> Vec<Self> {
@@ -100,7 +128,7 @@ impl DifferingOutput {
                 contents.entry(&output.path).or_default()[side] = Some(output.cid);
             }
         }
-        contents.retain(|path, _| !outcomes[0].is_unsigned(path));
+        contents.retain(|path, _| !outcomes.iter().any(|outcome| outcome.is_unsigned(path)));
         let files =
             contents.into_iter().map(|(path, cids)| Self { path: Some(path.clone()), cids });
         let stdout = Self { path: None, cids: outcomes.map(|outcome| Some(outcome.stdout)) };

@@ -63,7 +63,7 @@ pub struct Files {
     pub partial: Vec<PathBuf>,
     /// Files in the directory that the receipt does not mention.
     pub unknown: Vec<PathBuf>,
-    /// The stderr and logs of Linux tasks, which may be changed or absent.
+    /// The stderr and logs of Linux and image tasks, which may be changed or absent.
     pub(super) logs: BTreeMap<PathBuf, Cid>,
 }
 
@@ -108,14 +108,14 @@ impl Files {
             }
         };
         placed.extend(crate::segments::present(&dir, optional));
-        let is_linux = body.order.payload.kind == Kind::Linux;
+        let kind = body.order.payload.kind;
         let mut logs = Vec::new();
-        for outcome in body.outcomes.iter().filter(|_| is_linux) {
+        for outcome in body.outcomes.iter().filter(|_| kind.is_lendable()) {
             logs.extend(linux::logs_among(body, outcome, &layout::files(&body.table, outcome)));
         }
         let compared = Self::compare_without(&dir, placed, &logs);
         let mut known = compared.known_paths();
-        if is_linux {
+        if kind == Kind::Linux {
             known.insert(layout::environment_lock(&dir));
         }
         let unknown = unknown_files(&dir, receipt, &known);

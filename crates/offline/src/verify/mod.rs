@@ -11,6 +11,7 @@ mod evidence;
 mod file_index;
 mod files;
 mod joined_tables;
+mod lenders;
 mod linux;
 mod local_reader;
 mod owners;

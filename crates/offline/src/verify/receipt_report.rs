@@ -4,7 +4,7 @@
 use super::{
     Files, Rerun, ValidReceipt, agreed_steps,
     breaks::{self, Break},
-    deciding_validators, items, missing_finality, network_lines,
+    deciding_validators, items, lenders, missing_finality, network_lines,
     owners::{self, OwnerNames},
     row, single_owner, skips,
     unsuccessful_tasks::UnsuccessfulTasks,
@@ -12,7 +12,7 @@ use super::{
 use crate::{exit::Exit, text};
 use identity::PublicKey;
 use protocol::{
-    Input, JobTables, NotAgreed, Placement, Report, Side, TaskIndex, TaskTable, Warning,
+    Input, JobTables, Kind, NotAgreed, Placement, Report, Side, TaskIndex, TaskTable, Warning,
 };
 use serde_json::{Value, json};
 use std::{
@@ -62,6 +62,7 @@ impl ValidReceipt {
         }
         lines.extend(self.what_ran());
         let nodes = match (skips::unchecked(self), self.report.placement) {
+            _ if job.terms.borrows => lenders::CHOICE.into(),
             (0, Placement::Fast) => {
                 "from a draw that the node that took the job could repeat".into()
             }
@@ -72,8 +73,10 @@ impl ValidReceipt {
             ),
         };
         lines.push(row("nodes", &nodes));
-        lines.extend(self.chosen_by_home());
-        lines.extend(skips::lines(self));
+        if !job.terms.borrows {
+            lines.extend(self.chosen_by_home());
+            lines.extend(skips::lines(self));
+        }
         for [one, other] in body.colocated.iter().take(LISTED) {
             let pair = format!("…{} and …{}", one.short(), other.short());
             lines.push(row("shared", &format!("nodes {pair} had the same address or subnet")));
@@ -103,6 +106,7 @@ impl ValidReceipt {
 
     pub(super) fn unsuccessful_tasks(&self) -> UnsuccessfulTasks {
         let body = &self.receipt.body;
+        let job = &body.order.payload;
         let tables = body.tables();
         let mut tasks = UnsuccessfulTasks::of(self.report.task_count(body) as usize);
         let segments = &self.report.segments;
@@ -110,11 +114,15 @@ impl ValidReceipt {
             if !body.is_checkpoint(outcome) {
                 tasks.add_result(|| name_of(&tables, outcome.task), outcome.end);
             } else if segments.last(segments.task_of(outcome.task)) == outcome.task {
-                tasks.add_without_result(name_of(&tables, outcome.task), &NotAgreed::Unfinished);
+                tasks.add_without_result(
+                    name_of(&tables, outcome.task),
+                    &NotAgreed::Unfinished,
+                    job,
+                );
             }
         }
         for (task, why) in &self.report.unsettled {
-            tasks.add_without_result(name_of(&tables, *task), why);
+            tasks.add_without_result(name_of(&tables, *task), why, job);
         }
         tasks
     }
@@ -172,8 +180,12 @@ impl ValidReceipt {
         })
     }
 
-    /// Lists refuted nodes, and tasks that rest on a verdict or went to a majority.
+    /// Lists refuted nodes, and tasks that rest on a verdict, went to a majority or differed.
     fn verdicts(&self, lines: &mut Vec<String>) {
+        if self.receipt.body.order.payload.terms.borrows {
+            lines.extend(self.difference_lines());
+            return;
+        }
         for ((node, owner), tasks) in self.refuted().iter().take(LISTED) {
             let node = self.owners().node(node, owner);
             lines.push(format!("REFUTED   {node}"));
@@ -247,6 +259,7 @@ impl ValidReceipt {
         };
         lines.push(row("OK", &signed));
         lines.extend(self.owner_lines(&owners));
+        lines.extend(self.lender_lines());
         if let Some(single_owner_note) = self.single_owner_note() {
             lines.push(format!("          {single_owner_note}"));
         }
@@ -316,9 +329,14 @@ impl ValidReceipt {
             }
             lines.push("that owners with different keys are different people".into());
         }
-        lines.push(
-            "that any task was audited: a receipt cannot show whether audits took place".into(),
-        );
+        let job = &self.receipt.body.order.payload;
+        if job.terms.borrows {
+            lines.extend(lenders::not_proven(job));
+        } else {
+            lines.push(
+                "that any task was audited: a receipt cannot show whether audits took place".into(),
+            );
+        }
         if !self.report.refuted.is_empty() && rerun.is_none() {
             lines.push(
                 "that the validators were honest about wrong results: check it with --rerun".into(),
@@ -338,7 +356,7 @@ impl ValidReceipt {
             lines.push(
                 "that these are all tasks which were added: it can leave out the last ones".into(),
             );
-        } else {
+        } else if !job.terms.borrows {
             lines.push(
                 "that the submitter did not try again until it got the nodes it wanted".into(),
             );
@@ -348,9 +366,12 @@ impl ValidReceipt {
                 "that the node which took the job and the node that it chose are independent";
             lines.push(line.into());
         }
-        if skips::unchecked(self) > 0 {
+        if !job.terms.borrows && skips::unchecked(self) > 0 {
             let line = "why candidates were passed over: only the node that took the job says so";
             lines.push(line.into());
+        }
+        if job.kind == Kind::Image {
+            lines.push("what is inside the container image".into());
         }
         lines.push("that the program is right".into());
         if self.files.is_none() {
@@ -426,6 +447,8 @@ impl ValidReceipt {
         json!({
             "holds": true,
             "contests": contests,
+            "lent": self.receipt.body.order.payload.terms.borrows,
+            "differences": self.differences(),
             "colocated": self.receipt.body.colocated,
             "network": network,
             "pinned_by": self.pinned_by,
@@ -480,7 +503,7 @@ impl ValidReceipt {
     }
 
     /// The first names of `tasks`.
-    fn task_names(&self, tasks: &[TaskIndex]) -> String {
+    pub(super) fn task_names(&self, tasks: &[TaskIndex]) -> String {
         let mut names: Vec<_> =
             tasks.iter().take(NAMED).map(|task| self.task_name(*task)).collect();
         if tasks.len() > NAMED {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::failure::Failure;
 use bytes::Bytes;
-use protocol::{Job, Outcome, TaskIndex};
+use protocol::{Job, Kind, Outcome, TaskIndex};
 use std::{
     borrow::Cow,
     collections::BTreeMap,
@@ -46,6 +46,11 @@ impl<'a> ReceiptRerun<'a> {
         inputs: &RerunInputs,
     ) -> Result<Self, Failure> {
         let body = &valid.receipt.body;
+        if body.order.payload.kind == Kind::Image {
+            let message = "nothing ran again, because these tasks ran in a container image. \
+                Nothing fixes its clock or its random numbers";
+            return Err(Failure::usage(message).next("leave out --rerun"));
+        }
         let segments = &valid.report.segments;
         let linux = valid.environment().map(LinuxRerun::new).transpose()?;
         let state_dir = inputs.state_dir.clone().filter(|_| inputs.sample.is_none());
@@ -149,8 +154,10 @@ impl<'a> ReceiptRerun<'a> {
         // A task that ended with an error may have left its files.
         remove(&dir)?;
         worker.loaded.insert(body.order.payload.program, linux.lock.clone());
-        let here =
+        let mut here =
             self.context.run(signed.task, &self.context.files, outputs_dir.cloned(), worker)?;
+        // The two digests in the report then cover the same parts.
+        here.logs.clone_from(&signed.logs);
         let found = match self.context.compare(&here) {
             Some(other_engine) => other_engine,
             None if protocol::linux::repeats(&body.table, signed, &here) => Comparison::Same,

@@ -186,8 +186,11 @@ impl ReceiptPart {
 
     /// Whether one line says all that its group does not.
     fn is_ordinary(&self) -> bool {
-        let is_plain =
-            |it: &ValidReceipt| it.report.refuted.is_empty() && it.report.agreed.is_empty();
+        let is_plain = |it: &ValidReceipt| {
+            it.report.refuted.is_empty()
+                && it.report.agreed.is_empty()
+                && !it.receipt.body.order.payload.terms.borrows
+        };
         self.check.exit() == Exit::Success && self.check.result.as_ref().is_ok_and(is_plain)
     }
 
@@ -285,7 +288,8 @@ impl ReceiptSet {
                 if let Some(outcome) = valid.report.result_of(&valid.receipt.body, *task) {
                     tasks.add_result(|| run_name.clone(), outcome.end);
                 } else if let Some(why) = valid.report.why_no_result(&valid.receipt.body, *task) {
-                    tasks.add_without_result(run_name.clone(), why);
+                    let job = &valid.receipt.body.order.payload;
+                    tasks.add_without_result(run_name.clone(), why, job);
                 }
             }
         }

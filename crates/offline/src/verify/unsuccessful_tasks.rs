@@ -2,7 +2,7 @@
 
 use super::row;
 use crate::text::{self, reason_text};
-use protocol::{End, NotAgreed};
+use protocol::{End, Job, NotAgreed};
 use std::collections::BTreeMap;
 
 /// The maximum number of reasons, and of names for one reason, in a printed list.
@@ -29,8 +29,11 @@ impl UnsuccessfulTasks {
         }
     }
 
-    pub(super) fn add_without_result(&mut self, name: String, why: &NotAgreed) {
-        let why = reason_text(why);
+    pub(super) fn add_without_result(&mut self, name: String, why: &NotAgreed, job: &Job) {
+        let why = match why {
+            NotAgreed::Dissent if job.compares_native_results() => "did not repeat",
+            _ => reason_text(why),
+        };
         let why = why.strip_prefix("not agreed: ").unwrap_or(why);
         self.without_result.push((name, why.into()));
     }

@@ -22,7 +22,7 @@ fn public(seed: u8) -> String {
     key(seed).public_key().to_openssh().unwrap()
 }
 
-fn statement(rerun: &Study) -> String {
+pub(super) fn statement(rerun: &Study) -> String {
     let mut confirmation = Confirmation::new(NOW, "Xeon".into(), false);
     confirmation.add_study(rerun);
     confirmation.encode()
@@ -52,8 +52,12 @@ impl Project {
         self.is_pinned = false;
     }
 
-    fn confirmed_by_ada(mut self, rerun: &Study) -> Self {
-        self.give_signed("rerun.json", &statement(rerun), 1, "polity");
+    pub(super) fn confirmed_by_ada(self, rerun: &Study) -> Self {
+        self.signed_by_ada(&statement(rerun))
+    }
+
+    pub(super) fn signed_by_ada(mut self, statement: &str) -> Self {
+        self.give_signed("rerun.json", statement, 1, "polity");
         self.trust(format!("{} ada", public(1)));
         self
     }

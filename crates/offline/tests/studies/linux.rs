@@ -13,7 +13,8 @@ use offline::{
     },
 };
 use protocol::{
-    Common, Job, Kind, Outcome, TaskIndex, TaskSpec, TaskTable, Witnesses, linux::linux_engine,
+    Common, Job, Kind, Outcome, TaskIndex, TaskSpec, TaskTable, Witnesses,
+    linux::{BoxVersion, linux_engine},
 };
 use std::{fs, path::Path};
 
@@ -94,8 +95,9 @@ impl Project {
         prepare: impl Fn(&mut Environment),
     ) -> Result<Study, Failure> {
         let run_task = |order: RerunOrder| -> Result<Outcome, String> {
-            let mut here = self.outcomes.iter().find(|one| one.job == order.job).unwrap().clone();
-            if order.engine == linux_engine() {
+            let is_signed = |one: &&Outcome| (one.job, one.task) == (order.job, order.task);
+            let mut here = self.outcomes.iter().find(is_signed).unwrap().clone();
+            if BoxVersion::of_engine(order.engine).is_some() {
                 assert!(order.program.starts_with(b"polity-lock"));
                 here.stderr = cid("took 4 s");
             }

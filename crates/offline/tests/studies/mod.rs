@@ -2,6 +2,7 @@
 
 mod confirmations;
 mod forms;
+mod lent;
 mod linux;
 mod project;
 mod recorded;

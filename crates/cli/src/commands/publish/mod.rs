@@ -32,9 +32,10 @@ Process Run Crate with a TRACE declaration. Nothing is uploaded.
 The data and results of private jobs stay out, and so do files that are too
 large. The publication names them by their hashes.
 
-Linux steps have no witnesses. Their locks are included, and --with-packages
-adds the packages themselves. --confirmation includes a colleague's signed
-rerun, which counts for every step that has not changed since.
+Linux steps and images have no witnesses, even if they ran at lenders. Locks are
+included, and --with-packages adds the packages themselves. Images stay out.
+--confirmation includes a colleague's signed rerun, which counts for every step
+that has not changed since.
 
 Exit codes:
   0    the publication is complete and verifies; otherwise nothing is written

@@ -20,7 +20,7 @@ use super::{
 use crate::{publication::CONFIRMATIONS_DIR, read};
 use coverage::Findings;
 use identity::Digest;
-use protocol::{TaskIndex, TaskKey};
+use protocol::{Kind, TaskIndex, TaskKey};
 use statement::{LookUp, result_digest};
 use std::{
     collections::{BTreeSet, HashMap},
@@ -123,6 +123,10 @@ impl Confirmations {
         coverage.findings.resize(self.trusted.len(), Findings::default());
         for outcome in part.outcomes() {
             coverage.tasks += 1;
+            // A signer cannot see what is inside an image either.
+            if body.order.payload.kind == Kind::Image {
+                continue;
+            }
             let Some(key) = key_of(outcome.task) else { continue };
             let signed = result_digest(body, outcome);
             let mut signers = BTreeSet::new();

@@ -4,20 +4,24 @@ mod divergence;
 mod environment;
 mod file_difference;
 
-pub use divergence::{explain_contents, explain_difference};
 pub(super) use divergence::{Divergence, NO_BLAME};
+pub use divergence::{explain_contents, explain_difference};
 pub use environment::{Environment, PackageListing};
 
 use crate::{failure::Failure, layout::ResultFile, verify::summary::StderrNotes};
 use protocol::{Body, Kind, Outcome, linux::Recording};
 
-/// Whether a file is a log of a Linux task, as its stderr is, and its stdout if it was recorded. No
-/// rerun compares these. `position` is its place in [`crate::layout::files_of`].
+/// Whether a file is a log of a Linux or image task, as its stderr is, and the stdout of a recorded
+/// step. Nothing compares these. `position` is its place in [`crate::layout::files_of`].
 pub(super) fn is_log(body: &Body, outcome: &Outcome, position: usize, file: &ResultFile) -> bool {
-    body.order.payload.kind == Kind::Linux
+    let kind = body.order.payload.kind;
+    kind.is_lendable()
         && match outcome.outputs.get(position) {
             Some(output) => protocol::linux::is_log(&body.table, &output.path),
-            None => StderrNotes::is_stderr(&file.path) || Recording::is_recorded(&body.table),
+            None => {
+                StderrNotes::is_stderr(&file.path)
+                    || (kind == Kind::Linux && Recording::is_recorded(&body.table))
+            }
         }
 }
 

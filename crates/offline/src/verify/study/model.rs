@@ -221,6 +221,21 @@ impl Step {
         self.checked()?.valid_receipts().into_iter().find_map(|valid| valid.environment())
     }
 
+    /// Whether its tasks are Linux programs or ran in an image. Such tasks have no witnesses.
+    pub fn is_native(&self) -> bool {
+        self.jobs().any(|job| job.kind.is_lendable())
+    }
+
+    /// Whether other owners could lend their machines to it.
+    pub fn is_lent(&self) -> bool {
+        self.jobs().any(|job| job.terms.borrows)
+    }
+
+    fn jobs(&self) -> impl Iterator<Item = &protocol::Job> {
+        let receipts = self.checked().into_iter().flat_map(Checked::valid_receipts);
+        receipts.map(|valid| &valid.receipt.body.order.payload)
+    }
+
     pub fn genesis(&self) -> Option<&Genesis> {
         self.check.genesis.as_ref()
     }

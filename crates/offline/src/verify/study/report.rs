@@ -487,6 +487,7 @@ impl StudyWording<'_> {
                 "Command" => ("  runs", fact),
                 "Clock" => ("  clock", fact),
                 "Logs" => ("  logs", fact),
+                "Lenders" => ("  lenders", fact),
                 "Table" => ("  table", fact),
                 "Order" => ("  order", fact),
                 "Task" => ("  task", fact),

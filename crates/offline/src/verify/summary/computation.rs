@@ -13,7 +13,7 @@ use crate::verify::{
 };
 use identity::Digest;
 use objects::{Cid, Codec};
-use protocol::{Checkpoints, flow::END_VARIABLE, linux::Recording};
+use protocol::{Checkpoints, Kind, flow::END_VARIABLE, linux::Recording};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -56,6 +56,8 @@ pub(super) struct Computation {
     pub(super) known: Option<(Runtime, &'static str)>,
     pub(super) inputs: BTreeSet<SignedInput>,
     pub(super) environment: Option<Environment>,
+    /// Whether the program is a container image.
+    pub(super) is_image: bool,
     pub(super) recording: Option<Recording>,
     /// Without the script, but the whole command of a Linux task.
     pub(super) arguments: BTreeSet<Vec<Argument>>,
@@ -133,7 +135,7 @@ impl Computation {
                 && self.has(Role::Package)
                 && paths.all(|path| path.ends_with(".whl"));
             let mut is_setting = SETTING_PREFIXES.iter().any(|start| name.starts_with(start));
-            if self.environment.is_some() {
+            if self.environment.is_some() || self.is_image {
                 is_setting = (is_setting || linux_forms::is_setting(name))
                     && !values.iter().all(|(_, value)| linux_forms::is_understood(name, value));
             }
@@ -150,6 +152,11 @@ impl Computation {
         if let Some(environment) = batch.environment {
             self.known = Some((Runtime::Linux, linux_forms::PROGRAM_NAME));
             self.environment = Some(environment.clone());
+        }
+        if batch.kind == Kind::Image {
+            // An image's order may name any CID.
+            self.known = None;
+            self.is_image = true;
         }
         self.tasks += batch.task_count();
         self.seeds.insert(batch.seed);
@@ -217,10 +224,12 @@ impl Computation {
                 files,
                 &python_paths,
             ),
+            None if self.is_image => RoleContext::with_script(None, None, files, &python_paths),
             None => RoleContext::new(runtime, &batch.arguments, files, &python_paths),
         };
         self.lacks_script |= context.is_interpreter() && context.script.is_none();
         let skipped = match batch.arguments.as_slice() {
+            _ if self.is_image => 0,
             [option, code, ..]
                 if is_runner(&option.text, Cid::of(Codec::Raw, code.text.as_bytes())) =>
             {

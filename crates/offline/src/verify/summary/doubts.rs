@@ -2,6 +2,7 @@
 
 use super::{
     Summary, Verdict,
+    lending::{CHOSEN_LENDERS, OPAQUE_IMAGE, TRUSTED_LENDERS},
     programs::Runtime,
     quoted,
     roles::{Role, split_last},
@@ -61,7 +62,10 @@ impl Summary {
     /// The doubts that belong in a headline.
     pub(in crate::verify) fn limits(&self) -> impl Iterator<Item = &'static str> {
         let mut limits = Vec::new();
-        if !self.divergences.is_empty() || self.coverage().has_differences() {
+        if !self.divergences.is_empty()
+            || self.coverage().has_differences()
+            || self.has_unrepeated_tasks()
+        {
             limits.push("tasks did not repeat");
         }
         if !self.inputs.differing.is_empty() {
@@ -79,6 +83,7 @@ impl Summary {
         let computation = &self.computation;
         let mut found = Vec::new();
         match computation.known {
+            None if computation.is_image => found.push("nothing shows what is in the image"),
             None if computation.has(Role::Script) => found.push("the script may not have run"),
             None => found.push("the program is unknown"),
             Some(_) if computation.lacks_script => found.push("no script shows what ran"),
@@ -92,6 +97,9 @@ impl Summary {
         }
         found.extend(self.roles().into_iter().filter_map(|role| role.doubt()?.1));
         found.extend(self.linux_replacements());
+        if self.misleading_logs().next().is_some() {
+            found.push("some outputs are unchecked logs");
+        }
         found
     }
 
@@ -107,7 +115,12 @@ impl Summary {
 
     /// Orders the steps of a study, so that the first says whom a reader has to trust.
     pub(in crate::verify) fn strength(&self, verdict: Verdict) -> impl Ord {
-        (!self.rests_on_author(verdict), self.verdict, self.signers.majority)
+        (
+            !self.rests_on_author(verdict),
+            self.verdict,
+            self.lending.is_none(),
+            self.signers.majority,
+        )
     }
 
     /// Whom a reader has to trust for results with this verdict, some of whose tasks may be witnessed.
@@ -124,6 +137,7 @@ impl Summary {
             _ if signers.is_vouched_for() => {
                 "the owners whose keys you gave: most of them computed each result.".into()
             }
+            Verdict::Agreed if self.lending.is_some() => TRUSTED_LENDERS.into(),
             Verdict::Agreed => format!(
                 "that these owners are honest, and not the author under other names. The author \
                  and {} could fake a result together.",
@@ -147,7 +161,10 @@ impl Summary {
             };
         }
         if verdict == Verdict::Agreed {
-            whom.push_str(" The author can block the network's random audits.");
+            whom.push_str(match self.lending {
+                Some(_) => CHOSEN_LENDERS,
+                None => " The author can block the network's random audits.",
+            });
         }
         let relies_on_network = match verdict {
             Verdict::Confirmed if has_witnesses => {
@@ -187,6 +204,7 @@ impl Wording<'_> {
     pub(super) fn doubts(&self) -> Vec<String> {
         let Summary { computation, inputs, results, unsigned, caveats, .. } = self.summary;
         let mut doubts = self.doubts_about_reruns();
+        doubts.extend(self.doubts_about_lenders());
         let (confirmations, coverage) = (&self.summary.confirmations, self.summary.coverage());
         doubts.extend(confirmations.doubts_about_tasks(coverage, self.is_detailed));
         if !inputs.is_of_study {
@@ -195,6 +213,10 @@ impl Wording<'_> {
         doubts.extend(self.doubts_about_owners());
         doubts.extend(self.doubts_about_code());
         doubts.extend(self.doubts_about_environment());
+        doubts.extend(introduced((
+            "These files may look like results, but are logs that nothing checks",
+            self.names(self.summary.misleading_logs()),
+        )));
         doubts.extend(self.doubts_about_data());
         let differing = inputs.differing.iter().map(|(path, cid)| match inputs.found.get(cid) {
             Some(signed) => {
@@ -313,6 +335,7 @@ impl Wording<'_> {
         let Summary { computation, inputs, sources, .. } = self.summary;
         let scripts = computation.with_role(Role::Script).count();
         let program = match (computation.known, scripts) {
+            _ if computation.is_image => Some(OPAQUE_IMAGE),
             (None, 0) => Some(
                 "Polity does not know this program, which could write any result. \
                  Ask the author for its source.",

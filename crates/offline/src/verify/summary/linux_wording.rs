@@ -59,13 +59,10 @@ impl Summary {
         if !self.computation.settings().is_empty() {
             found.push("variables can change what ran");
         }
-        if self.misleading_logs().next().is_some() {
-            found.push("some outputs are unchecked logs");
-        }
         found
     }
 
-    fn misleading_logs(&self) -> impl Iterator<Item = &String> {
+    pub(super) fn misleading_logs(&self) -> impl Iterator<Item = &String> {
         self.logs.iter().filter(|log| !LOG_SUFFIXES.iter().any(|end| log.ends_with(end)))
     }
 }
@@ -118,10 +115,6 @@ impl Wording<'_> {
                 "No script names these variables, so they may be settings of a library",
                 self.names(&sources.unexplained_variables),
             ),
-            (
-                "These files may look like results, but are logs that nothing checks",
-                self.names(self.summary.misleading_logs()),
-            ),
         ];
         doubts.extend(lists.into_iter().filter_map(introduced));
         doubts
@@ -170,9 +163,18 @@ impl Wording<'_> {
     }
 
     pub(super) fn logs(&self) -> String {
-        match self.summary.logs.as_slice() {
-            [] => String::new(),
-            logs => format!("{}, not compared: {}", plural(logs.len(), "file"), self.names(logs)),
+        let Summary { logs, lending, .. } = self.summary;
+        let mut parts = Vec::new();
+        if lending.as_ref().is_some_and(|lending| lending.has_unsigned_logs) {
+            parts.push("No lender signs stderr or logs, so they prove nothing.".into());
         }
+        if !logs.is_empty() {
+            parts.push(format!(
+                "{}, not compared: {}",
+                plural(logs.len(), "file"),
+                self.names(logs)
+            ));
+        }
+        parts.join(" ")
     }
 }

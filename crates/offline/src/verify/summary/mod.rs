@@ -3,6 +3,7 @@
 mod computation;
 mod doubts;
 mod imports;
+mod lending;
 mod linux_forms;
 mod linux_wording;
 mod local_inputs;
@@ -27,6 +28,7 @@ pub(super) use wording::{MAX_CHARS, abridged, listed, seed_text};
 use super::{
     Checked, JoinedTable, ReceiptCheck, SampleReport, SignerKeys, ValidReceipt,
     confirmations::{Confirmations, Coverage},
+    differences::REFUTES_NOBODY,
     linux::Divergence,
     rerun_report::Comparison,
 };
@@ -39,6 +41,7 @@ use crate::{
 };
 use computation::Computation;
 use identity::PublicKey;
+use lending::Lending;
 use local_inputs::LocalInputs;
 use protocol::{Outcome, Receipt, TaskIndex, Witnesses, Witnessing};
 use serde::Serialize;
@@ -106,7 +109,7 @@ pub struct Review {
     pub confirmations: Vec<PathBuf>,
     pub signers: SignerKeys,
     /// Whether results need no known network if their verdict does not rest on one. That always
-    /// holds for Linux tasks.
+    /// holds for Linux and image tasks.
     pub is_network_optional: bool,
 }
 
@@ -150,10 +153,11 @@ pub struct Summary {
     unsigned: Vec<String>,
     /// Clauses about failed tasks, recoveries and the like.
     caveats: Vec<String>,
-    /// The logs of Linux tasks that lie among the results.
+    /// The logs of Linux and image tasks that lie among the results.
     logs: Vec<String>,
     /// The Linux tasks that did not repeat, with their names.
     divergences: Vec<(String, Divergence)>,
+    lending: Option<Lending>,
 }
 
 /// A valid receipt, and those of its tasks that belong to the run.
@@ -316,6 +320,7 @@ impl Summary {
             caveats,
             logs,
             divergences,
+            lending: Lending::of(&parts),
         })
     }
 
@@ -407,6 +412,10 @@ fn failures_of(check: &ReceiptCheck, base: &Path) -> Vec<String> {
         }
     };
     let mut failures = Vec::from_iter(valid.missing_result());
+    if valid.report.settled.is_empty() {
+        let differences = valid.differences();
+        failures.extend(differences.iter().map(|task| task.text(false) + " " + REFUTES_NOBODY));
+    }
     failures.extend(valid.environment().and_then(|environment| environment.fault.clone()));
     if let Some(files) = &valid.files {
         for (path, difference) in &files.wrong {

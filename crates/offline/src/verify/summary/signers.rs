@@ -126,8 +126,9 @@ impl Signers {
             let confirmed = confirmations.has_trusted().then(|| &confirmed[&part.valid.report.job]);
             signers.add_tasks(&part, &witnessing, review, confirmed);
         }
-        let is_linux = parts.iter().all(|part| part.valid.environment.is_some());
-        signers.needs_no_network = (review.is_network_optional || is_linux)
+        let is_native =
+            parts.iter().all(|part| part.valid.receipt.body.order.payload.kind.is_lendable());
+        signers.needs_no_network = (review.is_network_optional || is_native)
             && [Verdict::Agreed, Verdict::Witnessed].iter().all(|verdict| !signers.has(*verdict));
         signers.verdicts.values_mut().for_each(|verdicts| verdicts.sort_unstable());
         Ok(signers)
@@ -162,8 +163,11 @@ impl Signers {
             self.dominant_owner.or_else(|| dominant_owner(witnessing, &report.submitter));
         let times = part.valid.receipt.body.parts.iter().map(|part| part.header.time);
         self.recorded = times.fold(self.recorded, Time::max);
-        let owners =
-            witnessing.validators.seats.keys().filter(|_| part.valid.environment.is_none());
+        // Native tasks have neither witnesses nor disputes.
+        if part.valid.receipt.body.order.payload.kind.is_lendable() {
+            return;
+        }
+        let owners = witnessing.validators.seats.keys();
         self.missing.extend(owners.filter(|owner| witnessing.missing_from(owner) > 0));
         for task in &part.tasks {
             let refuted = report.refuted.get(task).into_iter().flatten();
@@ -187,6 +191,9 @@ impl Signers {
         let pins = &review.owners;
         let report = &part.valid.report;
         let body = &part.valid.receipt.body;
+        // No honest node of another owner runs such a job.
+        let is_for_own_nodes =
+            body.order.payload.kind.is_lendable() && !body.order.payload.terms.borrows;
         let reruns = part.valid.rerun.iter().flat_map(|rerun| &rerun.0);
         let repeated: BTreeSet<_> = reruns
             .filter(|rerun| rerun.found == Comparison::Same)
@@ -240,8 +247,7 @@ impl Signers {
             let counts = |owner: &PublicKey| counted.iter().any(|(_, other)| other == owner);
             let verdict = if repeated.contains(task) {
                 Verdict::Repeated
-            } else if part.valid.environment.is_some() || (others == 0 && !is_decided) {
-                // Whoever signs a Linux task risks nothing by a lie.
+            } else if is_for_own_nodes || (others == 0 && !is_decided) {
                 Verdict::AuthorOnly
             } else if witnessing.validators.is_majority(counts)
                 && witnessing.epoch >= review.min_epoch

@@ -33,6 +33,8 @@ impl Step {
             self.title = "a model".into();
         } else if computation.environment.is_some() {
             self.title = "a Linux command".into();
+        } else if computation.is_image {
+            self.title = "a container image".into();
         }
         let mut kinds = BTreeMap::new();
         for input in computation.inputs {

@@ -53,6 +53,7 @@ impl Summary {
             ("Packages", wording.packages()),
             ("Clock", wording.clock()),
             ("Logs", wording.logs()),
+            ("Lenders", wording.lenders()),
         ]);
         if !self.computation.seeds.iter().all(is_default_seed) {
             settings.push(("Seed", wording.seeds()));
@@ -106,6 +107,9 @@ impl Wording<'_> {
         }
         let program = match computation.known {
             Some((_, name)) => name.into(),
+            None if computation.is_image => {
+                self.list(computation.program.map(|cid| format!("a container image: {cid}")))
+            }
             None => self.list(computation.program.map(|cid| match inputs.found.get(&cid) {
                 Some(path) => format!("unknown, found as {}", self.paths([path])),
                 None => format!("unknown: {cid}"),
@@ -121,6 +125,7 @@ impl Wording<'_> {
                 self.summary.trust(self.summary.verdict, signers.has(Verdict::Witnessed)),
             ),
             ("Author", format!("{authors} ran {tasks} on {}", date(signers.recorded))),
+            ("Lenders", self.lenders()),
             ("Script", script),
             ("Modules", self.inputs(Role::Module)),
             ("Program", program),
