@@ -10,16 +10,27 @@ from .encoding import (
     cbor,
     cid_of,
     distinct,
+    file_cid,
     merkle_root,
     sha256,
     tagged_hash,
 )
 from .shapes import SHARED
-from .tasks import Task, list_tasks
+from .tasks import Task, is_among, list_tasks
 from .verdict import require
 
 # The node and the hidden value of each commit, by task and attempt.
 Commits = dict[tuple[int, int], tuple[bytes, bytes]]
+
+
+def outcome_digest(outcome: Map) -> bytes:
+    """The digest that executors sign. That of a compared outcome leaves out its logs."""
+    if "logs" in outcome:
+        outputs = [
+            file for file in outcome["outputs"] if not is_among(file["path"], outcome["logs"])
+        ]
+        outcome = outcome | {"outputs": outputs, "stderr": file_cid(b"")}
+    return sha256(cbor(outcome))
 
 
 def commitment(node: bytes, salt: bytes, outcome: bytes) -> bytes:
@@ -69,8 +80,8 @@ class Unpacker:
         self._cids = _Pool("cids", packed["cids"])
         table = self._table()
         self.tasks = list_tasks(self._job, table, packed.get("added", []))
-        outcomes = [self._outcome(entry["o"]) for entry in packed["outcomes"]]
-        self._digests = {outcome["task"]: sha256(cbor(outcome)) for outcome in outcomes}
+        outcomes = [self._outcome(entry) for entry in packed["outcomes"]]
+        self._digests = {outcome["task"]: outcome_digest(outcome) for outcome in outcomes}
         self._first_commits: Commits = {}
         self._commits = _Pool("commits", self._commit_batches())
         self._reveals = _Pool("reveals", self._reveal_batches())
@@ -107,10 +118,10 @@ class Unpacker:
             table["tasks"].append(row)
         return table
 
-    def _outcome(self, packed: list[Any]) -> Map:
-        index, end, fuel, outputs, stdout, stderr = packed
+    def _outcome(self, packed: Map) -> Map:
+        index, end, fuel, outputs, stdout, stderr = packed["o"]
         task = self._task(index)
-        return {
+        outcome = {
             "job": task.statement_id,
             "task": index,
             "end": end,
@@ -120,6 +131,9 @@ class Unpacker:
             "stdout": self._cids.take(stdout),
             "stderr": self._cids.take(stderr),
         }
+        if "l" in packed:
+            outcome["logs"] = packed["l"]
+        return outcome
 
     def _commit_batches(self) -> list[Map]:
         commitments: dict[tuple[bytes, int, int], bytes] = {}

@@ -9,7 +9,7 @@ from .archive import Archive
 from .encoding import Map, cid_text
 from .paths import directories_above, is_within
 from .step import EMPTY_CID, File, Step
-from .tasks import Task, is_linux
+from .tasks import Task, is_linux, is_native
 from .verdict import checking, require, unknown_if
 
 CHECKPOINT_MODULE = "polity_checkpoint.py"
@@ -198,9 +198,10 @@ def _list_needs(step: Step) -> list[Need]:
     for task_name, run_task in step.run.tasks.items():
         task = run_task.signed
         linux = is_linux(run_task.receipt.job)
-        script = None if linux else _script_name(task.table)
+        native = is_native(run_task.receipt.job)
+        script = None if native else _script_name(task.table)
         cids = {file["name"]: cid_text(file["cid"]) for file in task.inputs}
-        if script not in cids and not linux:
+        if script not in cids and not native:
             cids[PROGRAM] = cid_text(run_task.receipt.job["program"])
         if task.row["stdin"] is not None and cid_text(task.row["stdin"]) != EMPTY_CID:
             cids[STDIN] = cid_text(task.row["stdin"])

@@ -9,7 +9,7 @@ from .links import Links
 from .paths import is_within
 from .reader import Reader
 from .step import EMPTY_CID, File, Step, assign_shared_paths
-from .tasks import is_linux
+from .tasks import is_native
 from .verdict import UnpinnedError, Verdict, checking, require
 
 
@@ -42,8 +42,8 @@ def verify(zip_path: Path, reader: Reader) -> Verdict:
 
 
 def _needs_network(step: Step, reader: Reader) -> bool:
-    linux = all(is_linux(receipt.job) for receipt in step.run.receipts.values())
-    return step.rests_on_network or not (linux or reader.keys)
+    native = all(is_native(receipt.job) for receipt in step.run.receipts.values())
+    return step.rests_on_network or not (native or reader.keys)
 
 
 def _final_files(archive: Archive, links: Links) -> list[File]:

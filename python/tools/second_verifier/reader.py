@@ -77,6 +77,8 @@ class Reader:
         verdict = judge.verdict(index)
         if self._confirmations and (not self.is_pinned or judge.has_dominant_owner):
             verdict = min(verdict, Verdict.AGREED)
+        if receipt.job.get("kind") == "image":
+            return verdict
         lock = cid_text(receipt.job["program"]) if is_linux(receipt.job) else ""
         if any(confirmation.is_altered.get(lock) for confirmation in self._confirmations):
             return verdict

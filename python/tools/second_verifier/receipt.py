@@ -4,15 +4,23 @@ from collections import defaultdict
 from typing import Any
 
 from .body import Commits, Unpacker, commitment, set_digest
+from .differences import check_differences, check_outputs
 from .encoding import Map, ascending, cbor, check_signed, cid_of, distinct, is_included, tagged_hash
 from .ledger import Ledger, check_key_changes
-from .paths import is_plain_path
-from .tasks import CHECKPOINT, LINUX_ENGINE, check_segments, check_tables, is_linux
+from .shapes import MAX_LEAVES
+from .tasks import (
+    CHECKPOINT,
+    ENGINES,
+    check_segments,
+    check_tables,
+    is_compared,
+    is_lent,
+    is_native,
+)
 from .verdict import require
 
 MAX_REPLICAS = 64
 MAX_COLOCATED = 64
-MAX_LEAVES = 1024
 FIRST_RULES_WITH_HOME = 8
 
 
@@ -41,6 +49,7 @@ class Receipt:
         for part in body["parts"]:
             self._check_part(part)
         self._check_outcomes(body)
+        check_differences(body, self.ledger)
         self._check_colocated(body.get("colocated", []))
         self.segments = check_segments(self.job, self.tasks, self.outcomes)
 
@@ -54,15 +63,27 @@ class Receipt:
         require(self.job["network"] == network, "the order is for another network")
         replicas = self.job["verification"]
         require(1 <= replicas["k"] <= replicas["n"] <= MAX_REPLICAS, "k or n is out of range")
-        if is_linux(self.job):
-            require(replicas["n"] == 1, "a Linux job has several replicas")
-            require(self.job["engine"] == LINUX_ENGINE, "a Linux job has another engine")
-            require("checkpoints" not in self.job.get("terms", {}), "a Linux job has checkpoints")
+        self._check_kind()
         require(self.job["issued"] < self.job["expires"], "the order expires before it is issued")
         require(self.job.get("owner") != order["by"], "the order repeats its signer as owner")
         keys = check_key_changes(key_changes, network).get(self.author, [self.author])
         require(order["by"] in keys, "the order is not signed by its author")
         require(self.author in self.ledger.owners.values(), "the author owns no known node")
+
+    def _check_kind(self) -> None:
+        job = self.job
+        terms = job.get("terms", {})
+        if is_native(job):
+            has_one_replica = job["verification"]["n"] == 1
+            require(has_one_replica or is_compared(job), "a native job has several replicas")
+            require("checkpoints" not in terms, "a native job has checkpoints")
+        for kind, engines in ENGINES.items():
+            fits = (job.get("kind") == kind) == (job["engine"] in engines)
+            require(fits, "the kind of the job has another engine")
+        if is_lent(job):
+            require(is_native(job), "a lent job is not native")
+            is_plain = job["placement"] == "fast" and "price" not in terms
+            require(is_plain, "a lent job is sealed or has a price")
 
     def _check_signed_by_home(self, signed: Map, domain: str) -> None:
         check_signed(signed, domain, self.ledger.network)
@@ -149,6 +170,8 @@ class Receipt:
         owners = {self.ledger.owners[node] for node in executors}
         independent = executors if self.ledger.counts_nodes else owners
         require(len(independent) >= needed, f"task {task} has too few independent executors")
+        if is_compared(self.job):
+            require(not skipped and "first" not in agreed, "the receipt says lenders were drawn")
         if "first" in agreed:
             require(agreed["first"] in executors, "the first executor did not compute its task")
             require(self.job["placement"] == "fast", "a sealed job has a first executor")
@@ -163,10 +186,9 @@ class Receipt:
         listed = [outcome["task"] for outcome in body["outcomes"]]
         require(listed == agreed, "the outcomes are not those of the agreed tasks")
         for outcome in body["outcomes"]:
-            paths = [output["path"] for output in outcome["outputs"]]
-            require(ascending(paths), "the outputs do not ascend")
-            for path in paths:
-                require(is_plain_path(path), f"the output {path!r} is not a plain path")
+            check_outputs(outcome)
+            logs = self.tasks[outcome["task"]].log_paths if is_compared(self.job) else None
+            require(outcome.get("logs") == logs, "an outcome names other logs than its table")
 
     def _check_colocated(self, pairs: list[list[bytes]]) -> None:
         require(len(pairs) <= MAX_COLOCATED and ascending(pairs), "the colocated pairs are invalid")

@@ -40,7 +40,7 @@ def _check_map(value: Any, shape: dict[str, Any], where: str) -> None:
         unknown_if(field not in shape or name.startswith("?"), f"the field {name!r} of {where}")
         if field != name:
             empty = item is None or item is False or item in ([], {})
-            allowed = name == "kept_invitations"
+            allowed = name in ("kept_invitations", "logs", "l")
             require(allowed or not empty, f"{where}.{name} is empty and must be left out")
         check_shape(item, shape[field], f"{where}.{name}")
     for field in shape:
@@ -105,9 +105,10 @@ SIGNATURE = _bytes(64)
 CID = is_cid
 PAIR = (str, str)
 EMPTY_LIST = ()
+MAX_LEAVES = 1024
 INCLUSION = {"index": UINT, "size": UINT, "path": [DIGEST]}
 
-RULES = range(1, 11)
+RULES = range(1, 12)
 GENESIS = {
     "version": 1,
     "name": str,
@@ -160,7 +161,7 @@ JOB = {
     "expires": UINT,
     "nonce": DIGEST,
     "?owner": KEY,
-    "?kind": "linux",
+    "?kind": _one_of("linux", "image"),
     "?terms": {
         "?checkpoints": {"segments": UINT, "state_bytes": UINT},
         "?priority": object,
@@ -168,6 +169,7 @@ JOB = {
         "?needs": object,
         "?price": object,
         "?budget": object,
+        "?borrows": True,
     },
 }
 INPUT = {"name": str, "cid": CID, "size_bytes": UINT}
@@ -188,22 +190,9 @@ REASON = _one_of(
     "poison",
     "over_budget",
     "unfinished",
+    "dissent",
     {"after": CID},
 )
-SHARED = {
-    "genesis": GENESIS,
-    "order": _signed(JOB),
-    "unsettled": [(TASK, REASON)],
-    "vouchers": EMPTY_LIST,
-    "dissent": EMPTY_LIST,
-    "ruled": EMPTY_LIST,
-    "verdicts": EMPTY_LIST,
-    "?added": [ADDED_TABLE],
-    "?membership": MEMBERSHIP,
-    "?hand_overs": [HAND_OVER],
-    "?key_changes": [_signed(KEY_CHANGE)],
-    "?colocated": [(KEY, KEY)],
-}
 TRAP = _one_of(
     "unreachable",
     "memory_out_of_bounds",
@@ -222,6 +211,38 @@ SKIP_REASON = _one_of(
 )
 SKIP = {"node": KEY, "reason": SKIP_REASON}
 END = _one_of({"exit": EXIT_CODE}, {"trap": TRAP}, "out_of_fuel", "out_of_memory", "output_limit")
+OUTCOME = {
+    "job": CID,
+    "task": TASK,
+    "end": END,
+    "fuel": UINT,
+    "fingerprint": DIGEST,
+    "outputs": [{"path": str, "cid": CID, "size_bytes": UINT}],
+    "stdout": CID,
+    "stderr": CID,
+    "?logs": [str],
+}
+STATEMENT = _signed({"job": CID, "count": UINT, "root": DIGEST})
+WHOLE_REVEAL = (TASK, ATTEMPT, DIGEST, DIGEST, _bytes(16))
+CLAIM = {
+    "commit": {"statement": STATEMENT, "leaf": (TASK, ATTEMPT, DIGEST), "proof": INCLUSION},
+    "reveal": {"statement": STATEMENT, "leaf": WHOLE_REVEAL, "proof": INCLUSION},
+}
+SHARED = {
+    "genesis": GENESIS,
+    "order": _signed(JOB),
+    "unsettled": [(TASK, REASON)],
+    "vouchers": EMPTY_LIST,
+    "dissent": [{"statement": STATEMENT, "leaves": _at_least_one(WHOLE_REVEAL)}],
+    "ruled": EMPTY_LIST,
+    "verdicts": EMPTY_LIST,
+    "?added": [ADDED_TABLE],
+    "?membership": MEMBERSHIP,
+    "?hand_overs": [HAND_OVER],
+    "?key_changes": [_signed(KEY_CHANGE)],
+    "?contests": [{"task": TASK, "claims": _at_least_one(CLAIM), "outcomes": [OUTCOME]}],
+    "?colocated": [(KEY, KEY)],
+}
 HOME = {"by": KEY, "signature": SIGNATURE}
 FILE = (_one_of(str, None), UINT, UINT)
 COMMIT = (TASK, ATTEMPT, _one_of(DIGEST, None))
@@ -244,7 +265,7 @@ PACKED = {
     "tasks": _at_least_one((str, [FILE], _one_of(UINT, None), [PAIR])),
     "?axes": [AXIS],
     "?common": COMMON,
-    "outcomes": [{"o": (TASK, END, UINT, [FILE], UINT, UINT)}],
+    "outcomes": [{"o": (TASK, END, UINT, [FILE], UINT, UINT), "?l": [str]}],
     "commits": [(None, None, None, KEY, SIGNATURE, _at_least_one(COMMIT))],
     "reveals": [(None, None, None, KEY, SIGNATURE, _at_least_one(REVEAL))],
     "parts": [PART],

@@ -12,6 +12,11 @@ SUCCESS = {"exit": 0}
 CHECKPOINT = {"exit": 85}
 STATE = "_polity_state/"
 LINUX_ENGINE = tagged_hash("polity linux task", b"1")
+# The engines that each native kind may name.
+ENGINES = {
+    "linux": (LINUX_ENGINE, tagged_hash("polity linux task", b"2")),
+    "image": (tagged_hash("polity image task", b"1"),),
+}
 
 
 @dataclass
@@ -56,14 +61,19 @@ class Task:
         """Whether a Linux task has the variable of `polity record`."""
         return "POLITY_RECORDED_IN" in dict(self.common.get("env", []))
 
+    @property
+    def log_paths(self) -> list[str]:
+        """The pieces of `POLITY_LOGS`."""
+        value = dict(self.common.get("env", [])).get("POLITY_LOGS")
+        return [] if value is None else list(value.split(":"))
+
     def is_log(self, job: Map, output: str) -> bool:
         """Whether an output need not repeat."""
-        logs = dict(self.common.get("env", [])).get("POLITY_LOGS", "").split(":")
-        return is_linux(job) and any(log and is_within(output, log) for log in logs)
+        return is_native(job) and is_among(output, self.log_paths)
 
     def is_log_stream(self, job: Map, stream: str) -> bool:
         """Whether `stdout` or `stderr` need not repeat."""
-        return is_linux(job) and (stream == "stderr" or self.is_recorded)
+        return is_native(job) if stream == "stderr" else is_linux(job) and self.is_recorded
 
     def substitute(self, template: str, name: str) -> str:
         """Replaces `{}` by the name, and `{x}` by the task's parameter `x`."""
@@ -83,12 +93,12 @@ class Task:
         inputs = [[file["name"], file["cid"]] for file in self.inputs]
         given = [self.arguments, self.variables, inputs, self.row["stdin"]]
         seed = tagged_hash("polity task seed", job["seed"], cbor(given))
-        if is_linux(job):
+        if is_native(job):
             output_bytes = job["limits"]["output_bytes"]
             places = self.common.get("places", [])
             variables = len(self.common.get("env", []))
-            linux = [job["program"], seed, job["engine"], output_bytes, places, variables]
-            return tagged_hash("polity linux task key", cbor(linux))
+            native = [job["program"], seed, job["engine"], output_bytes, places, variables]
+            return tagged_hash(f"polity {job['kind']} task key", cbor(native))
         limits = [job["limits"][name] for name in ("fuel", "memory_bytes", "output_bytes")]
         computation = [job["program"], seed, job["engine"], *limits]
         if "places" in self.common:
@@ -99,6 +109,26 @@ class Task:
 def is_linux(job: Map) -> bool:
     """Whether the job's tasks are Linux programs."""
     return job.get("kind") == "linux"
+
+
+def is_native(job: Map) -> bool:
+    """Whether the job's tasks are Linux programs, or run in an image."""
+    return job.get("kind") in ENGINES
+
+
+def is_lent(job: Map) -> bool:
+    """Whether other owners may run the job's native tasks."""
+    return "borrows" in job.get("terms", {})
+
+
+def is_compared(job: Map) -> bool:
+    """Whether several lenders must get the same result."""
+    return is_lent(job) and bool(job["verification"]["k"] > 1)
+
+
+def is_among(output: str, logs: list[str]) -> bool:
+    """Whether an output is at or below one of these paths."""
+    return any(log and is_within(output, log) for log in logs)
 
 
 def list_tasks(job: Map, table: Map, added: list[Map]) -> list[Task]:

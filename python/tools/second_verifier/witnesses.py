@@ -6,7 +6,7 @@ from .encoding import Map, cbor, decode_file
 from .ledger import Ledger, max_faulty
 from .receipt import Receipt
 from .shapes import WITNESSES, check_shape
-from .tasks import is_linux
+from .tasks import is_lent, is_native
 from .verdict import Verdict, require
 
 
@@ -28,7 +28,7 @@ class Witnesses:
         self.ledgers.append(ledger)
         for packed in receipts:
             receipt = Receipt(packed, trusted_hash)
-            require(not is_linux(receipt.job), "a Linux job cannot be a witness")
+            require(not is_native(receipt.job), "a native job cannot be a witness")
             self.ledgers.append(receipt.ledger)
             for index, outcome in receipt.outcomes.items():
                 key = receipt.tasks[index].key(receipt.job)
@@ -52,10 +52,11 @@ class Judge:
     def verdict(self, index: int) -> Verdict:
         """Judges one index that has an outcome."""
         judged = self._judged
-        if is_linux(judged.job):
-            return Verdict.AUTHOR_ONLY
-        task = judged.tasks[index]
         executors = judged.executors[index]
+        by_author = all(judged.ledger.owners[node] == judged.author for node in executors)
+        if is_native(judged.job):
+            return Verdict.AGREED if is_lent(judged.job) and not by_author else Verdict.AUTHOR_ONLY
+        task = judged.tasks[index]
         claimed = _comparable(judged.outcomes[index])
         outcomes = [(node, claimed) for node in executors]
         outcomes += self._outcomes[task.key(judged.job)].items()
@@ -73,7 +74,6 @@ class Judge:
                 remaining -= dissenting - supporting
             require(self._have_majority(remaining), f"too many witnesses contradict {task.name!r}")
 
-        by_author = all(judged.ledger.owners[node] == judged.author for node in executors)
         if by_author and self._seats(supporting - {judged.author}) == 0:
             return Verdict.AUTHOR_ONLY
         if not self._doubtful and self._have_majority(supporting):
