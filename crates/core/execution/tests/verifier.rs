@@ -8,7 +8,7 @@ mod fixture;
 
 use bytes::Bytes;
 use execution::{Config, Engine, RunRequest, RunResult};
-use fixture::{disputed, key, network, proven, segments, standing, witnessed};
+use fixture::{disputed, key, lent, network, proven, segments, standing, witnessed};
 use identity::{Digest, NetworkId, Signed, canonical};
 use objects::{Cid, Codec};
 use protocol::{
@@ -44,6 +44,13 @@ async fn the_committed_verifier_accepts_todays_receipts_and_refuses_todays_forge
     let forgeries = proven::forgeries().into_iter().map(|(name, _, body)| (name, body));
     for (name, body) in forgeries.chain(proven::without_finality()).chain(segments::forgeries()) {
         verifier.expect(NOT_VERIFIED, name, sealed(body).encode(), network()).await;
+    }
+    for (name, _, body) in lent::forgeries() {
+        verifier.expect(NOT_VERIFIED, name, sealed(body).encode(), network()).await;
+    }
+    for (name, body) in lent::genuine() {
+        let answer = verifier.run(name, vec![("file", sealed(body).encode())], network()).await;
+        assert_eq!(answer["overview"]["verdict"], "agreed", "{OUT_OF_DATE}\n{name}: {answer}");
     }
     let receipt = witnessed::computed(101, witnessed::TRUE_FUEL, |_| {}).encode();
     let failing = witnessed::failing_witnesses().into_iter().map(|(_, file)| ("failed", file));
