@@ -104,8 +104,9 @@ def run(
     requirements: packages that a script imports: a file as pip reads it, or a list such as
         ['tomlkit>=0.13']. Your pip fetches those that the interpreter lacks and that are pure
         Python. A list from `pip freeze` works, too.
-    linux: runs a script, a notebook or a command at native speed on your own machines, with the
-        packages of polity.lock. The first call writes that file, and waits for the downloads.
+    linux: runs a script, a notebook or a command at native speed, with the packages of
+        polity.lock. The first call writes that file, and waits for the downloads. The tasks run on
+        your own machines; with `verify` or `owners`, on those of owners who lend to you.
     as_of: for Linux tasks, locks the packages that existed on this day, such as '2021-03-01'.
     logs: files or directories that Linux tasks write and that need not repeat.
     cpus: the cores reserved for each task. A Linux task sees that many, or one by default.
@@ -139,12 +140,10 @@ def run(
         _linux.refuse(
             private=private,
             witness=witness,
-            verify=verify not in (None, "single", "1of1"),
             segments=segments is not None,
             state_limit=state_limit is not None,
             fuel=fuel is not None,
             gpus=bool((needs or {}).get("gpus")),
-            owners=bool(owners),
             price=price is not None,
             budget=budget is not None,
             network=network is not None,

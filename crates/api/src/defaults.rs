@@ -2,7 +2,9 @@
 
 use crate::Status;
 use identity::{Digest, PublicKey};
-use protocol::{DAY_MS, Distinct, Job, Limits, Placement, Verification};
+use protocol::{
+    DAY_MS, Distinct, Job, Limits, NodeRequirements, Placement, Verification, linux::BoxVersion,
+};
 
 /// How long a job may take, in milliseconds.
 pub const LIFETIME_MS: u64 = DAY_MS;
@@ -28,7 +30,7 @@ pub fn lifetime_for(limits: &Limits, tasks: usize) -> u64 {
 }
 
 /// Whether a job of the home's owner has [`Limits::UNLIMITED`] as its defaults, because it is free
-/// and only that owner's nodes may run it. `nodes` are all admitted nodes, each with its owner.
+/// and only that owner's nodes, or its lenders, may run it. `nodes` are all admitted nodes, each with its owner.
 pub fn is_unlimited(
     job: &Job,
     home: &Status,
@@ -44,6 +46,18 @@ pub fn is_unlimited(
         && job.kind.allows_large_tasks()
         && job.terms.price.is_none()
         && !(job.kind.may_run(false) && nodes.any(is_foreign_candidate))
+}
+
+/// Whether an order for Linux tasks or images asks for the machines of other owners. Without that,
+/// its tasks stay with `owner`.
+pub fn borrows(verification: Verification, needs: &NodeRequirements, owner: &PublicKey) -> bool {
+    verification.k > 1 || needs.owners.iter().any(|named| named != owner)
+}
+
+/// The box of a new Linux job. Box 2 matters only under gVisor, so a job at home keeps the box of
+/// its known results, and needs no new rules.
+pub fn box_version(borrows: bool) -> BoxVersion {
+    if borrows { BoxVersion::V2 } else { BoxVersion::V1 }
 }
 
 /// The seed for a user's text. Without text it is all zeros.

@@ -39,6 +39,7 @@ pub mod frame;
 mod job;
 mod job_order;
 pub mod kv;
+pub mod lending;
 mod line;
 mod link;
 mod live;

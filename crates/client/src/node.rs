@@ -60,6 +60,8 @@ pub struct NodePlan {
     pub listen: Vec<String>,
     /// Free disk space that the node's store leaves for its journals.
     pub reserve_bytes: u64,
+    /// Whether it runs the boxed services of every member.
+    pub accepts_all_boxes: bool,
 }
 
 /// A damaged or missing file in a data directory.

@@ -32,6 +32,7 @@ mod executors;
 mod idle;
 mod known_addresses;
 mod last_hour;
+mod lending;
 mod load_history;
 mod local_task;
 mod maintenance;

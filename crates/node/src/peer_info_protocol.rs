@@ -31,8 +31,8 @@ const REPORT: Protocol = Protocol("/polity/about/3");
 const INFO: Protocol = Protocol("/polity/about/2");
 /// The first protocol, with a [`PeerStatus`] as the answer.
 const STATUS: Protocol = Protocol("/polity/about/1");
-/// The features get as much room as the report.
-const ANSWER_BYTES: usize = 2 * limits::ABOUT_BYTES;
+/// The features get as much room as the report, and its offers three times that.
+const ANSWER_BYTES: usize = 5 * limits::ABOUT_BYTES;
 const STREAM_LIMITS: StreamLimits = StreamLimits { streams: 32, strangers: 16, per_peer: 8 };
 /// Peers that are asked at the same time.
 const MAX_ASKED: usize = 256;

@@ -17,6 +17,7 @@ use crate::{
         serve_log_proofs, serve_runs,
     },
     idle::IdleMonitor,
+    lending::Lending,
     load_history::LoadHistory,
     maintenance::Maintenance,
     membership, preferred_leader,
@@ -127,11 +128,24 @@ impl Node {
         let (objects, members) = parts.start_content(&startup, &mut tasks).await?;
         let engine = Arc::new(engine.await.context("the engine")??);
         let threads = config.execution.threads();
-        let boxes = OpenBoxes::open(config.boxes.clone(), data.root(), threads, objects.clone())?;
+        let mut boxes =
+            OpenBoxes::open(config.boxes.clone(), data.root(), threads, objects.clone())?;
+        let environments = client::environments_dir();
+        boxes.boxes =
+            boxes.boxes.with_linux_tasks(environments, threads, node_core::measure::memory_bytes());
+        let lending = Lending::open(crate::lending::Parts {
+            dir: data.root().into(),
+            boxes: boxes.boxes.clone(),
+            objects: objects.clone(),
+            clock: startup.clock.clone(),
+            cores: u16::try_from(threads).unwrap_or(u16::MAX),
+        })?;
+        tasks.spawn("the lending of this machine", lending.clone().run());
         let executor =
-            jobs::create_executor(&startup, &parts, engine.clone(), boxes.boxes.clone())?;
+            jobs::create_executor(&startup, &parts, engine.clone(), boxes.boxes.clone(), &lending)?;
         jobs::start_executors(&startup, &parts, &executor, inbound.for_worker, &mut tasks);
-        let own_profiles = jobs::start_measuring(&startup, &parts, engine.clone(), &mut tasks);
+        let own_profiles =
+            jobs::start_measuring(&startup, &parts, engine.clone(), &lending, &mut tasks);
         let peer_info = objects.peer_info.clone();
         let upgrade =
             polity::exchange_peer_info(&startup, &parts, &own_profiles, &peer_info, &mut tasks)?;
@@ -176,8 +190,10 @@ impl Node {
             load_history.clone().record(context.clone(), engine.clone()),
         );
         tasks.spawn("the usage of this machine", load_history.clone().serve(context.clone())?);
-        let Capabilities { all: capabilities, fleet, services } =
-            Capabilities::start(&startup, &context, engine, boxes, &peer_info, &mut tasks).await?;
+        let Capabilities { all: capabilities, fleet, services } = Capabilities::start(
+            &startup, &context, engine, boxes, &lending, &peer_info, &mut tasks,
+        )
+        .await?;
         crate::damage::mark_directories(&context.data)
             .context("cannot write to the data directory")?;
         let maintenance = Maintenance {
@@ -215,6 +231,7 @@ impl Node {
             capabilities: capabilities.clone(),
             fleet,
             services,
+            lending,
         })?);
         for capability in capabilities.iter() {
             capability.clone().spawn(&api, &mut tasks)?;

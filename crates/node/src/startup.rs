@@ -162,13 +162,17 @@ pub fn prepare_process(data: &DataDir) -> anyhow::Result<()> {
 /// # Errors
 /// The first setting that is wrong.
 pub fn plan(data: &DataDir) -> anyhow::Result<NodePlan> {
-    let Config { mut network, storage, .. } = Config::load(data.root())?;
+    let Config { mut network, storage, services, .. } = Config::load(data.root())?;
     let kept = data.settings()?.listen;
     if !kept.is_empty() {
         network.listen = kept;
     }
     network.check()?;
-    Ok(NodePlan { listen: network.listen, reserve_bytes: storage.reserve_bytes })
+    Ok(NodePlan {
+        listen: network.listen,
+        reserve_bytes: storage.reserve_bytes,
+        accepts_all_boxes: services.accept_boxes.includes(false),
+    })
 }
 
 /// Whether the node would end with the same error if it were started again with the same options

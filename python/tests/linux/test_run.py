@@ -131,14 +131,14 @@ def test_bad_options_and_inputs_are_refused_before_any_download(new_user, tmp_pa
     user = new_user(tmp_path / "environments")
     write(tmp_path, {"a.R": "1", "a.py": "1", "a.jl": "1"})
     refused = (
-        "--private --witness --verify=2of3 --segments=2 --fuel=1T --gpus=1 --price=1 --owner=B"
+        "--private --witness --verify=1of3 --segments=2 --fuel=1T --gpus=1 --price=1"
     )
     cases = [(f"a.R {word}", f"{word.split('=')[0]} does not work") for word in refused.split()]
     for line, expected in [
         *cases,
         ("a.py --linux --all-nodes", "--all-nodes does not work"),
         ("a.py --as-of=2021-03-01", "add --linux"),
-        ("a.jl --linux", "--linux COMMAND --input a.jl --arg a.jl"),
+        ("a.jl --linux", "--linux julia --input a.jl --arg a.jl"),
         ("a.R --log=../t", "below the working directory"),
         ("a.R --each=none/*.csv", "none"),
         ("none.R", "none.R"),

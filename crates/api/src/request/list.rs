@@ -30,6 +30,7 @@ use crate::{
         CommitInfo, Consistency, HoldInfo, KeyInfo, KeyPage, KeyUpdates, KeyWrite, LockInfo,
         PrefixInfo, SetInfo,
     },
+    lending,
     path::{
         self, ATTESTATIONS_PATH, BLOBS_PATH, BLOCKS_PATH, BOXES_PATH, CATALOG_PATH, CLUSTER_PATH,
         COMMANDS_PATH, COMPILATIONS_PATH, DEVICES_PATH, DISPUTES_PATH, EVIDENCE_PATH,
@@ -1069,6 +1070,25 @@ requests! {
     ///
     /// [`Code::Refused`] with Slurm's message if it does not accept the arguments.
     ChangeAllocators { change: AllocatorChange } -> () as Json, Manage, "POST", "/v1/slurm" "";
+
+    /// Lists the owners to whom this machine lends or has lent, with what they use.
+    ListBorrowers {} -> Vec<lending::BorrowerInfo> as Json, Manage, "GET", "/v1/borrowers" "";
+
+    /// Lets an owner run Linux tasks, images and boxed services on this machine, or changes what it
+    /// gets. [`Code::Refused`] with the cure if gVisor fails its test, or if there are no control
+    /// groups and the offer does not allow that.
+    Lend { owner: PublicKey, #[serde(default)] offer: lending::OfferOrder }
+        -> lending::BorrowerInfo as Json, Manage, "POST", "/v1/borrowers" "";
+
+    /// Stops lending to an owner: ends its tasks and services, and removes its environments.
+    StopLending { owner: PublicKey }
+        -> lending::BorrowerInfo as Json, Manage, "DELETE", "/v1/borrowers" "/{owner}";
+
+    /// Asks the nodes of all other owners what they lend to this node's owner, and lists the offers.
+    ListLenders {} -> Vec<lending::LenderInfo> as Json, Read, "GET", "/v1/lenders" "";
+
+    /// Tests gVisor on this machine. [`Code::Refused`] with the cause and the cure if it fails.
+    TestSandbox {} -> lending::SandboxInfo as Json, Manage, "GET", "/v1/sandbox" "";
 
     /// Lists the tiers of this node, and their policies.
     GetTiers {} -> TiersInfo as Json, Manage, "GET", "/v1/tiers" "";

@@ -11,8 +11,8 @@ const GROUPS: [(&str, &str); 9] = [
     ("Storage", "storage, snapshot, s3, kv, proof"),
     ("Private data", "dataset, anonymize"),
     ("Your machines", "up, down, status, doctor, top, web, cluster, grpc, slurm"),
-    ("The network", "found, invite, vouch, node, validator, ledger, network"),
-    ("Keys and trust", "key, grant, trust, account"),
+    ("The network", "found, invite, vouch, lend, node, validator, ledger"),
+    ("Keys and trust", "key, grant, network, trust, account"),
     ("Getting started", "demo, install, notebook, completions, man"),
 ];
 

@@ -21,6 +21,7 @@ mod job;
 mod key;
 mod kv;
 mod ledger;
+mod lend;
 mod ls;
 mod man;
 mod model;
@@ -115,6 +116,8 @@ enum Command {
     /// See how far you trust other owners and why, and block them
     #[command(subcommand)]
     Trust(trust::Command),
+    /// Lend this machine to another owner, and see who lends to you
+    Lend(lend::Args),
     /// See who used whose machines, set credits, and write statements
     #[command(subcommand)]
     Account(account::Command),
@@ -324,6 +327,7 @@ impl Command {
                 | Self::Export(_)
                 | Self::Import(_)
                 | Self::Account(_)
+                | Self::Lend(_)
                 | Self::Dataset(_)
                 | Self::Storage(_)
         );
@@ -410,6 +414,9 @@ fn word_after_program(args: &[OsString], error: &clap::Error) -> Option<String> 
         if args.windows(2).any(|words| words == ["model", "run"]) {
             return format!("To give a text, write --prompt {word}. For files, use --each");
         }
+        if args.iter().any(|arg| arg == "--image") {
+            return format!("Write the command last, after two dashes: -- {word} ...");
+        }
         format!("To run a task for this file, write --each {word}. To pass an argument, write --arg {word}")
     })
 }
@@ -450,10 +457,25 @@ fn print_parse_error(error: &clap::Error, advice: Option<String>, json: bool) ->
     Exit::Usage
 }
 
+/// Parses `polity run` again, with the words after `--` as values of `--arg`. Clap cannot do that,
+/// because `polity run -- PROGRAM` is valid, too.
+fn with_trailing_args(args: &[OsString], error: clap::Error) -> Result<Cli, clap::Error> {
+    let end = args.iter().position(|arg| arg == "--");
+    let Some(end) = end.filter(|_| error.kind() == ErrorKind::UnknownArgument) else {
+        return Err(error);
+    };
+    let as_option = |word: &OsString| OsString::from_iter(["--arg=".as_ref(), word.as_os_str()]);
+    let words = args[..end].iter().cloned().chain(args[end + 1..].iter().map(as_option));
+    let is_run =
+        |cli: &Cli| matches!(cli.command, Command::Run(_) | Command::Job(JobCommand::Run(_)));
+    Cli::try_parse_from(words).ok().filter(is_run).ok_or(error)
+}
+
 /// Executes the command line.
 pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     let json = args.iter().take_while(|arg| *arg != "--").any(|arg| arg == "--json");
-    let cli = match Cli::try_parse_from(&args) {
+    let parsed = Cli::try_parse_from(&args).or_else(|error| with_trailing_args(&args, error));
+    let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
             let advice = file_like_option(&args, &error)
@@ -539,6 +561,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Job(JobCommand::PrepareLinux(args)) => prepare_linux::run(&args, context),
         Command::Job(JobCommand::Manage(command)) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
+        Command::Lend(args) => block_on(lend::run(args, context)),
         Command::Account(command) => block_on(account::run(command, context)),
         Command::Trust(command) => block_on(trust::run(command, context)),
         Command::Validator(command) => block_on(validator::run(command, context)),

@@ -128,7 +128,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let limits = execution.limits(ordered.limits);
     limit_options::warn_of_tiny_memory(execution.memory, context.out);
     let lock = linux::lock_of(ordered, &node).await?;
-    limit_options::check_for(if lock.is_some() { Kind::Linux } else { Kind::Sweep }, &limits)?;
+    let is_lendable = ordered.kind.is_lendable();
+    limit_options::check_for(if is_lendable { ordered.kind } else { Kind::Sweep }, &limits)?;
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
     }
@@ -142,16 +143,22 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.print_message("All tasks of this job have succeeded.");
         return Ok(Exit::Success);
     }
-    if let Some(lock) = &lock {
-        linux_options::check_supported(&execution, &result_options, false)?;
+    if is_lendable {
+        linux_options::check_supported(ordered.kind, &execution, &result_options, false)?;
         check_cpus(execution.needs.cpus, &table)?;
-        if !dry_run && !linux::has_archives(lock, &node).await? {
-            environment::fetch(lock, context)?;
-        }
+    }
+    if let Some(lock) = &lock
+        && !dry_run
+        && !linux::has_archives(lock, &node).await?
+    {
+        environment::fetch(lock, context)?;
     }
     let plan = Plan::of_table(ordered.program, table, limits, ordered.seed)?;
-    let box_arch = ordered.terms.needs.arch.clone().filter(|_| ordered.kind == Kind::Box);
-    let plan = Plan { box_arch, lock, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
+    let box_arch =
+        ordered.terms.needs.arch.clone().filter(|_| lock.is_none() && ordered.kind.runs_in_box());
+    let is_image = ordered.kind == Kind::Image;
+    let plan =
+        Plan { box_arch, is_image, lock, engine: EngineNeed::AsBefore(ordered.engine), ..plan };
     let old_verification = execution.verify.is_none();
     execution.verify = execution.verify.or(Some(ordered.verification));
     // The old deadline does not apply to the new job.

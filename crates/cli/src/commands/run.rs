@@ -7,18 +7,19 @@ use crate::{
     fleet::{self, FleetOptions},
     installing::interpreters,
     ordering::{
+        image_job,
         job::{
             collect::{self, Collect},
             job_file,
         },
         linux_job, linux_options, named_files, private_job,
         run_options::{RunFlags, RunOptions},
-        sweep,
+        sweep, wrong_form,
     },
     terminal::out::Out,
 };
 use client::{exit::Exit, failure::Failure, job::param_warnings, text};
-use protocol::TaskTable;
+use protocol::{Kind, TaskTable};
 
 /// `polity run`
 #[derive(Debug, clap::Args)]
@@ -41,10 +42,16 @@ given. It finds the file in its working directory, where it writes its results.
 For a notebook (.ipynb), the code cells run. Lines that need IPython or a shell
 are skipped and reported. Stored outputs stay on this machine.
 
-R and shell scripts, and any program with --linux, run as Linux tasks: once, on
-your own machines, without a network. The first run writes polity.lock and
-downloads the packages; --dry-run does neither. With --linux, Jupyter runs the
-whole notebook, and writes NAME.executed.ipynb.
+R and shell scripts, and any program with --linux, run as Linux tasks, without a
+network. The first run writes polity.lock and downloads the packages; --dry-run
+does neither. With --linux, Jupyter runs the whole notebook, and writes
+NAME.executed.ipynb.
+
+Linux tasks and images run once, on your own machines. With --owner or --verify
+they run on those of owners who lend to you, and who can then read the inputs.
+'polity lend' lists these owners.
+
+Words after -- are arguments for the program, as with --arg.
 
 The command writes results to the directory DIR of -o as they become final:
   DIR/PATH            from a single task: its file PATH
@@ -85,6 +92,8 @@ Examples:
   polity run fit.py --each 'data/*.csv' -o out/
   polity run fit.py --each 'data/*.csv' --input model.json lib/ --env MODE=fast
   polity run fit.R --each 'data/*.csv' -o fits/
+  polity run fit.R --each 'data/*.csv' --verify 2of3 -o fits/
+  polity run --image tools.tar --each 'reads/*' --owner lab-b -- wc -l {{}}
   polity run train.py --linux --cpus 8 --memory 32G --log timings.txt
   polity run --linux octave --input fit.m --arg fit.m
   polity run count.py --samples samplesheet.csv --time 3h
@@ -116,10 +125,18 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let job_path = Some(args.options.program.clone()).filter(|path| job_file::is_job_file(path));
     let mut options = args.options.resolved()?;
     match options.linux.first_given() {
-        Some(_) if args.fleet.all_nodes => {
-            return Err(linux_options::refusal("--all-nodes", "devices have no environments"));
+        _ if options.linux.entrypoint.is_some() && !options.linux.image => {
+            return Err(Failure::usage("--entrypoint needs an image").next("add --image"));
         }
-        Some(option) if !options.is_linux() => {
+        Some(_) if args.fleet.all_nodes => {
+            let kind = if options.linux.image { Kind::Image } else { Kind::Linux };
+            return Err(linux_options::refusal(
+                kind,
+                "--all-nodes",
+                "devices have no boxes for them",
+            ));
+        }
+        Some(option) if !options.is_linux() && !options.linux.image => {
             return Err(Failure::usage(format!("{option} needs Linux tasks")).next("add --linux"));
         }
         _ => {}
@@ -148,7 +165,10 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
 
     args.fleet.waves.refuse_for_sweep()?;
     collect::check_inputs_are_kept(&options.result_options.collect, job_path.as_deref())?;
-    let (plan, environment) = if options.is_linux() {
+    wrong_form::check(&options)?;
+    let (plan, environment) = if options.linux.image {
+        (image_job::prepare(&options, args.flags.dry_run, context)?, None)
+    } else if options.is_linux() {
         let (plan, wanted) = linux_job::check(&options, out)?;
         (plan, Some(wanted))
     } else {

@@ -1,5 +1,6 @@
 //! Puts the state of a network into words, for `status`, `doctor`, `top` and other commands.
 
+pub(crate) mod borrowers;
 pub(crate) mod flow_summary;
 pub(crate) mod holds;
 pub(crate) mod ledger_watch;

@@ -119,6 +119,14 @@ pub trait Launch: Sync {
     /// Why there is no comparable outcome, for instance that the wall time is over.
     fn rerun(&self, order: RerunOrder) -> anyhow::Result<Outcome>;
 
+    /// Tests gVisor on this machine.
+    ///
+    /// # Errors
+    /// Why it fails, and how to get one that works.
+    fn check_gvisor(&self) -> Result<api::lending::SandboxInfo, String> {
+        Err("this program runs no boxes".into())
+    }
+
     /// Checks that this machine runs Linux tasks.
     ///
     /// # Errors

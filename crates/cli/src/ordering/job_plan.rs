@@ -142,10 +142,6 @@ fn advice_for(path: &Path) -> &'static str {
             "devices run scripts in Python and JavaScript; write other programs in a language that \
              compiles to WebAssembly, such as Rust or C"
         }
-        Some("jl" | "m" | "pl") => {
-            "name the command that reads it, such as julia, octave or perl: polity run --linux \
-             COMMAND --input FILE --arg FILE"
-        }
         Some("txt" | "json" | "yaml" | "yml") => {
             "if this is a job file that --save wrote, its name must end in .toml"
         }

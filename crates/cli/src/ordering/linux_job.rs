@@ -1,6 +1,7 @@
 //! Plans and orders a job of Linux tasks, and starts it again if it lacked a package.
 
 use super::{
+    job::lenders::Lenders,
     job_plan::plan_of,
     linux_options::{self, command_name},
     order_job::order_with_dir,
@@ -61,7 +62,12 @@ pub(crate) fn open_program(
 
 /// Checks all that needs neither a node nor a download. The plan has no lock yet.
 pub(crate) fn check(options: &RunOptions, out: Out) -> Result<(Plan, Wanted), Failure> {
-    linux_options::check_supported(&options.execution, &options.result_options, options.private)?;
+    linux_options::check_supported(
+        Kind::Linux,
+        &options.execution,
+        &options.result_options,
+        options.private,
+    )?;
     let start = options.tasks.lists.start();
     let (script, mut wanted) = open_program(&options.program, start)?;
     wanted.project = Some(environment::project_around(start)?);
@@ -89,8 +95,22 @@ pub(crate) fn order_and_wait(
     context: &Context<'_>,
 ) -> Result<Exit, Failure> {
     let data = context.data()?;
+    linux_options::refuse_guest(Kind::Linux, &data)?;
+    let find = async { Lenders::find(&options.execution, &connect::node(&data)?, &data).await };
+    // With a lock, all results may be known, and then nobody has to lend.
+    let has_lock = wanted.project.as_ref().is_some_and(|project| project.lock_path().exists());
+    let borrows = match block_on_several(find)? {
+        Lenders::TooFew(refusal) if !has_lock && !flags.dry_run => return Err(refusal),
+        Lenders::TooFew(_) | Lenders::Enough(_) => true,
+        Lenders::NotAsked => false,
+    };
+    wanted.dry_run = flags.dry_run;
     loop {
-        let lock = prepare(&wanted, flags.dry_run, context)?;
+        // Each machine that gets a task installs the packages itself.
+        let lock = match borrows {
+            true => environment::lock(&wanted, context)?,
+            false => prepare(&wanted, flags.dry_run, context)?,
+        };
         let mut request = sweep::request(options.clone(), flags, plan.in_environment(lock)?);
         request.origin.adds_packages = wanted.add.len() < MAX_ADDED;
         let ending = block_on_several(order_with_dir(request, &data, context.out))?;
@@ -108,10 +128,7 @@ pub(crate) fn prepare(
     context: &Context<'_>,
 ) -> Result<Lock, Failure> {
     let data = context.data()?;
-    if data.guest_grant()?.is_some() {
-        return Err(Failure::usage("a guest cannot run Linux tasks; nothing was sent")
-            .next("run this job through a node of your own"));
-    }
+    linux_options::refuse_guest(Kind::Linux, &data)?;
     block_on_several(async { linux::check_versions(&connect::node(&data)?).await })?;
     let wanted = &Wanted { dry_run: is_dry_run, ..wanted.clone() };
     match context.launch.check_linux() {

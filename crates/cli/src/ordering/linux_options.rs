@@ -1,20 +1,29 @@
-//! The options that only Linux tasks have, and those that they refuse.
+//! The options that only Linux tasks and images have, and those that they refuse.
 
 use super::run_options::{ExecutionOptions, ResultOptions, RunOptions};
-use client::{failure::Failure, job::script::ScriptKind, text};
+use client::{data::DataDir, failure::Failure, job::script::ScriptKind, text};
 use protocol::{
-    Verification,
+    Kind, Placement, Verification,
     linux::{ARCH, CPUS_VARIABLE, Day, LOGS_VARIABLE},
 };
 use std::path::Path;
 
+pub(super) const ONE_RESULT: &str = "with 1ofN, one result is compared with nothing";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
-#[command(next_help_heading = "Linux tasks")]
+#[command(next_help_heading = "Linux tasks and images")]
 pub(crate) struct LinuxOptions {
-    /// Run at native speed on your own machines, with the packages of polity.lock. PROGRAM is a
+    /// Run at native speed, with the packages of polity.lock. PROGRAM is a
     /// script, a notebook or a command of those packages. Implied for R, Rmd, qmd and sh files
     #[arg(long)]
     pub(crate) linux: bool,
+    /// PROGRAM is a container image: a tar file of 'docker save', an OCI layout, a root file system
+    /// or a Dockerfile. Write the command last, after --; without one, the image's own runs
+    #[arg(long, conflicts_with_all = ["linux", "as_of", "requirements"])]
+    pub(crate) image: bool,
+    /// With --image: the program that replaces the image's entry point; '' removes it
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) entrypoint: Option<String>,
     /// Lock the packages that existed on this day, such as 2021-03-01. Stated versions win
     #[arg(long, value_name = "DAY")]
     pub(crate) as_of: Option<Day>,
@@ -27,6 +36,7 @@ impl LinuxOptions {
     pub(crate) fn first_given(&self) -> Option<&'static str> {
         let options = [
             ("--linux", self.linux),
+            ("--image", self.image),
             ("--as-of", self.as_of.is_some()),
             ("--log", !self.log.is_empty()),
         ];
@@ -62,39 +72,56 @@ pub(super) fn command_name(program: &Path) -> Option<&str> {
     program.to_str().filter(|name| !is_file && !name.contains(['/', ':', '@']))
 }
 
-/// Refuses the first option that cannot work with Linux tasks.
+/// Refuses the first option that cannot work with Linux tasks or images.
 pub(crate) fn check_supported(
+    kind: Kind,
     execution: &ExecutionOptions,
     results: &ResultOptions,
     is_private: bool,
 ) -> Result<(), Failure> {
     let needs = &execution.needs;
-    let own_nodes = "they run only on your own nodes";
-    let run_once = "they run once; 'polity verify DIR --rerun --allow-linux' repeats them";
+    let lent = "other owners lend their machines for them, without a price";
+    let is_race = |asked: Verification| asked.k == 1 && asked.n > 1;
+    let is_sealed = execution.placement == Some(Placement::Sealed);
+    let other_arch = |arch: &String| kind == Kind::Linux && arch != ARCH;
     let no_checkpoints = "they have no checkpoints";
     let options = [
         ("--private", is_private, "members that know a CID can read their files"),
-        ("--verify", execution.verify.is_some_and(|asked| asked != Verification::SINGLE), run_once),
-        ("--witness", results.witness, run_once),
+        ("--verify", execution.verify.is_some_and(is_race), ONE_RESULT),
+        ("--witness", results.witness, "--verify 2of3 has the owners who lend to you repeat them"),
+        ("--placement", is_sealed, "no draw chooses their nodes"),
         ("--segments", execution.segments.is_some(), no_checkpoints),
         ("--state-limit", execution.state_limit.is_some(), no_checkpoints),
         ("--keep-states", results.keep_states, no_checkpoints),
         ("--fuel", execution.fuel.is_some(), "they use no fuel; --time limits them"),
         ("--gpus", needs.gpus.is_some_and(|gpus| gpus > 0), "they see no GPU"),
-        ("--arch", needs.arch.as_ref().is_some_and(|arch| arch != ARCH), "they need x86_64"),
-        ("--owner", !needs.owner.is_empty(), own_nodes),
-        ("--price", needs.price.is_some(), own_nodes),
-        ("--budget", needs.budget.is_some(), own_nodes),
+        ("--arch", needs.arch.as_ref().is_some_and(other_arch), "they need x86_64"),
+        ("--price", needs.price.is_some(), lent),
+        ("--budget", needs.budget.is_some(), lent),
     ];
     match options.into_iter().find(|(_, is_given, _)| *is_given) {
-        Some((option, _, reason)) => Err(refusal(option, reason)),
+        Some((option, _, reason)) => Err(refusal(kind, option, reason)),
         None => Ok(()),
     }
 }
 
-pub(crate) fn refusal(option: &str, reason: &str) -> Failure {
-    Failure::usage(format!("{option} does not work with Linux tasks: {reason}"))
+pub(crate) fn refusal(kind: Kind, option: &str, reason: &str) -> Failure {
+    Failure::usage(format!("{option} does not work with {}: {reason}", name_of(kind)))
         .next(format!("leave out {option}"))
+}
+
+pub(super) fn refuse_guest(kind: Kind, data: &DataDir) -> Result<(), Failure> {
+    match data.guest_grant()? {
+        Some(_) => {
+            Err(Failure::usage(format!("a guest cannot run {}; nothing was sent", name_of(kind)))
+                .next("run this job through a node of your own"))
+        }
+        None => Ok(()),
+    }
+}
+
+fn name_of(kind: Kind) -> &'static str {
+    if kind == Kind::Linux { "Linux tasks" } else { "images" }
 }
 
 fn parse_log(typed: &str) -> Result<String, String> {

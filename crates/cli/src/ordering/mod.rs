@@ -1,6 +1,7 @@
 //! Takes a job from the options of `polity run` to its results: plans, orders and follows it.
 
 pub(crate) mod conclude;
+pub(crate) mod image_job;
 pub(crate) mod input_options;
 pub(crate) mod job;
 pub(crate) mod job_plan;
@@ -14,3 +15,4 @@ pub(crate) mod run_options;
 pub(crate) mod saved_job;
 pub(crate) mod scheduling_options;
 pub(crate) mod sweep;
+pub(crate) mod wrong_form;

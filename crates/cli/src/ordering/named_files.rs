@@ -40,6 +40,8 @@ pub(crate) fn replace_by_copies(
         let copy =
             block_on_several(copy_of_box(name.parse().map_err(not_packed)?, &context.data()?))?;
         names.push(std::mem::replace(&mut options.program, copy));
+        // It is packed already.
+        options.linux.image = false;
     }
     let is_command = options.names_command();
     let program = Some(&mut options.program)

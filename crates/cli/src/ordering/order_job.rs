@@ -4,10 +4,10 @@
 use super::{
     conclude::{Ending, RunContext, announce, conclude},
     job::{
-        collect, cost::CostEstimate, limit_options, origin::RunOrigin, packages, program_names,
-        select,
+        collect, cost::CostEstimate, lenders::Lenders, limit_options, origin::RunOrigin, packages,
+        program_names, select,
     },
-    private_job,
+    linux_options, private_job,
     run_options::{ExecutionOptions, ResultOptions},
 };
 use crate::{
@@ -42,7 +42,7 @@ use client::{
     witness::WitnessOptions,
 };
 use objects::CHUNK_BYTES;
-use protocol::{JobId, Limits, Placement, TaskSpec, Verification, limits};
+use protocol::{JobId, Kind, Limits, Placement, TaskSpec, Verification, limits};
 use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
 /// What `run` or `rerun` asks for.
@@ -262,49 +262,11 @@ async fn run_request(
     out: Out,
 ) -> Result<RunRequest, Failure> {
     let node = &session.node;
-    let home = &session.home;
-    if plan.box_arch.is_some() {
-        check_box(execution, &session.node).await?;
-    }
-    let runs_once = plan.box_arch.is_some() || plan.lock.is_some();
-    let asked = execution.verify.or(runs_once.then_some(Verification::SINGLE));
-    let online = client::nodes::parties_online(node, &home.status, asked).await?;
-    let is_private = plan.table.private().is_some();
-    let found = match is_private {
-        true => Ok(private_job::verification(session, execution, out).await?),
-        false => order::verification(asked, online, home.status.distinct),
+    let (verification, how, refusal) = match plan.is_native() {
+        true => native_verification(node, data, &plan, execution).await?,
+        false => wasm_verification(session, &plan, execution, out).await?,
     };
-    let has_one_founder = parties::has_one_founder(&home.genesis);
-    let (verification, how, refusal) = match (found, execution.verify) {
-        (Ok((verification, _)), None) if has_one_founder && !is_private => {
-            let how = "single, compared with nothing (the network has one founder)";
-            (verification, how.to_string(), None)
-        }
-        (Ok((verification, _)), _)
-            if verification.k > 1 && home.status.parties_before_outage.is_some() =>
-        {
-            let how = format!("{verification} (waits until your node reaches the others again)");
-            (verification, how, None)
-        }
-        (Ok((verification, how)), _) => (verification, how, None),
-        (Err(refusal), Some(asked)) => {
-            let refusal = match has_one_founder {
-                true => parties::needs_second_founder(&format!("--verify {asked}")),
-                false => parties::explain_shortage(refusal, &client::nodes::admitted(node).await?),
-            };
-            (asked, format!("{asked}, as you asked"), Some(refusal))
-        }
-        (Err(refusal), None) => return Err(refusal),
-    };
-    let how = if old_verification {
-        format!("{verification}, as before")
-    } else if plan.lock.is_some() {
-        "single (Linux tasks run once)".into()
-    } else if plan.box_arch.is_some() {
-        "none: a box is one machine's word".into()
-    } else {
-        how
-    };
+    let how = if old_verification { format!("{verification}, as before") } else { how };
     let placement = execution.placement.unwrap_or(Placement::Fast);
     let count = text::plural(plan.table.len(), "task");
     let queue = execution.needs.queue_text().map(|text| format!(", {text}")).unwrap_or_default();
@@ -336,6 +298,66 @@ async fn run_request(
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     Ok(RunRequest { plan, options, after, missing: BTreeSet::new(), refusal })
+}
+
+/// How many owners must agree, a description of that, and why the job would be refused.
+type Choice = (Verification, String, Option<Failure>);
+
+async fn wasm_verification(
+    session: &Session<impl NodeApi>,
+    plan: &Plan,
+    execution: &ExecutionOptions,
+    out: Out,
+) -> Result<Choice, Failure> {
+    let (node, home, asked) = (&session.node, &session.home, execution.verify);
+    let online = client::nodes::parties_online(node, &home.status, asked).await?;
+    let is_private = plan.table.private().is_some();
+    let found = match is_private {
+        true => Ok(private_job::verification(session, execution, out).await?),
+        false => order::verification(asked, online, home.status.distinct),
+    };
+    let has_one_founder = parties::has_one_founder(&home.genesis);
+    Ok(match (found, execution.verify) {
+        (Ok((verification, _)), None) if has_one_founder && !is_private => {
+            let how = "single, compared with nothing (the network has one founder)";
+            (verification, how.to_string(), None)
+        }
+        (Ok((verification, _)), _)
+            if verification.k > 1 && home.status.parties_before_outage.is_some() =>
+        {
+            let how = format!("{verification} (waits until your node reaches the others again)");
+            (verification, how, None)
+        }
+        (Ok((verification, how)), _) => (verification, how, None),
+        (Err(refusal), Some(asked)) => {
+            let refusal = match has_one_founder {
+                true => parties::needs_second_founder(&format!("--verify {asked}")),
+                false => parties::explain_shortage(refusal, &client::nodes::admitted(node).await?),
+            };
+            (asked, format!("{asked}, as you asked"), Some(refusal))
+        }
+        (Err(refusal), None) => return Err(refusal),
+    })
+}
+
+async fn native_verification(
+    node: &impl NodeApi,
+    data: &DataDir,
+    plan: &Plan,
+    execution: &ExecutionOptions,
+) -> Result<Choice, Failure> {
+    let asked = execution.verify.unwrap_or(Verification::SINGLE);
+    Ok(match Lenders::find(execution, node, data).await? {
+        Lenders::Enough(names) => (asked, format!("{asked}, by {}", names.join(", ")), None),
+        Lenders::TooFew(refusal) => (asked, format!("{asked}, as you asked"), Some(refusal)),
+        Lenders::NotAsked if plan.lock.is_some() || plan.is_image => {
+            (asked, "single, on your own machines".into(), None)
+        }
+        Lenders::NotAsked => {
+            check_box(asked, node).await?;
+            (asked, "none: a box is one machine's word".into(), None)
+        }
+    })
 }
 
 /// Completes the limits, which depend on whose nodes may run the job, and checks that enough nodes
@@ -452,12 +474,9 @@ fn detach_from(
     Ok(Exit::Success)
 }
 
-async fn check_box(execution: &ExecutionOptions, node: &impl NodeApi) -> Result<(), Failure> {
-    if execution.verify.is_some_and(|verify| verify != Verification::SINGLE) {
-        return Err(Failure::usage(
-            "a box runs on your own nodes, and its results are not compared",
-        )
-        .next("leave out --verify; to compare, run it twice and use: polity job diff JOB JOB"));
+async fn check_box(asked: Verification, node: &impl NodeApi) -> Result<(), Failure> {
+    if asked != Verification::SINGLE {
+        return Err(linux_options::refusal(Kind::Box, "--verify", linux_options::ONE_RESULT));
     }
     // Another node of the owner may run boxes although this one does not.
     let me = node.status().await?;

@@ -131,7 +131,8 @@ pub(crate) struct TaskOptions {
 #[command(next_help_heading = "How they run")]
 pub(crate) struct ExecutionOptions {
     /// How many owners must get the same result: 2of3 is 2 of at most 3, single compares nothing.
-    /// Default: 2of3; 2of2 with two owners; single on your machine alone
+    /// Default: 2of3; 2of2 with two owners; single on your machine alone, and for Linux tasks and
+    /// images
     #[arg(long, value_name = "single|KofN")]
     pub(crate) verify: Option<Verification>,
     /// When nodes are drawn: fast, at once; sealed, after the ledger has the job. Your node could
@@ -406,7 +407,7 @@ pub(crate) struct RunOptions {
     pub(crate) typed: TypedArgs,
     /// A script in Python (.py), JavaScript (.js), R (.R) or bash (.sh); a notebook (.ipynb, .Rmd,
     /// .qmd); a program, as a WebAssembly file for WASI; python or javascript, for the interpreter
-    /// alone; a command, with --linux; or a job file that --save wrote
+    /// alone; a command, with --linux; a container image, with --image; or a job file that --save wrote
     #[arg(value_name = "PROGRAM|JOB.toml")]
     pub(crate) program: PathBuf,
     #[command(flatten)]

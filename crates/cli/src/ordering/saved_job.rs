@@ -209,6 +209,23 @@ impl RunOptions {
         Ok(options)
     }
 
+    /// The typed options for another command line, each after a space. Those that say what the
+    /// program is are left out.
+    pub(super) fn typed_again(&self) -> String {
+        let mut given = GivenOptions::of(self);
+        given.remove(&["image", "linux"]);
+        let quoted = |word: &OsString| text::shell_quote(&text::path(Path::new(word))).to_string();
+        let mut line = String::new();
+        for (name, values) in &given.0 {
+            line.extend(values.is_empty().then(|| format!(" --{name}")));
+            for value in values.iter().map(quoted) {
+                let gap = if value.trim_start_matches('\'').starts_with('-') { '=' } else { ' ' };
+                line.push_str(&format!(" --{name}{gap}{value}"));
+            }
+        }
+        line
+    }
+
     /// Writes these options as a job file.
     pub(crate) fn save(&self, path: &Path) -> Result<(), Failure> {
         if !job_file::is_job_file(path) {
@@ -248,7 +265,7 @@ impl RunOptions {
             lines.push(("result-files".into(), Value::from(if is_all { "all" } else { "only" })));
         }
         // A script finds its inputs under their paths from here, wherever the job file is.
-        let has_paths = (self.is_script() || self.is_linux())
+        let has_paths = (self.is_script() || self.is_linux() || self.linux.image)
             && self.tasks.input.iter().any(|path| path.is_relative());
         let has_paths = has_paths || self.tasks.samples.is_some();
         let here = has_paths.then(|| path_text(Path::new("."), dir)).transpose()?;

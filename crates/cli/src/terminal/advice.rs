@@ -24,6 +24,7 @@ const ABOUT_NODE: &[&str] = &[
     "key",
     "kv",
     "ledger",
+    "lend",
     "ls",
     "model",
     "name",
@@ -60,6 +61,7 @@ const COMMAND: &str = "polity ";
 const FOR_OTHERS: &[&str] = &[
     "end it there with: ",
     "for the output of: ",
+    "on their machine: ",
     "on their machines: ",
     "on their machines with: ",
     "operator can check with: ",

@@ -22,6 +22,6 @@ pub(crate) use reuse::{duplicate_order, stored_run, used_limits};
 pub use reuse::{known, reruns, run_history};
 pub use script::requirements;
 pub use submission::{
-    caps, deadline, eligibility, linux, order, private, program, standing, upload,
+    caps, deadline, eligibility, lenders, linux, order, private, program, standing, upload,
 };
 pub use tasks::{argument, earlier_results, files, inputs, path_list, pattern, samples, stored};

@@ -12,7 +12,7 @@ mod tar_layer;
 mod tree;
 
 pub use call::{HttpCall, call_verified, send};
-pub use pack::{Packed, Packer};
+pub use pack::{Packed, Packer, pack_for_tasks};
 pub use rerun::{runs_the_same, with_run_args};
 
 use crate::{

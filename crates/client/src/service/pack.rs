@@ -8,7 +8,10 @@ use super::{
     tree::Tree,
 };
 use crate::{
-    content::{blocks::split_stream, send::send_missing},
+    content::{
+        blocks::{Take, split_stream},
+        send::send_missing,
+    },
     failure::Failure,
     flow::{CodeBuilder, CodeDraft, OpenProgram, StageProgram},
     job::{interpreter::Interpreter, upload},
@@ -197,6 +200,47 @@ impl<N: NodeApi> Packer<'_, N> {
             is_optional: false,
         })
     }
+}
+
+/// Packs an image for the tasks of a job, which have neither slots nor a state. As under Docker,
+/// `entry` replaces the image's entry point, and a command replaces its default arguments.
+///
+/// # Errors
+/// What cannot be read, or if the tasks would have nothing to run.
+pub async fn pack_for_tasks(
+    node: Arc<impl NodeApi>,
+    image: &Path,
+    entry: Option<&str>,
+    has_command: bool,
+) -> Result<Packed, Failure> {
+    let file = ServiceFile {
+        image: Some(image.canonicalize().map_err(|error| Failure::file(image, &error))?),
+        files: Some(Vec::new()),
+        state: Some(BTreeSet::new()),
+        entry: entry.map(|program| vec![program.into()]),
+        // Every box has an entry, even if all its tasks replace it.
+        args: has_command.then(|| vec!["sh".into()]),
+        ..ServiceFile::default()
+    };
+    let pack = move |take: &Take<'_>| pack_box(Tree::new(take), Path::new("/"), &file, Vec::new());
+    let ((mut service, mut notes), _) = send_missing(node, pack).await?;
+    service.slots.clear();
+    service.stop_signal = None;
+    notes.retain(|note| !note.starts_with("EXPOSE") && !note.starts_with("STOPSIGNAL"));
+    let program = service.as_box().expect("an image gives a box");
+    let fixed = &program.entry[..program.entry.len() - program.default_args as usize];
+    if program.entry.is_empty() {
+        return Err(Failure::usage(format!("{} names no command", text::path(image)))
+            .next("write one last, after --, as in: -- wc -l {}"));
+    }
+    if has_command && entry.is_none() && !fixed.is_empty() {
+        notes.push(format!(
+            "Your words follow the image's entry point, {}. To run them alone, add --entrypoint ''",
+            text::escape(&fixed.join(" "))
+        ));
+    }
+    service.check().map_err(|error| Failure::usage(format!("{}: {error}", text::path(image))))?;
+    Ok(Packed { cid: Cid::of(Codec::DagCbor, &canonical::encode(&service)), service, notes })
 }
 
 /// The directory to which the paths of a description are relative, the description, and the paths

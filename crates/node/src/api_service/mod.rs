@@ -3,6 +3,7 @@
 
 mod guests;
 pub(crate) mod jobs;
+mod lending;
 pub(crate) mod members;
 mod router;
 mod status;
@@ -61,10 +62,12 @@ pub(crate) struct ApiService {
     pub(crate) fleet: Fleet,
     /// A connection to a service is a stream, so it has no route.
     pub(crate) services: Services,
+    pub(crate) lending: crate::lending::Lending,
 }
 
 fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     jobs::routes(routes);
+    lending::routes(routes);
     members::routes(routes);
     status::routes(routes);
     storage::routes(routes);

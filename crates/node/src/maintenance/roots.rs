@@ -7,7 +7,9 @@ use node_core::{
     home::Home,
 };
 use objects::{Cid, FileWalker};
-use protocol::{Body, Job, JobId, Kind, Outcome, TaskTable, limits, linux::Lock, port::Blobs};
+use protocol::{
+    Body, Job, JobId, Kind, Outcome, TaskTable, limits, linux::Lock, port::Blobs, service::Service,
+};
 use std::collections::BTreeSet;
 
 impl Maintenance {
@@ -45,10 +47,10 @@ impl Maintenance {
                 let named = [order.program, order.table].into_iter().chain(added);
                 named.chain(outputs).collect::<Vec<_>>()
             };
-            let live = work
-                .jobs()
-                .filter(|(_, record)| !record.order().payload.kind.is_private())
-                .map(|(job, record)| (*job, of_job(record), lock_of(&record.order().payload)));
+            let live =
+                work.jobs().filter(|(_, record)| !record.order().payload.kind.is_private()).map(
+                    |(job, record)| (*job, of_job(record), environment_of(&record.order().payload)),
+                );
             let receipts = work
                 .finished()
                 .filter(|summary| summary.private.is_none())
@@ -57,8 +59,8 @@ impl Maintenance {
         };
         let (live, receipts) = home.cluster.read(of_jobs).await.map_err(unavailable)?;
         let mut jobs = Vec::new();
-        for (job, mut roots, lock) in live {
-            roots.extend(archives_of(home, lock).await?);
+        for (job, mut roots, environment) in live {
+            roots.extend(content_of(home, environment).await?);
             jobs.push((job, roots));
         }
         for (job, receipt, of_flow) in receipts {
@@ -67,7 +69,7 @@ impl Maintenance {
             if !of_flow && let Some(body) = read_receipt(home, receipt).await? {
                 let order = &body.order.payload;
                 roots.extend([order.program, order.table]);
-                roots.extend(archives_of(home, lock_of(order)).await?);
+                roots.extend(content_of(home, environment_of(order)).await?);
                 roots.extend(body.added.iter().map(TaskTable::cid));
                 roots.extend(body.outcomes.iter().flat_map(Outcome::objects));
                 roots.extend(body.contested_outcomes().flat_map(Outcome::objects));
@@ -78,14 +80,22 @@ impl Maintenance {
     }
 }
 
-fn lock_of(order: &Job) -> Option<Cid> {
-    (order.kind == Kind::Linux).then_some(order.program)
+/// The program of a job in a box, which is a lock or a packed image.
+fn environment_of(order: &Job) -> Option<(Kind, Cid)> {
+    order.kind.runs_in_box().then_some((order.kind, order.program))
 }
 
-/// A lock is text, so no link leads from it to its packages.
-async fn archives_of(home: &Home, lock: Option<Cid>) -> Result<Option<Cid>, ApiError> {
-    let Some(lock) = lock else { return Ok(None) };
-    Ok(read_lock(home, lock).await?.map(|lock| lock.archives))
+/// The packages or the image. The program is a plain file, so no link leads to them.
+async fn content_of(home: &Home, program: Option<(Kind, Cid)>) -> Result<Option<Cid>, ApiError> {
+    Ok(match program {
+        None => None,
+        Some((Kind::Linux, lock)) => read_lock(home, lock).await?.map(|lock| lock.archives),
+        Some((_, packed)) => {
+            let block = home.store.get(packed).await.map_err(blob_error)?;
+            let service = block.and_then(|block| Service::decode(&block).ok());
+            service.and_then(|service| Some(service.as_box()?.image))
+        }
+    })
 }
 
 /// `None` if a block is missing, or if the content is not a lock.

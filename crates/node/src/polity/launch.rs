@@ -3,6 +3,7 @@
 use crate::logging;
 use anyhow::Context;
 use api::NodeApi;
+use api::lending::SandboxInfo;
 use bytes::Bytes;
 use cli::{Background, Launch, PermanentFailure, Ready, UpOptions};
 use client::{
@@ -120,6 +121,15 @@ impl Launch for NodeLauncher {
 
     fn check_linux(&self) -> anyhow::Result<()> {
         Ok(offline_runtime()?.block_on(self.engines.linux().check())?)
+    }
+
+    fn check_gvisor(&self) -> Result<SandboxInfo, String> {
+        let runtime = offline_runtime().map_err(|error| error.to_string())?;
+        let tested = runtime.block_on(containers::Boxes::check_gvisor())?;
+        Ok(SandboxInfo {
+            version: tested.version,
+            lacks_control_groups: tested.lacks_control_groups,
+        })
     }
 
     fn build_environment(

@@ -1,6 +1,6 @@
 //! Starts the capabilities of a node. This is the only list of them.
 
-use crate::{misbehave, startup::StartupContext};
+use crate::{lending::Lending, misbehave, startup::StartupContext};
 use execution::Engine;
 use node_accounts::AccountService;
 use node_buckets::Buckets;
@@ -10,7 +10,7 @@ use node_datasets::Datasets;
 use node_fleet::Fleet;
 use node_flows::Flows;
 use node_kv::Kv;
-use node_services::{OpenBoxes, Services};
+use node_services::{LentBoxes, OpenBoxes, Services};
 use node_slurm::Allocators;
 use node_tiers::Tiers;
 use node_trust::{TrustService, boot::MeasuredBoot, rotation::KeyRotation};
@@ -28,6 +28,7 @@ impl Capabilities {
         context: &NodeContext,
         engine: Arc<Engine>,
         boxes: OpenBoxes,
+        lending: &Lending,
         peer_info: &PeerInfoCache,
         tasks: &mut TaskSet,
     ) -> anyhow::Result<Self> {
@@ -43,10 +44,12 @@ impl Capabilities {
         let fleet = Fleet::start(context.clone(), &config.fleet, &config.labels, executors, tasks)?;
         let boot = MeasuredBoot::new(context.clone(), catalog.clone(), &config.tpm);
         let rotation = KeyRotation::new(context.clone(), catalog.clone());
+        let (lending, offers) = (lending.clone(), lending.offers());
         let parts = node_services::ServiceParts {
             catalog: catalog.clone(),
             peer_info: peer_info.clone(),
             boxes,
+            lent: LentBoxes { of: Box::new(move |owner| lending.boxes_for(owner)), offers },
             labels: config.labels.clone(),
             tls: config.gateway.tls.clone(),
         };

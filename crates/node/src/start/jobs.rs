@@ -1,7 +1,9 @@
 //! Starts the home for the jobs of this owner, and the tasks by which this node serves other homes.
 
 use super::{SharedParts, ceilings};
-use crate::{executors::LoopbackStreams, misbehave, rerun, startup::StartupContext};
+use crate::{
+    executors::LoopbackStreams, lending::Lending, misbehave, rerun, startup::StartupContext,
+};
 use cluster::Cluster;
 use execution::Engine;
 use identity::SecretKey;
@@ -24,6 +26,7 @@ pub(super) fn create_executor(
     parts: &SharedParts,
     engine: Arc<Engine>,
     boxes: containers::Boxes,
+    lending: &Lending,
 ) -> anyhow::Result<Arc<Executor>> {
     let SharedParts { store, unrevealed, fetcher, .. } = parts;
     let (chain, me) = (parts.chain.clone(), startup.key.public());
@@ -34,16 +37,16 @@ pub(super) fn create_executor(
     let ceiling = ceilings::of_reruns(&startup.genesis.params, measure::memory_bytes());
     let rerun_engine = Arc::new(engine.with_own_thread(ceiling)?);
     let memory = engine.memory_budget();
+    let lending = lending.clone();
     let executor = Executor::new(engine, store, fetcher.clone(), unrevealed.clone())
         .with_reruns(rerun_engine, memory)
         .with_foreign_fetcher(fetcher.with_blobs(Arc::new(hot)), is_foreign)
+        .with_lending(Arc::new(move |job| lending.runtime_for(job)))
         .with_private(parts.private.clone(), &startup.key)
         .with_rules_of(parts.chain.clone())
         .with_spill_dir(startup.options.data.root().into(), startup.config.storage.reserve_bytes);
     let (chain, me, accept) =
         (parts.chain.clone(), startup.key.public(), startup.config.services.accept_boxes);
-    let cores = startup.config.execution.threads();
-    let boxes = boxes.with_linux_tasks(client::environments_dir(), cores, measure::memory_bytes());
     // A Slurm worker accepts no images, but it exists to run the tasks of its owner.
     let only_linux = match startup.config.slurm_worker {
         Some(_) if !accept.includes(true) => boxes.other_engine(linux_engine()).ok(),
@@ -133,6 +136,7 @@ pub(super) fn start_measuring(
     startup: &StartupContext,
     parts: &SharedParts,
     engine: Arc<Engine>,
+    lending: &Lending,
     tasks: &mut TaskSet,
 ) -> OwnProfiles {
     let boxes = startup.config.boxes.clone();
@@ -147,6 +151,7 @@ pub(super) fn start_measuring(
         price: startup.config.price,
         cores: u16::try_from(startup.config.execution.threads()).unwrap_or(u16::MAX),
         box_gpus: Box::new(move || boxes.gpu_names()),
+        offers: lending.offers(),
     });
     tasks.spawn("the measurement of this machine", measuring);
     own

@@ -10,6 +10,7 @@ mod flows;
 mod history;
 mod holds;
 mod key_schedule;
+mod lending;
 mod links;
 mod linux;
 mod machine;
@@ -87,12 +88,15 @@ struct NodeAnswers {
 }
 
 pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
-    // This check starts an async runtime of its own.
-    let linux = linux::check(context.launch);
+    // These checks start async runtimes of their own.
+    let mut linux = vec![linux::check(context.launch)];
+    if !context.data().is_ok_and(|data| client::connect::running(&data).is_ok()) {
+        linux.push(lending::of_machine(context.launch.check_gvisor()));
+    }
     block_on(report(args, linux, context))
 }
 
-async fn report(args: Args, linux: Check, context: &Context<'_>) -> Result<Exit, Failure> {
+async fn report(args: Args, linux: Vec<Check>, context: &Context<'_>) -> Result<Exit, Failure> {
     let mut checks = machine::checks();
     match context.data() {
         Ok(data) => checks.extend(check_node(&data, context).await),
@@ -101,7 +105,7 @@ async fn report(args: Args, linux: Check, context: &Context<'_>) -> Result<Exit,
     checks.push(engine(context));
     checks.extend(python::check(context.launch));
     checks.extend(models::check(context.launch));
-    checks.push(linux);
+    checks.extend(linux);
     let mut measured = Vec::new();
     if let Some(named) = &args.links {
         match links::measure(named, &mut checks, context).await {
@@ -165,6 +169,8 @@ async fn check_node(data: &DataDir, context: &Context<'_>) -> Vec<Check> {
         checks.extend(in_time(store::checks(&node)).await);
         checks.extend(in_time(tiers::checks(&node)).await);
         checks.extend(in_time(accounts::checks(&node)).await);
+        let accepts_all_boxes = facts.plan.as_ref().is_some_and(|plan| plan.accepts_all_boxes);
+        checks.extend(in_time(lending::of_node(&node, accepts_all_boxes)).await);
     }
     checks
 }

@@ -34,6 +34,9 @@ pub(super) async fn list(node: &Node, out: Out) -> Result<Exit, Failure> {
     if all.is_empty() {
         out.print_advice("There is no service. Start one with: polity service run PATH");
     }
+    if let Some(lent) = crate::diagnosis::borrowers::summary(&**node).await? {
+        out.print_advice(format!("On this machine, {lent}"));
+    }
     let row = |service: &ServiceInfo| {
         let running = service
             .instances

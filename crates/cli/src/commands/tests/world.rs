@@ -150,7 +150,7 @@ impl Launch for FakeLaunch {
         if data.root().join("config.toml").exists() {
             anyhow::bail!("no setting is called like that");
         }
-        Ok(NodePlan { listen: Vec::new(), reserve_bytes: 0 })
+        Ok(NodePlan { listen: Vec::new(), reserve_bytes: 0, accepts_all_boxes: false })
     }
 
     fn recover(

@@ -28,6 +28,8 @@ pub(super) struct TopAnswer {
     pub(super) cluster: ClusterInfo,
     pub(super) flows: Vec<FlowInfo>,
     pub(super) trust: TrustInfo,
+    /// What other owners use of this machine.
+    pub(super) lent: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -97,9 +99,9 @@ impl Facts {
         )
     }
 
-    /// The leader and the voters of the cluster.
+    /// The leader and the voters of the cluster, and the borrowers of this machine.
     pub(super) fn cluster(&self) -> String {
-        let Some(TopAnswer { cluster, .. }) = &self.last else { return String::new() };
+        let Some(TopAnswer { cluster, lent, .. }) = &self.last else { return String::new() };
         let there = |member: &&api::MemberInfo| member.connected;
         let (votes, follow): (Vec<_>, Vec<_>) =
             cluster.members.iter().partition(|member| member.votes);
@@ -115,6 +117,9 @@ impl Facts {
         );
         if !follow.is_empty() {
             line += &format!(", {} follow", follow.len());
+        }
+        if let Some(lent) = lent {
+            line += &format!("; {lent}");
         }
         line
     }
@@ -163,7 +168,7 @@ impl Facts {
 
     /// The data as JSON.
     pub(super) fn json(&self) -> Value {
-        let Some(TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust }) =
+        let Some(TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust, .. }) =
             &self.last
         else {
             return Value::Null;

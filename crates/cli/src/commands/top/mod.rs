@@ -95,7 +95,8 @@ async fn query(node: &dyn NodeApi) -> Result<facts::TopAnswer, Failure> {
     jobs.extend(client::fleet::open_jobs(node).await?);
     let trust = trust::get_if_supported(node).await?.unwrap_or_default();
     let runs = client::job::runs::list(node, None).await?;
-    Ok(facts::TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust })
+    let lent = crate::diagnosis::borrowers::summary(node).await?;
+    Ok(facts::TopAnswer { status, nodes, jobs, runs, unknown, cluster, flows, trust, lent })
 }
 
 /// Updates the screen until the user quits.

@@ -37,7 +37,8 @@ pub(super) fn text(facts: &Facts) -> String {
     }
     let jobs = facts::running_jobs(&answer.jobs);
     if jobs.is_empty() {
-        text.push_str("\nno job is running\n");
+        let whose = if answer.lent.is_some() { " of yours" } else { "" };
+        text.push_str(&format!("\nno job{whose} is running\n"));
         return text;
     }
     let job = |job: &&api::JobSummary| {

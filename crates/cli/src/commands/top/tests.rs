@@ -113,6 +113,7 @@ fn answer(at: u64, settled: u32) -> TopAnswer {
         reservations: BTreeMap::new(),
     };
     TopAnswer {
+        lent: None,
         status,
         nodes,
         jobs,

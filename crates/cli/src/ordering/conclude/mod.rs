@@ -2,6 +2,7 @@
 //! verifies the receipt, and decides the exit code.
 
 mod contests;
+mod differences;
 mod failed_tasks;
 mod joined_outputs;
 mod long_run;
@@ -37,7 +38,7 @@ use client::{
     },
     lazy_json::LazyJson,
     text,
-    verify::single_owner,
+    verify::{self, DifferingTask, single_owner},
     witness::WitnessSummary,
 };
 use futures::{FutureExt, future::try_join};
@@ -80,6 +81,8 @@ struct Conclusion {
     refuted: BTreeMap<PublicKey, Vec<TaskIndex>>,
     shows: Option<String>,
     contests: Vec<contests::TaskSides>,
+    /// The same tasks, if the job compares native results.
+    differences: Vec<DifferingTask>,
     usage: Vec<cost::OwnerUsage>,
 }
 
@@ -189,9 +192,11 @@ pub(crate) async fn conclude<N: NodeApi>(
         ));
     }
     print_refuted(&conclusion, out);
-    for line in contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data) {
-        out.print_message(line);
-    }
+    let lines = match conclusion.differences.is_empty() {
+        true => contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data),
+        false => differences::lines(node, &conclusion.differences, run.data).await,
+    };
+    lines.iter().for_each(|line| out.print_message(line));
     // Advice belongs below the error that it is about.
     let has_failed = !failed_tasks::failed(&conclusion.followed_result).is_empty();
     if prints_output && has_failed {
@@ -288,6 +293,7 @@ async fn store_receipt<N: NodeApi>(
         refuted,
         shows: run.shows.clone(),
         contests: Vec::new(),
+        differences: Vec::new(),
         usage: Vec::new(),
     };
     match conclusion.followed_result.job {
@@ -310,6 +316,7 @@ async fn store_receipt<N: NodeApi>(
                     conclusion.usage = cost::usage(&receipt, &report);
                     conclusion.refuted = refuted_nodes(&report);
                     conclusion.contests = contests::of(&receipt, &report);
+                    conclusion.differences = verify::differences(&receipt.body, &report);
                     conclusion.shows = single_owner::label_receipt(genesis, &report);
                     let wrong = segments::refuted(node, &receipt.body, &report).await?;
                     if !wrong.is_empty() {
@@ -521,6 +528,7 @@ fn summary<'a>(conclusion: &'a Conclusion, run: &'a RunContext<'_>) -> LazyJson<
         "refuted": refuted_json(&conclusion.refuted, &followed_result.names),
         "shows": conclusion.shows,
         "contests": conclusion.contests,
+        "differences": conclusion.differences,
         "usage": conclusion.usage,
     });
     LazyJson::with_list(value, "tasks", tasks.into_iter().map(task_json).map(LazyJson::from))

@@ -1,7 +1,7 @@
 //! What a job has used on whose machines, and what it will cost.
 
 use client::{
-    job::{known::KnownResults, names::OwnerNames},
+    job::{known::KnownResults, names::OwnerNames, runs::short_count},
     run::RunRequest,
     text,
 };
@@ -51,7 +51,7 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
         }
     }
     let mut all: Vec<_> = by_owner.into_values().collect();
-    all.sort_by_cached_key(|usage| Reverse(usage.fuel));
+    all.sort_by_cached_key(|usage| Reverse((usage.fuel, usage.tasks)));
     all
 }
 
@@ -62,12 +62,16 @@ pub(crate) fn remainder(budget: Amount, usage: &[OwnerUsage]) -> Amount {
 }
 
 pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
+    // Native tasks use no fuel.
+    let has_fuel = usage.iter().any(|owner| owner.fuel > 0);
     let part = |used: &OwnerUsage| {
         let name = names
             .owner_name(&used.owner)
             .map_or_else(|| text::short_id(used.owner), |name| text::escape(name).into());
         let whose = if used.is_submitter { "your".into() } else { format!("{name}'s") };
-        format!("{} on {whose} nodes", client::job::runs::short_count(used.fuel))
+        let amount =
+            if has_fuel { short_count(used.fuel) } else { text::format_number(used.tasks) };
+        format!("{amount} on {whose} nodes")
     };
     let mut parts: Vec<_> = usage.iter().take(NAMED).map(part).collect();
     if usage.len() > NAMED {
@@ -77,6 +81,7 @@ pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
         ));
     }
     match usage.iter().map(|owner| owner.cost).sum() {
+        _ if !has_fuel => format!("Results that count: {}", parts.join(", ")),
         Sum::ZERO => format!("Fuel used: {}", parts.join(", ")),
         cost => format!("Fuel used: {}; cost {cost}", parts.join(", ")),
     }

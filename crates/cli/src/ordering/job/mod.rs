@@ -5,6 +5,7 @@ pub(crate) mod collect;
 pub(crate) mod cost;
 pub(crate) mod explain;
 pub(crate) mod job_file;
+pub(crate) mod lenders;
 pub(crate) mod limit_options;
 pub(crate) mod linux_advice;
 pub(crate) mod live_output;

@@ -1,4 +1,4 @@
-//! Puts the packages of a Linux job on its home, from which the owner's other nodes fetch them.
+//! Puts the packages of a Linux job on its home, from which other nodes fetch them.
 
 use crate::{installing::environment, local_node::connect, terminal::out::Out};
 use client::{
@@ -20,7 +20,7 @@ pub(crate) async fn send(lock: &Lock, data: &DataDir, out: Out) -> Result<(), Fa
         return Ok(());
     }
     let size = text::format_size(lock.all_archives().map(|package| package.size_bytes).sum());
-    out.print_message(format!("Storing {size} of packages on your node, for all your machines."));
+    out.print_message(format!("Storing {size} of packages on your node, for other machines."));
     let directory = environment::archives_directory(lock)?;
     linux::send_archives(lock, directory.path(), node).await
 }

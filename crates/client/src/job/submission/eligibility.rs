@@ -91,8 +91,8 @@ fn reason_against(
     if !needs.nodes.is_empty() && !needs.nodes.contains(&node.node) {
         return Some(selection.reason().into());
     }
-    if job.kind == protocol::Kind::Linux && node.owner != *submitter {
-        return Some("of other owners, which run none of your Linux tasks".into());
+    if job.kind.runs_in_box() && !job.terms.borrows && node.owner != *submitter {
+        return Some("of other owners, whom neither --owner nor --verify asks".into());
     }
     match needs.excludes_owner(submitter, &node.owner) {
         Some(Ineligible::Class) => {
@@ -103,7 +103,8 @@ fn reason_against(
             let price = job.terms.price.filter(|_| node.owner != *submitter);
             let is_dearer = price.is_some_and(|price| price < Amount::from_units(profile.price));
             let max_ms = profile.max_task_ms();
-            let is_too_long = node.owner != *submitter && job.limits.wall_ms > max_ms;
+            let is_too_long =
+                node.owner != *submitter && !job.terms.borrows && job.limits.wall_ms > max_ms;
             let max = || text::duration_arg(std::time::Duration::from_millis(max_ms));
             missing_requirement(job, profile)
                 .or_else(|| is_too_long.then(|| format!("allowing at most --time {}", max())))

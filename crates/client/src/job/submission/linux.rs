@@ -1,4 +1,5 @@
-//! What a Linux job needs besides its tasks: a lock, a home that accepts it, and packages there.
+//! What a Linux job needs besides its tasks: a lock or an image, a home that accepts it, and
+//! packages there.
 
 use super::{
     order::{NamedContent, Plan},
@@ -20,22 +21,31 @@ use api::{
     Code, NodeApi,
     request::{call, list::OrderJob},
 };
+use identity::canonical;
 use objects::{Cid, Codec};
-use protocol::{
-    Job, Kind,
-    linux::{LINUX_RULES, Lock},
-};
+use protocol::{Job, Kind, linux::Lock, service::Service};
 use serde_json::json;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 impl Plan {
     /// The same tasks, with a lock in place of the program that [`Plan::of`] got.
     pub fn in_environment(&self, lock: Lock) -> Result<Self, Failure> {
-        let program = program_of(&lock)?;
-        let mut plan = Self { program: program.cids.root.cid, lock: Some(lock), ..self.clone() };
+        let plan = self.with_program(program_of(&lock)?);
+        Ok(Self { lock: Some(lock), ..plan })
+    }
+
+    /// The same tasks, with a packed image in place of that program.
+    pub fn in_image(&self, packed: &Service) -> Result<Self, Failure> {
+        let program = NamedContent::of(Content::Bytes(canonical::encode(packed).into()))?;
+        let box_arch = packed.as_box().map(|image| image.arch.clone());
+        Ok(Self { box_arch, is_image: true, ..self.with_program(program) })
+    }
+
+    fn with_program(&self, program: NamedContent) -> Self {
+        let mut plan = Self { program: program.cids.root.cid, ..self.clone() };
         plan.contents.pop();
         plan.contents.push(program);
-        Ok(plan)
+        plan
     }
 }
 
@@ -56,24 +66,31 @@ pub async fn lock_of(job: &Job, node: &impl NodeApi) -> Result<Option<Lock>, Fai
 /// # Errors
 /// Which nodes need an update before the network accepts Linux jobs.
 pub async fn check_versions(node: &impl NodeApi) -> Result<(), Failure> {
-    if node.head().await?.rules >= Some(LINUX_RULES) {
+    check_rules_for(Kind::Linux, "Linux tasks", node).await
+}
+
+/// # Errors
+/// Which nodes need an update before the network accepts images, and jobs that borrow.
+pub async fn check_lending_versions(node: &impl NodeApi) -> Result<(), Failure> {
+    check_rules_for(Kind::Image, "images and lending", node).await
+}
+
+async fn check_rules_for(kind: Kind, what: &str, node: &impl NodeApi) -> Result<(), Failure> {
+    if node.head().await?.rules >= Some(kind.rules()) {
         return Ok(());
     }
     // Only the refusal of an order names the outdated nodes. This one cannot start a job, because
     // no file has that CID: DAG-CBOR is never empty.
-    let order = json!({ "kind": Kind::Linux, "program": Cid::of(Codec::DagCbor, b"") });
+    let order = json!({ "kind": kind, "program": Cid::of(Codec::DagCbor, b"") });
     let order = serde_json::from_str(&order.to_string()).map_err(Failure::internal)?;
     match call(node, OrderJob { order }).await {
         Err(error) if error.code == Code::Malformed => {
             let home = node.status().await?.node.short();
-            Err(Failure::new(
-                Exit::Refused,
-                format!("your node …{home} is too old for Linux tasks"),
-            )
-            .next(
-                "stop it with 'polity down', and start it with this version; update all other \
+            Err(Failure::new(Exit::Refused, format!("your node …{home} is too old for {what}"))
+                .next(
+                    "stop it with 'polity down', and start it with this version; update all other \
                      nodes of the network, too",
-            ))
+                ))
         }
         Err(error) if error.code != Code::MissingObject => Err(error.into()),
         _ => Ok(()),

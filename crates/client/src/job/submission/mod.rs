@@ -3,6 +3,7 @@
 pub mod caps;
 pub mod deadline;
 pub mod eligibility;
+pub mod lenders;
 pub mod linux;
 pub mod order;
 pub mod private;

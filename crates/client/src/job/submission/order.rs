@@ -24,7 +24,7 @@ use protocol::{
     Common, Distinct, Genesis, Input, InputPlace, Job, Limits, Placement, TaskSpec, TaskTable,
     Verification, limits,
     linux::{self, Lock},
-    service::{Service, box_engine},
+    service::{Service, box_engine, image_engine},
 };
 use std::{
     path::{Path, PathBuf},
@@ -65,6 +65,8 @@ pub struct Plan {
     pub seed: Digest,
     /// The processor that the program needs, if it is a box.
     pub box_arch: Option<String>,
+    /// Whether that box runs like a Linux task even at home.
+    pub is_image: bool,
     /// The program, if the tasks are Linux tasks.
     pub lock: Option<Lock>,
     pub engine: EngineNeed,
@@ -194,6 +196,7 @@ impl Plan {
             limits,
             seed,
             box_arch: None,
+            is_image: false,
             lock: None,
             engine: EngineNeed::Plain,
             places: Vec::new(),
@@ -203,7 +206,8 @@ impl Plan {
     /// Puts the places of the inputs into the table, if the job gets the engine for scripts. Nodes
     /// without that engine cannot read such a table.
     pub fn with_places_for(self, home: &Status) -> Result<Self, Failure> {
-        let has_places = self.lock.is_some() || self.engine.gets_script_engine(home);
+        let has_places =
+            self.lock.is_some() || self.is_image || self.engine.gets_script_engine(home);
         if self.places.is_empty() || !has_places {
             return Ok(self);
         }
@@ -231,6 +235,7 @@ impl Plan {
         Ok(Self {
             engine: self.engine,
             box_arch: self.box_arch.clone(),
+            is_image: self.is_image,
             lock: self.lock.clone(),
             ..part
         })
@@ -252,6 +257,11 @@ impl Plan {
             None => self.table_block.cid,
         };
         run_of(&self.program, &table, &self.seed)
+    }
+
+    /// Whether the program is machine code: that of Linux tasks, or of a box.
+    pub fn is_native(&self) -> bool {
+        self.lock.is_some() || self.box_arch.is_some()
     }
 
     /// The size of the program and all inputs.
@@ -277,11 +287,20 @@ impl Plan {
         let deadline = options.deadline.map(|deadline| deadline.at(issued));
         let mut scheduling = protocol::Scheduling { deadline, ..options.scheduling.clone() };
         scheduling.needs.arch = self.box_arch.clone().or(scheduling.needs.arch);
+        scheduling.borrows = self.is_native()
+            && defaults::borrows(options.verification, &scheduling.needs, &home.owner());
         let (kind, engine) = match self.box_arch {
+            Some(_) if self.is_image || scheduling.borrows => {
+                (protocol::Kind::Image, image_engine())
+            }
             Some(_) => (protocol::Kind::Box, box_engine()),
             None if self.lock.is_some() => {
                 scheduling.needs.arch = Some(linux::ARCH.into());
-                (protocol::Kind::Linux, linux::linux_engine())
+                let engine = match self.engine {
+                    EngineNeed::AsBefore(engine) => engine,
+                    _ => defaults::box_version(scheduling.borrows).engine(),
+                };
+                (protocol::Kind::Linux, engine)
             }
             None => (protocol::Kind::Sweep, self.engine.choose(&home.status)?),
         };

@@ -5,13 +5,20 @@ use super::{
     blocks::{FetchOptions, MAX_BLOCKS},
 };
 use bytes::Bytes;
+use identity::PublicKey;
 use objects::{Cid, Codec, links};
 use protocol::port::{BlobError, Blobs};
-use std::collections::HashSet;
+use std::{collections::HashSet, sync::Arc, time::Duration};
 use storage::exchange::FetchError;
 
 /// Blocks that are processed together.
 const MAX_BATCH: usize = 256;
+/// A fetch for another owner can pass its limit by this many blocks.
+const MAX_BOUNDED_BATCH: usize = 64;
+/// More than the packages or the image of any task have.
+const MAX_BOUNDED_BLOCKS: usize = 4_000_000;
+/// How long such a fetch waits for a node that is unreachable.
+const OUTAGE: Duration = Duration::from_secs(180);
 
 /// Why an object could not be fetched or pinned.
 #[derive(Debug, thiserror::Error)]
@@ -72,6 +79,41 @@ impl ObjectFetcher {
             report(traversal.blocks, traversal.bytes);
         }
         Ok((traversal.blocks, traversal.bytes))
+    }
+}
+
+impl ObjectFetcher {
+    /// Fetches the missing blocks of an object for another owner: only from `nodes`, from no tier,
+    /// and hardly more than `max_bytes`.
+    pub async fn fetch_for_other_owner(
+        &self,
+        root: Cid,
+        nodes: &[PublicKey],
+        max_bytes: u64,
+    ) -> Result<(), ObjectError> {
+        let _hold = (root.codec() == Codec::DagCbor).then(|| self.store.hold(Some(root)));
+        let store = self.store.with_access(storage::Access::HotOnly);
+        let fetcher = self.exchange.with_blobs(Arc::new(store.clone())).with_patience(OUTAGE);
+        let mut seen = HashSet::from([root]);
+        let mut pending = vec![root];
+        let mut fetched_bytes = 0;
+        while !pending.is_empty() {
+            let batch = pending.split_off(pending.len().saturating_sub(MAX_BOUNDED_BATCH));
+            let is_stored = store.touch(batch.clone()).await?;
+            let missing = batch.iter().zip(is_stored).filter(|(_, is_stored)| !is_stored);
+            let missing: Vec<_> = missing.map(|(cid, _)| *cid).collect();
+            fetcher.fetch_all(&missing, nodes).await?;
+            fetched_bytes += store.sizes(missing).await?.into_iter().flatten().sum::<u64>();
+            for cid in batch.into_iter().filter(|cid| cid.codec() != Codec::Raw) {
+                let linked = links(cid, &fetcher.fetch(cid, nodes).await?)?;
+                pending.extend(linked.into_iter().filter(|cid| seen.insert(*cid)));
+            }
+            if fetched_bytes > max_bytes || seen.len() > MAX_BOUNDED_BLOCKS {
+                let (limit_blocks, limit_bytes) = (MAX_BOUNDED_BLOCKS, max_bytes);
+                return Err(FetchError::TooLarge { root, limit_blocks, limit_bytes }.into());
+            }
+        }
+        Ok(())
     }
 }
 

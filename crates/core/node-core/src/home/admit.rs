@@ -82,10 +82,8 @@ impl OrderChecker<'_> {
                 .next("list the admitted nodes with: polity node list"));
         }
         // This node's owner would reuse the unchecked results of such a job, or run it again.
-        if job.kind == protocol::Kind::Linux
-            && roster.owner_of(&self.me) != Some(Job::submitter(&order))
-        {
-            return Err(refused("this node takes Linux jobs only from its owner")
+        if job.kind.is_lendable() && roster.owner_of(&self.me) != Some(Job::submitter(&order)) {
+            return Err(refused("this node takes Linux and image jobs only from its owner")
                 .next("submit it to a node of your own"));
         }
         self.check_kind(job)?;
@@ -183,7 +181,8 @@ impl OrderChecker<'_> {
                 "try again in a few minutes; if that fails, see the versions with: \
                  polity node list --json"
             } else {
-                "see the versions with: polity node list --json"
+                "their owners install this version, and type on their machines: polity down, and \
+                 then polity up. See the versions with: polity node list --json"
             };
             return Err(ApiError::new(Code::Refused, message).next(next));
         }
@@ -426,7 +425,7 @@ impl Home {
                 return Err(refused("the order allows segments, but its task table has no state"));
             }
         }
-        let knows_places = job.engine == script_fingerprint() || job.kind == protocol::Kind::Linux;
+        let knows_places = job.engine == script_fingerprint() || job.kind.is_lendable();
         if !table.common().places.is_empty() && !knows_places {
             return Err(refused(
                 "the task table gives inputs other paths, which only the engine for scripts does",

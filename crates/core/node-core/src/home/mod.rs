@@ -17,6 +17,7 @@ mod jobs_in_progress;
 mod leader_tasks;
 mod lease;
 mod ledger_txs;
+mod lender_logs;
 mod majority;
 mod mirror;
 mod missing_objects;

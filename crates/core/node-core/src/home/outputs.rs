@@ -138,7 +138,7 @@ impl Home {
     }
 
     /// An outcome does not state the sizes of stdout and stderr, so only the order bounds them.
-    fn max_output_bytes(&self, job: &JobId) -> u64 {
+    pub(super) fn max_output_bytes(&self, job: &JobId) -> u64 {
         let (asked, _) = self.cluster.read_local(|work| {
             work.job(job).map(|record| record.order().payload.limits.output_bytes)
         });

@@ -5,7 +5,9 @@ use super::{Home, HomeError};
 use crate::messenger::InboundMessage;
 use futures::{StreamExt, stream::FuturesUnordered};
 use identity::PublicKey;
-use protocol::{Attempt, JobId, TaskIndex, ToHome, ToWorker, limits, port::Offence};
+use protocol::{
+    Attempt, JobId, TaskIndex, ToHome, ToWorker, lending::LENDING_RULES, limits, port::Offence,
+};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 use work::{Input, Work};
@@ -72,7 +74,10 @@ impl Home {
             }
             ToHome::Revealed { batch, outcomes } => {
                 check_signer(batch.statement.by)?;
-                if outcomes.len() != batch.leaves.len() {
+                // Until then, a member of the cluster may be unable to read the field.
+                let knows_logs = self.chain.ledger().rules_of_next_block() >= LENDING_RULES;
+                let has_logs = outcomes.iter().any(|outcome| outcome.logs.is_some());
+                if outcomes.len() != batch.leaves.len() || (has_logs && !knows_logs) {
                     return Err(Offence::Malformed);
                 }
                 let job = batch.statement.payload.job;
@@ -117,6 +122,9 @@ impl Home {
             }
         }
         self.excuse_missing_inputs(&mut input).await;
+        if let Input::Revealed { outcomes, .. } = &mut input {
+            self.secure_logs(node, outcomes).await;
+        }
         match self.submit_input(input).await {
             Err(cluster::Error::TooLarge { size_bytes, limit_bytes }) => {
                 tracing::info!(%job, node = %node.short(), size_bytes, limit_bytes,

@@ -8,8 +8,9 @@ pub use machine::memory_bytes;
 use crate::chain::Chain;
 use anyhow::Context;
 use execution::Engine;
+use futures::FutureExt;
 use identity::{PublicKey, SecretKey, Signed};
-use protocol::{Height, Profile, Speed, port::Clock};
+use protocol::{Height, Profile, Speed, lending::Offer, port::Clock};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::Store;
 use tokio::sync::{Notify, watch};
@@ -36,6 +37,8 @@ pub struct Parts {
     pub cores: u16,
     /// Reads the names of the GPUs that boxes can get.
     pub box_gpus: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    /// What the node lends to other owners.
+    pub offers: watch::Receiver<Vec<Offer>>,
 }
 
 /// The last measured profiles of this process. Cheap to clone.
@@ -93,19 +96,26 @@ impl Parts {
     ) -> anyhow::Result<()> {
         let mut speed = self.speed().await?;
         let mut published: Option<Profile> = None;
+        let mut offers = self.offers.clone();
+        let mut minimum_pause = self.clock.pause(MIN_PAUSE_MS).shared();
         loop {
-            let (minimum_pause, refresh) =
-                (self.clock.pause(MIN_PAUSE_MS), self.clock.pause(REFRESH_MS));
+            let refresh = self.clock.pause(REFRESH_MS);
+            offers.mark_unchanged();
             let profile = self.profile(speed).await;
             if published.as_ref().is_none_or(|before| is_significant_change(before, &profile)) {
                 publish.send_replace(self.sign(&profile));
                 published = Some(profile);
             }
+            let measurement_is_due = async {
+                minimum_pause.clone().await;
+                requested.notified().await;
+            };
             tokio::select! {
-                () = requested.notified() => {
-                    minimum_pause.await;
+                () = measurement_is_due => {
                     speed = self.speed().await?;
+                    minimum_pause = self.clock.pause(MIN_PAUSE_MS).shared();
                 }
+                Ok(()) = offers.changed() => {}
                 () = refresh => {}
             }
         }
@@ -150,7 +160,7 @@ impl Parts {
             gpus: machine::gpus(&(self.box_gpus)()),
             speed,
             price: self.price,
-            offers: Vec::new(),
+            offers: self.offers.borrow().clone(),
             at: self.clock.now(),
         }
     }

@@ -18,7 +18,9 @@ impl Worker {
     }
 
     pub(super) fn check_account(&self, order: &Signed<Job>) -> Result<(), NoResult> {
-        self.accounts().map_or(Ok(()), |accounts| accounts.admit(order))
+        // Lending has no price, and uses no credit.
+        let accounts = self.accounts().filter(|_| !order.payload.terms.borrows);
+        accounts.map_or(Ok(()), |accounts| accounts.admit(order))
     }
 
     /// Commits to an outcome, if the submitter's credit covers it.

@@ -29,8 +29,10 @@ use futures::future::try_join;
 use identity::{Digest, PublicKey, SecretKey, Signed};
 use objects::Cid;
 use protocol::{
-    Addition, Job, JobId, Kind, LARGE_FILE_RULES, NoResult, Outcome, SizeCaps, TaskIndex,
-    TaskSource, TaskSpec, TaskTable, limits,
+    Addition, Job, JobId, LARGE_FILE_RULES, NoResult, Outcome, SizeCaps, TaskIndex, TaskSource,
+    TaskSpec, TaskTable,
+    lending::OfferProblem,
+    limits,
     port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime, SpillDir, StoredInputs},
 };
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -70,6 +72,9 @@ pub struct InputMemory<'a> {
     _shared: Arc<SharedFiles>,
 }
 
+/// The runtime in which this node runs a job for the owner of its home, if it lends to that owner.
+pub type LentRuntimes = Arc<dyn Fn(&Job) -> Result<Arc<dyn Runtime>, OfferProblem> + Send + Sync>;
+
 /// Where a task runs again.
 #[derive(Clone, Copy)]
 pub enum RerunPool {
@@ -100,6 +105,7 @@ pub struct Executor {
     reruns: Option<RunPool>,
     /// The runtime for boxes, whose other engine runs Linux tasks, and the homes that may use it.
     boxes: Option<(Arc<dyn Runtime>, IsAdmitted)>,
+    lent: Option<LentRuntimes>,
     fetcher: Fetcher,
     /// A fetcher that never reads from tiers, and the homes whose jobs get it.
     foreign: Option<(Fetcher, IsAdmitted)>,
@@ -133,6 +139,7 @@ impl Executor {
             replicas: RunPool::new(runtime, MemoryBudget::new(u64::MAX)),
             reruns: None,
             boxes: None,
+            lent: None,
             foreign: None,
             private: None,
             program_secret: Digest::default(),
@@ -162,6 +169,16 @@ impl Executor {
     /// Lets the tasks of some homes run in boxes.
     pub fn with_boxes(self, runtime: Arc<dyn Runtime>, homes: IsAdmitted) -> Self {
         Self { boxes: Some((runtime, homes)), ..self }
+    }
+
+    /// Lets the native tasks of borrowers run.
+    pub fn with_lending(self, runtimes: LentRuntimes) -> Self {
+        Self { lent: Some(runtimes), ..self }
+    }
+
+    /// The runtime for a native job of another owner.
+    pub(super) fn lent_runtime(&self, job: &Job) -> Result<Arc<dyn Runtime>, OfferProblem> {
+        self.lent.as_ref().filter(|_| job.terms.borrows).ok_or(OfferProblem::Missing)?(job)
     }
 
     pub fn with_foreign_fetcher(self, fetcher: Fetcher, homes: IsAdmitted) -> Self {
@@ -233,11 +250,14 @@ impl Executor {
     }
 
     fn runtime_of(&self, pool: &RunPool, job: &Job) -> Result<Arc<dyn Runtime>, NoResult> {
-        let runtime = match (job.kind, &self.boxes) {
+        let runtime = match &self.boxes {
             _ if !job.has_engine_of_its_kind() => return Err(NoResult::OtherEngine),
-            (Kind::Box | Kind::Linux, Some((boxes, takes))) if takes(&job.home) => boxes,
-            (Kind::Box | Kind::Linux, _) => return Err(NoResult::Refused),
-            _ => &pool.runtime,
+            _ if !job.kind.runs_in_box() => &pool.runtime,
+            Some((boxes, takes)) if takes(&job.home) => boxes,
+            _ => {
+                let sandbox = self.lent_runtime(job).map_err(|_| NoResult::Refused)?;
+                return sandbox.other_engine(job.engine);
+            }
         };
         match job.engine == runtime.fingerprint() {
             true => Ok(runtime.with_gpus(job.terms.needs.gpus).unwrap_or_else(|| runtime.clone())),
@@ -328,7 +348,7 @@ impl Executor {
         let source = replica.source().ok_or(NoResult::Refused)?;
         let order = &source.order;
         let _room = self.output_writer.room.claim(&order.limits).await?;
-        let listed = self.runs.insert(replica.id());
+        let listed = self.runs.insert(replica.id(), Job::submitter(&replica.order));
         let edit = |request: &mut RunRequest| {
             request.watcher = Some(listed.watcher.clone());
             edit(request);
@@ -348,12 +368,14 @@ impl Executor {
             let added = self.table(source.id, order, from).await?;
             self.segments.accept(replica, &signed, &added)?;
         }
-        let (done, fingerprint) =
-            self.run(&self.replicas, &source, replica.task, from, edit).await?;
+        let (done, table) = self.run(&self.replicas, &source, replica.task, from, edit).await?;
         let is_sweep = order.tasks >= SWEEP_TASKS && !order.kind.accepts_tasks();
         let is_short = !order.kind.runs_in_box() && done.fuel_used < SHORT_TASK_FUEL;
-        let blocks = OutputBlocks::new(replica.job, replica.task, done, fingerprint);
-        outputs.store(blocks, private, is_sweep && is_short).await
+        let blocks =
+            OutputBlocks::new(replica.job, replica.task, done, order.fingerprint_for(&table));
+        let mut execution = outputs.store(blocks, private, is_sweep && is_short).await?;
+        execution.outcome.logs = order.logs_for(&table);
+        Ok(execution)
     }
 
     /// The jobs whose tasks wait for data, or until their program is prepared.
@@ -397,12 +419,12 @@ impl Executor {
             _ => &self.replicas,
         };
         let edit: fn(&mut RunRequest) = |request| request.limits.wall_ms = limits::TASK_WALL_MS;
-        let (done, fingerprint) =
-            self.run(pool, &source, task, from, edit).instrument(span).await?;
+        let (done, table) = self.run(pool, &source, task, from, edit).instrument(span).await?;
+        let fingerprint = source.order.fingerprint_for(&table);
         OutputBlocks::new(source.id, task, done, fingerprint).into_outcome().await
     }
 
-    /// Also returns the fingerprint for the outcome.
+    /// Also returns the task table.
     async fn run(
         &self,
         pool: &RunPool,
@@ -410,24 +432,25 @@ impl Executor {
         task: TaskIndex,
         from: Sources<'_>,
         edit: impl Fn(&mut RunRequest) + Copy,
-    ) -> Result<(RunOutput, Digest), NoResult> {
+    ) -> Result<(RunOutput, Arc<TaskTable>), NoResult> {
         let TaskSource { id, order: ref job, index } = *source;
         let runtime = self.runtime_of(pool, job)?;
         let waiting = self.preparing_jobs.enter(Stage::Waiting(id));
         let table = self.table(id, job, from).await?;
         let row = table.row_of(index.0 as usize).ok_or(NoResult::MissingObject)?;
         let common = self.common_files.of(job, &table);
-        let program = || self.program_in(&*runtime, job.program_for(&table), from);
+        let borrower = job.terms.borrows.then_some(job.home);
+        let program = || self.program_in(&*runtime, job.program_for(&table), borrower, from);
         let inputs = fetch_inputs(job, self.caps_of(job), &common, &row, from);
         let (run, inputs) = try_join(program(), inputs).await?;
         let _ready = self.preparing_jobs.enter(Stage::Ready(id, task));
         drop(waiting);
         let load = || self.load(pool, job, &table, &row, &inputs, from);
-        let with_fingerprint = |done: RunOutput| (done, job.fingerprint_for(&table));
+        let with_table = |done: RunOutput| (done, table.clone());
         let turn = if job.kind.runs_in_box() { None } else { Some(pool.turn.read().await) };
         match run_loaded(run, load().await, edit).await {
             Err(NoResult::Busy) if turn.is_some() => drop(turn),
-            result => return result.map(with_fingerprint),
+            result => return result.map(with_table),
         }
         tracing::info!("a task found no room beside the others, and runs again alone");
         let run = program().await?;
@@ -438,7 +461,7 @@ impl Executor {
         match result {
             // Only its own inputs were in the way.
             Err(NoResult::Busy) if pool.memory.is_unused() => Err(NoResult::HostOutOfMemory),
-            result => result.map(with_fingerprint),
+            result => result.map(with_table),
         }
     }
 
@@ -543,25 +566,29 @@ impl Executor {
         program: Cid,
         from: &[PublicKey],
     ) -> Result<PreparedProgram, NoResult> {
-        self.program_in(&*self.replicas.runtime, program, self.sources(from)).await
+        self.program_in(&*self.replicas.runtime, program, None, self.sources(from)).await
     }
 
+    /// `borrower` is the home of a job that borrows.
     async fn program_in(
         &self,
         runtime: &dyn Runtime,
         program: Cid,
+        borrower: Option<PublicKey>,
         from: Sources<'_>,
     ) -> Result<PreparedProgram, NoResult> {
         let name = from.runtime_name(program, &self.program_secret);
+        // A borrower's installation waits for its own cores, and must delay nobody else.
+        let queue = borrower.map_or(name, |home| Cid::of_value(&(name, home)));
         {
-            let _turn = self.preparations.turn(name).await;
+            let _turn = self.preparations.turn(queue).await;
             if let Some(prepared) = runtime.prepared(name).await {
                 return Ok(prepared);
             }
         }
         // All tasks fetch at the same time. If no peer has the program, they also fail together.
         let size_bytes = from.fetch_file(program, limits::FILE_BYTES).await?;
-        let _turn = self.preparations.turn(name).await;
+        let _turn = self.preparations.turn(queue).await;
         if let Some(prepared) = runtime.prepared(name).await {
             return Ok(prepared);
         }

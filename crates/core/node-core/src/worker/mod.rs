@@ -34,7 +34,7 @@ pub use box_outcomes::BoxOutcomes;
 pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
 pub use control::WorkerControl;
-pub use executor::{Execution, Executor, LoadedTask, RerunPool};
+pub use executor::{Execution, Executor, LentRuntimes, LoadedTask, RerunPool};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;
@@ -54,7 +54,7 @@ use concurrency::lock;
 use fair_queue::FairQueue;
 use identity::{Immediate, PublicKey, SecretKey, Signed};
 use protocol::{
-    Addition, Attempt, CommitBatch, Commitment, Height, Job, JobId, Kind, Member, NoResult, Roster,
+    Addition, Attempt, CommitBatch, Commitment, Height, Job, JobId, Member, NoResult, Roster,
     TaskIndex, TaskSource, ToHome, ToWorker, limits,
     port::{Clock, Offence, Presence, Streams},
 };
@@ -403,15 +403,8 @@ impl Worker {
         {
             return Err("it is private, and closed to this node or to its home");
         }
-        let owner = roster.owner_of(&self.parts.key.public());
-        let is_for_owner =
-            self.parts.control.serves_only_owner() || order.payload.kind == Kind::Linux;
-        if is_for_owner && owner != Some(Job::submitter(order)) {
-            return Err("this node runs such jobs only for its owner");
-        }
-        let is_too_long = order.payload.limits.wall_ms > self.parts.control.max_task_ms();
-        if is_too_long && owner != Some(Job::submitter(order)) {
-            return Err("its tasks may take longer than max_task_ms allows");
+        if roster.owner_of(&self.parts.key.public()) != Some(Job::submitter(order)) {
+            self.admit_from_other_owner(order, roster)?;
         }
         if ledger.check_order_is_live(order).is_err() {
             return Err("its submitter's key is unknown or replaced, or its home is not allowed");
@@ -420,6 +413,27 @@ impl Worker {
             return Err("it has expired");
         }
         self.check_quarantine(from, order)
+    }
+
+    fn admit_from_other_owner(
+        &self,
+        order: &Signed<Job>,
+        roster: &Roster,
+    ) -> Result<(), &'static str> {
+        let job = &order.payload;
+        if self.parts.control.serves_only_owner() {
+            return Err("this node runs jobs only for its owner");
+        }
+        if job.kind.runs_in_box() {
+            // An offer bounds the time, in place of `max_task_ms`.
+            let is_from_borrower = roster.owner_of(&job.home) == Some(Job::submitter(order));
+            let is_lent = is_from_borrower && self.parts.executor.lent_runtime(job).is_ok();
+            return if is_lent { Ok(()) } else { Err("this node does not lend to it now") };
+        }
+        if job.limits.wall_ms > self.parts.control.max_task_ms() {
+            return Err("its tasks may take longer than max_task_ms allows");
+        }
+        Ok(())
     }
 
     /// Nodes that have the objects of a job: its home, and the other members of the home's cluster.
@@ -493,16 +507,22 @@ impl Worker {
             tracing::error!(job = %replica.job, %error, "cannot read or store the outcome of a box");
             NoResult::HostFailure
         };
+        let mut hidden_blocks = Vec::new();
         let outcome = match box_outcomes.get(replica).await.map_err(failed)? {
             Some(first) => first,
             None => {
                 let execution = fault_injection.execute(replica, executor).await?;
-                // There is no other replica that could copy them.
-                unrevealed.withdraw(&execution.hidden_blocks);
-                box_outcomes.keep(replica, execution.outcome).await.map_err(failed)?
+                let kept = box_outcomes.keep(replica, execution.outcome).await;
+                if kept.is_ok() && replica.order.payload.compares_native_results() {
+                    hidden_blocks = execution.hidden_blocks;
+                } else {
+                    // There is no other replica that could copy them.
+                    unrevealed.withdraw(&execution.hidden_blocks);
+                }
+                kept.map_err(failed)?
             }
         };
-        Ok(Execution { outcome, hidden_blocks: Vec::new() })
+        Ok(Execution { outcome, hidden_blocks })
     }
 
     async fn prune_box_outcomes(self: Arc<Self>) {

@@ -3,6 +3,7 @@
 use super::replicas::ReplicaId;
 use api::{LiveOutput, OutputPiece, datasets::Base64};
 use concurrency::lock;
+use identity::PublicKey;
 use protocol::port::RunWatcher;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -14,8 +15,9 @@ use std::{
 /// How much of each stream is kept.
 const TAIL_BYTES: usize = 256 << 10;
 
+/// Each with its submitter.
 #[derive(Default)]
-pub struct Runs(Mutex<BTreeMap<ReplicaId, Arc<Run>>>);
+pub struct Runs(Mutex<BTreeMap<ReplicaId, (PublicKey, Arc<Run>)>>);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct RunProgress {
@@ -52,25 +54,34 @@ struct Tail {
 }
 
 impl Runs {
-    pub(super) fn insert(&self, replica: ReplicaId) -> ListedRun<'_> {
+    pub(super) fn insert(&self, replica: ReplicaId, submitter: PublicKey) -> ListedRun<'_> {
         let watcher = Arc::new(Run::default());
-        lock(&self.0).insert(replica, watcher.clone());
+        lock(&self.0).insert(replica, (submitter, watcher.clone()));
         ListedRun { runs: self, replica, watcher }
     }
 
     /// The replicas whose programs have started.
     pub fn progress(&self) -> Vec<RunProgress> {
-        let progress = |(replica, run): (&ReplicaId, &Arc<Run>)| {
+        self.progress_of(|_| true)
+    }
+
+    /// As [`Self::progress`], for some submitters.
+    pub fn progress_of(&self, is_wanted: impl Fn(&PublicKey) -> bool) -> Vec<RunProgress> {
+        let progress = |(replica, (_, run)): (&ReplicaId, &(PublicKey, Arc<Run>))| {
             let state = lock(&run.0);
             let elapsed_ms = state.started?.elapsed().as_millis() as u64;
             Some(RunProgress { replica: *replica, elapsed_ms, fuel: state.fuel })
         };
-        lock(&self.0).iter().filter_map(progress).collect()
+        let runs = lock(&self.0);
+        runs.iter()
+            .filter(|(_, (submitter, _))| is_wanted(submitter))
+            .filter_map(progress)
+            .collect()
     }
 
     /// The output of a replica from these offsets on, if its program has started.
     pub fn output(&self, replica: &ReplicaId, stdout: u64, stderr: u64) -> Option<LiveOutput> {
-        let run = lock(&self.0).get(replica)?.clone();
+        let run = lock(&self.0).get(replica)?.1.clone();
         let mut state = lock(&run.0);
         state.started?;
         Some(LiveOutput {
@@ -85,8 +96,9 @@ impl Drop for ListedRun<'_> {
     fn drop(&mut self) {
         let mut runs = lock(&self.runs.0);
         // A replica that was closed and assigned again may have taken the place.
-        let is_own =
-            |run: &Arc<Run>| std::ptr::addr_eq(Arc::as_ptr(run), Arc::as_ptr(&self.watcher));
+        let is_own = |(_, run): &(_, Arc<Run>)| {
+            std::ptr::addr_eq(Arc::as_ptr(run), Arc::as_ptr(&self.watcher))
+        };
         if runs.get(&self.replica).is_some_and(is_own) {
             runs.remove(&self.replica);
         }
@@ -146,7 +158,7 @@ mod tests {
             let piece = runs.output(&replica, from, 0).unwrap().stdout;
             (piece.from, piece.bytes.0.to_vec())
         };
-        let run = runs.insert(replica);
+        let run = runs.insert(replica, PublicKey([1; 32]));
         assert!(runs.progress().is_empty(), "it waits for a thread");
         run.watcher.started();
         run.watcher.printed(false, b"ab");

@@ -22,6 +22,7 @@ use objects::{Cid, FileWalker};
 use protocol::{
     Checkpoints, Job, JobId, Kind, Limits, Scheduling, TaskIndex, TaskTable, Verification, linux,
     port::Blobs,
+    service::{Service, image_engine},
 };
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -37,9 +38,12 @@ impl ApiService {
         guest: Option<&GuestView>,
     ) -> Result<OrderedJob, ApiError> {
         let is_linux = order.kind == Kind::Linux;
-        if is_linux {
-            self.home().require_rules(linux::LINUX_RULES).await?;
+        let is_native = order.kind.is_lendable();
+        if is_native {
+            self.home().require_rules(order.kind.rules()).await?;
             order.verify.get_or_insert(Verification::SINGLE);
+        }
+        if is_linux {
             order.needs.arch.get_or_insert_with(|| linux::ARCH.into());
         }
         let (owner, key) = self.context.owner_key()?;
@@ -69,6 +73,8 @@ impl ApiService {
             None => {
                 if is_linux {
                     self.check_lock(program).await?;
+                } else if is_native {
+                    order.needs.arch = Some(self.arch_of_image(program).await?);
                 } else {
                     self.context.check_program(program).await?;
                 }
@@ -82,7 +88,7 @@ impl ApiService {
                 table.with_checkpoints(),
                 EngineNeed::AsBefore(self.home().script_engine().fingerprint),
             ),
-            None if is_linux => (table, engine),
+            None if is_native => (table, engine),
             None => (self.without_unusable_places(table, engine), engine),
         };
         let table_block = table_block(&table)?;
@@ -165,7 +171,10 @@ impl ApiService {
         let job = submission.order.payload.id();
         let admitted = match guest {
             Some(guest) => guest.admit(submission).await,
-            None => self.home().admit(submission).await,
+            None => match self.check_lenders(&submission.order).await {
+                Ok(()) => self.home().admit(submission).await,
+                Err(error) => Err(error),
+            },
         };
         match &admitted {
             Ok(_) => tracing::info!(%job, by = %by.short(), tasks, "accepted a job"),
@@ -182,6 +191,17 @@ impl ApiService {
             ApiError::new(Code::Refused, "the program of a Linux job must be a lock")
                 .next("store polity.lock without its comments, or use: polity run --linux")
         })
+    }
+
+    async fn arch_of_image(&self, program: Cid) -> Result<String, ApiError> {
+        let bytes = self.home().store.get(program).await.map_err(blob_error)?;
+        let service = Service::decode(&bytes.ok_or_else(|| missing(program, "the program"))?).ok();
+        service.as_ref().and_then(Service::as_box).map(|image| image.arch.clone()).ok_or_else(
+            || {
+                ApiError::new(Code::Refused, "the program of an image job must be a packed image")
+                    .next("create one with 'polity service pack', or use: polity run --image FILE")
+            },
+        )
     }
 
     /// The job that was ordered with the key of this nonce.
@@ -262,6 +282,8 @@ impl ApiService {
         })?;
         let issued = self.home().clock.now();
         let (priority, deadline, needs) = (order.priority, order.deadline, order.needs.clone());
+        let borrows =
+            order.kind.is_lendable() && defaults::borrows(verification, &needs, &status.owner);
         let job = Job {
             network: status.network,
             home: status.node,
@@ -269,7 +291,8 @@ impl ApiService {
             table: table_cid,
             tasks: u32::try_from(table.len()).map_err(internal)?,
             engine: match order.kind {
-                Kind::Linux => linux::linux_engine(),
+                Kind::Linux => defaults::box_version(borrows).engine(),
+                Kind::Image => image_engine(),
                 _ => engine.choose(&status).map_err(internal)?,
             },
             seed: defaults::seed(order.seed.as_deref()),
@@ -286,7 +309,7 @@ impl ApiService {
                 price: order.price,
                 budget: order.budget,
                 checkpoints,
-                borrows: false,
+                borrows,
             },
             kind: order.kind,
             owner: None,

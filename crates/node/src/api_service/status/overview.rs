@@ -99,7 +99,7 @@ impl ApiService {
             + &of_capabilities
     }
 
-    async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
+    pub(crate) async fn list_nodes(&self, dial: bool) -> Vec<NodeInfo> {
         if dial {
             self.context.survey_all().await;
             let outdated = self.peer_info.compared_before_jump(self.home().clock.now());

@@ -2,9 +2,11 @@
 
 use containers::{Boxes, Fetch};
 use futures::FutureExt;
+use identity::PublicKey;
 use node_core::fetch::{FetchOptions, ObjectFetcher};
+use protocol::lending::{Offer, OfferProblem};
 use std::{path::Path, sync::Arc};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 const FETCHES_AT_ONCE: usize = 16;
 
@@ -14,6 +16,15 @@ pub struct OpenBoxes {
     /// Fetches a whole object.
     pub(crate) fetch: Fetch,
 }
+
+/// The boxes for the services of the owners to whom this machine lends.
+pub struct LentBoxes {
+    pub of: Box<BoxesOfBorrower>,
+    /// Changes whenever an answer of `of` may.
+    pub offers: watch::Receiver<Vec<Offer>>,
+}
+
+type BoxesOfBorrower = dyn Fn(&PublicKey) -> Result<Boxes, OfferProblem> + Send + Sync;
 
 impl OpenBoxes {
     pub fn open(

@@ -26,7 +26,7 @@ mod state_copies;
 mod state_replication;
 mod wire;
 
-pub use boxes::OpenBoxes;
+pub use boxes::{LentBoxes, OpenBoxes};
 pub use config::{Config, Owners};
 
 use api::{ApiError, Code, NodeApi, Reply};
@@ -52,11 +52,14 @@ use std::{
 };
 use work::Work;
 
+const NOT_ACCEPTED: &str = "its operator accepts none of this owner (accept_boxes in config.toml)";
+
 /// What services need besides the [`NodeContext`].
 pub struct ServiceParts {
     pub catalog: CatalogReplica,
     pub peer_info: PeerInfoCache,
     pub boxes: OpenBoxes,
+    pub lent: LentBoxes,
     /// The labels of this node.
     pub labels: Labels,
     /// The settings of the API's TLS. Published addresses use the same certificate.
@@ -77,6 +80,7 @@ pub struct ServicesState {
     catalog: CatalogReplica,
     peer_info: PeerInfoCache,
     boxes: Boxes,
+    lent: LentBoxes,
     fetch: Fetch,
     /// The part of the machine's memory that this node may use.
     memory_bytes: u64,
@@ -141,8 +145,14 @@ impl Capability for Services {
 
 impl Services {
     pub fn new(context: NodeContext, config: Config, parts: ServiceParts) -> anyhow::Result<Self> {
-        let ServiceParts { catalog, peer_info, boxes: OpenBoxes { boxes, fetch }, labels, tls } =
-            parts;
+        let ServiceParts {
+            catalog,
+            peer_info,
+            boxes: OpenBoxes { boxes, fetch },
+            lent,
+            labels,
+            tls,
+        } = parts;
         Ok(Self(Arc::new(ServicesState {
             context,
             api: OnceLock::new(),
@@ -151,6 +161,7 @@ impl Services {
             catalog,
             peer_info,
             boxes,
+            lent,
             fetch,
             memory_bytes: node_core::measure::memory_bytes(),
             tls,
@@ -221,17 +232,25 @@ impl Services {
     }
 
     pub(crate) async fn box_support(&self) -> Result<bool, ApiError> {
-        self.check_boxes(true).await.map_err(refused)
+        let boxes = self.accepted_boxes(true).ok_or_else(|| refused(NOT_ACCEPTED))?;
+        boxes.support().await.map_err(refused)
     }
 
-    /// Whether the boxes of this node's owner, or those of others, have limits here.
-    async fn check_boxes(&self, is_own: bool) -> Result<bool, String> {
-        if !self.config.accept_boxes.includes(is_own) {
-            return Err(
-                "its operator accepts none of this owner (accept_boxes in config.toml)".into()
-            );
-        }
-        self.boxes.support().await
+    /// The node's own boxes, if its settings open them to its owner, or to others.
+    fn accepted_boxes(&self, is_own: bool) -> Option<&Boxes> {
+        self.config.accept_boxes.includes(is_own).then_some(&self.boxes)
+    }
+
+    /// The boxes in which the services of an owner run here.
+    async fn boxes_for(&self, owner: PublicKey) -> Result<Boxes, String> {
+        let boxes = match self.accepted_boxes(self.is_own(owner)) {
+            Some(boxes) => boxes.clone(),
+            None if self.is_own(owner) => return Err(NOT_ACCEPTED.into()),
+            None => (self.lent.of)(&owner).map_err(|problem| {
+                format!("its owner {problem} (see 'polity lend --help' on that machine)")
+            })?,
+        };
+        boxes.support().await.map(|_| boxes)
     }
 }
 

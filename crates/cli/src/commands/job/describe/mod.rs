@@ -130,6 +130,9 @@ impl JobPage<'_> {
                 false if order.kind == protocol::Kind::Linux => {
                     ("program", format!("Linux tasks with the lock {}", order.program))
                 }
+                false if order.kind == protocol::Kind::Image => {
+                    ("program", format!("the packed image {}", order.program))
+                }
                 false => ("program", order.program.to_string()),
             },
             ("limits", limit_options::describe(order.kind, &order.limits)),
@@ -225,6 +228,9 @@ impl JobPage<'_> {
     }
 
     fn drawn(&self) -> String {
+        if self.detail.order.payload.terms.borrows {
+            return "your node chooses among your machines and those that lend to you".into();
+        }
         let placement = self.detail.order.payload.placement;
         match (self.detail.drawn, self.detail.ordered) {
             (Some(height), _) => {

@@ -87,6 +87,14 @@ impl JobFacts<'_> {
             NotAgreed::RefusedByLedger if ended >= expires => &NotAgreed::Expired,
             why => why,
         };
+        if *why == NotAgreed::NoCandidates
+            && let Some(cause) = self.too_few_lenders()
+        {
+            return Explanation::new("No result.").and(Some(cause));
+        }
+        if *why == NotAgreed::Dissent && self.borrows() {
+            return self.did_not_repeat();
+        }
         if matches!(why, NotAgreed::NoCandidates | NotAgreed::Poison)
             && let Some(explanation) = self.stopped_everywhere(task)
         {

@@ -1,12 +1,12 @@
-//! Explains why a node had no result for a Linux task.
+//! Explains why a node had no result for a Linux task or an image.
 
 use super::{Explanation, JobFacts};
 use client::text;
-use protocol::{Kind, Limits, NoResult};
+use protocol::{Limits, NoResult};
 
 impl JobFacts<'_> {
     pub(super) fn is_linux(&self) -> bool {
-        self.detail.order.payload.kind == Kind::Linux
+        self.detail.order.payload.kind.is_lendable()
     }
 
     /// A clause with its advice. `None` if the reason means the same as for WebAssembly.
@@ -16,6 +16,18 @@ impl JobFacts<'_> {
         }
         let memory_bytes = self.detail.order.payload.limits.memory_bytes;
         Some(match reason {
+            NoResult::HostOutOfMemory if self.borrows() => {
+                Explanation::new("it needed more memory or processes than it may have there")
+                    .next("raise --memory, or ask for more than 'polity lend' lists")
+            }
+            NoResult::BadProgram | NoResult::HostFailure if self.borrows() => Explanation::new(
+                "the node could not start the command, or the files exceed the disk that it lends",
+            )
+            .next("compare with 'polity lend'; its owner finds the cause in that node's log"),
+            NoResult::Refused if self.borrows() => {
+                Explanation::new("the node has stopped lending to you, or your hours are used up")
+                    .next("see who lends to you with: polity lend")
+            }
             NoResult::HostOutOfMemory if memory_bytes != Limits::UNLIMITED.memory_bytes => {
                 let limit = text::size_arg(memory_bytes);
                 Explanation::new(format!(

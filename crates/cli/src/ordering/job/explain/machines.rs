@@ -35,7 +35,7 @@ impl JobFacts<'_> {
     /// A node accepts such an order only once all nodes have its engine.
     fn has_common_engine(&self) -> bool {
         let engines = [self.status.kernel_engine, self.status.script_engine];
-        self.is_linux()
+        self.detail.order.payload.kind.runs_in_box()
             || engines
                 .iter()
                 .flatten()

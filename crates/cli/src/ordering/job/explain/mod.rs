@@ -3,6 +3,7 @@
 
 mod chain;
 mod ended;
+mod lending;
 mod linux;
 pub(crate) mod machines;
 mod owners;

@@ -25,6 +25,9 @@ enum Availability {
 impl JobFacts<'_> {
     /// Lists the parties that could run a task now, and those that could not.
     pub(super) fn candidates(&self) -> Explanation {
+        if let Some(explanation) = self.too_few_lenders() {
+            return explanation;
+        }
         let all = self.parties();
         let named = |is: &dyn Fn(Availability) -> bool| -> Vec<String> {
             let of = all.values().filter(|(_, availability)| is(*availability));
@@ -144,6 +147,10 @@ impl JobFacts<'_> {
         let ended =
             task.replicas.iter().filter(|replica| replica.node == *node && is_over(replica.state));
         let no_result = ended.filter_map(|replica| replica.no_result).next();
+        let is_unwelcome = matches!(reason, SkipReason::Refused | SkipReason::Unfit);
+        if let Some(problem) = self.offer_problem(node).filter(|_| is_unwelcome) {
+            return format!("its owner {problem}");
+        }
         if let Some(max) = self.time_ceiling(node).filter(|_| reason == SkipReason::Refused) {
             return format!("it allows at most --time {max}");
         }
@@ -176,6 +183,7 @@ impl JobFacts<'_> {
         let node = self.nodes.iter().find(|info| info.node == *node)?;
         let max_ms = node.profile.as_ref()?.max_task_ms();
         let is_exceeded = node.owner != self.detail.summary.submitter
+            && !self.borrows()
             && self.detail.order.payload.limits.wall_ms > max_ms;
         is_exceeded.then(|| client::text::duration_arg(std::time::Duration::from_millis(max_ms)))
     }

@@ -153,7 +153,10 @@ impl JobFacts<'_> {
         let next = reasons
             .iter()
             .filter(|(_, nodes)| !nodes.iter().all(|node| self.is_outsider(node)))
-            .find_map(|(misfit, nodes)| suggestion(misfit, nodes))
+            .find_map(|(misfit, nodes)| match misfit {
+                Ineligible::Lending { problem } => self.cure(nodes.first()?, *problem),
+                _ => suggestion(misfit, nodes),
+            })
             .filter(|_| !enough);
         let refusal = self.private_refusal().filter(|_| !enough);
         let next = next.filter(|_| refusal.is_none());

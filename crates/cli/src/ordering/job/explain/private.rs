@@ -12,10 +12,12 @@ impl JobFacts<'_> {
         self.detail.order.payload.kind.is_private()
     }
 
-    /// Whether the job is private or has Linux tasks, and is not open to the owner of this node.
+    /// Whether the job is private or runs in a box, and is not open to the owner of this node.
     pub(super) fn is_outsider(&self, node: &PublicKey) -> bool {
-        let named = &self.detail.order.payload.terms.needs.owners;
-        (self.is_private() || self.is_linux())
+        let job = &self.detail.order.payload;
+        let named = &job.terms.needs.owners;
+        let asks_all_lenders = self.borrows() && named.is_empty();
+        (self.is_private() || (job.kind.runs_in_box() && !asks_all_lenders))
             && self.info(node).is_some_and(|info| {
                 info.owner != self.detail.summary.submitter && !named.contains(&info.owner)
             })

@@ -96,8 +96,8 @@ impl JobFacts<'_> {
         let late = self.nodes.iter().filter(|node| {
             node.connected && node.barred_until.is_none() && !parties.contains(&node.party)
         });
-        let late: Vec<_> =
-            late.map(|node| node.node).filter(|node| !self.is_outsider(node)).collect();
+        let is_wanted = |node: &_| !self.is_outsider(node) && self.offer_problem(node).is_none();
+        let late: Vec<_> = late.map(|node| node.node).filter(is_wanted).collect();
         (!late.is_empty() && !parties.is_empty()).then(|| {
             let list = self.list(&late);
             Explanation::new(format!("These nodes joined too late to be chosen for it: {list}."))

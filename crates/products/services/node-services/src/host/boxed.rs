@@ -81,7 +81,7 @@ impl PreparedInstance {
         });
         self.check_disk(None).await?;
         let secrets = hosted.assignment().secrets.clone();
-        let (program, image) =
+        let (program, (boxes, image)) =
             self.service.as_box().zip(self.image.as_ref()).context("it is no box")?;
         let state = self.services.state_mounts(hosted, &self.service);
         let mut spec = BoxSpec {
@@ -93,7 +93,7 @@ impl PreparedInstance {
             ..BoxSpec::default()
         };
         let setup = configure_box(self, &mut spec)?;
-        let mut running = self.services.boxes.create(program, image, spec).await?;
+        let mut running = boxes.create(program, image, spec).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(BoxApi::listen(self.clone(), setup, running.sockets()).await?);
         let (stdout, stderr) = running.start()?;

@@ -144,8 +144,9 @@ impl PreparedInstance {
         };
         let result = match &self.service.program {
             Program::Box(_) => {
-                self.services
-                    .boxes
+                let boxes = self.image.as_ref().map(|(boxes, _)| boxes);
+                boxes
+                    .expect("the image of a box is unpacked before its first call")
                     .call(RunRequest { bytes: canonical::encode(&self.service).into(), ..request })
                     .await
             }

@@ -42,8 +42,8 @@ pub(super) struct Hosted {
     pub(super) restored: Option<protocol::Time>,
     /// The last assignment, and whether it still holds.
     assignment: watch::Sender<(Arc<Assignment>, bool)>,
-    /// Whether the key of its order was revoked.
-    revoked: watch::Sender<bool>,
+    /// Why this node has ended the instance, whatever its home says.
+    eviction: watch::Sender<Option<String>>,
     signals: Arc<HomeSignals>,
     status: Mutex<Status>,
     endpoint: Mutex<Option<Endpoint>>,
@@ -67,7 +67,7 @@ impl Hosted {
             home,
             restored: assignment.state.map(|state| state.taken),
             assignment: watch::Sender::new((Arc::new(assignment), true)),
-            revoked: watch::Sender::new(false),
+            eviction: watch::Sender::new(None),
             signals,
             status: Mutex::new(Status { phase: Phase::Preparing, ..Status::default() }),
             endpoint: Mutex::default(),
@@ -109,20 +109,20 @@ impl Hosted {
         }
     }
 
-    pub(super) fn revoke(&self) {
-        self.revoked.send_replace(true);
+    pub(super) fn evict(&self, reason: String) {
+        self.eviction.send_replace(Some(reason));
     }
 
-    pub(super) fn is_revoked(&self) -> bool {
-        *self.revoked.borrow()
+    pub(super) fn eviction(&self) -> Option<String> {
+        self.eviction.borrow().clone()
     }
 
     /// Waits until the program must end.
     pub(super) async fn until_ending(&self) {
-        let mut revoked = self.revoked.subscribe();
+        let mut eviction = self.eviction.subscribe();
         tokio::select! {
             () = self.until_dismissed() => {}
-            _ = revoked.wait_for(|revoked| *revoked) => {}
+            _ = eviction.wait_for(Option::is_some) => {}
         }
     }
 

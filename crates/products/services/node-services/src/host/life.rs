@@ -4,7 +4,8 @@ use super::hosted::Hosted;
 use crate::Services;
 use anyhow::{Context, anyhow, ensure};
 use concurrency::lock;
-use containers::{GpuLease, UnpackedImage};
+use containers::{Boxes, GpuLease, UnpackedImage};
+use futures::FutureExt;
 use objects::Cid;
 use protocol::service::{Allowance, InstancePath, Phase, Program, Resources, Service};
 use snapshot::Node;
@@ -26,7 +27,8 @@ pub(super) struct PreparedInstance {
     pub(super) parent_slots: Vec<String>,
     /// By the name of the child.
     pub(super) child_slots: BTreeMap<String, Vec<String>>,
-    pub(super) image: Option<UnpackedImage>,
+    /// For a box: where it runs, and its image.
+    pub(super) image: Option<(Boxes, UnpackedImage)>,
     pub(super) gpus: Option<Arc<GpuLease>>,
 }
 
@@ -39,15 +41,22 @@ impl Services {
         };
         match prepared {
             // A service without slots listens on no port: it gets each call on stdin.
-            Some(Ok(prepared)) if prepared.service.slots.is_empty() => {
-                Arc::new(prepared).serve_calls().await
+            Some(Ok(prepared)) => {
+                let prepared = Arc::new(prepared);
+                let serving = match prepared.service.slots.is_empty() {
+                    true => prepared.clone().serve_calls().boxed(),
+                    false => prepared.clone().keep_box_running().boxed(),
+                };
+                tokio::select! {
+                    () = serving => {}
+                    () = prepared.evict_when_lending_ends() => {}
+                }
             }
-            Some(Ok(prepared)) => Arc::new(prepared).keep_box_running().await,
             Some(Err(error)) => self.refuse(&hosted, &node, format!("{error:#}")).await,
             None => {}
         }
-        if hosted.is_revoked() {
-            self.refuse(&hosted, &node, "the key that ordered it was revoked".into()).await;
+        if let Some(reason) = hosted.eviction() {
+            self.refuse(&hosted, &node, reason).await;
         }
         hosted.release_memory();
         tokio::select! {
@@ -129,7 +138,8 @@ impl Services {
                 None
             }
             Program::Box(program) => {
-                self.check_boxes(is_own)
+                let boxes = self
+                    .boxes_for(hosted.id.owner)
                     .await
                     .map_err(|reason| anyhow!("the node runs no boxes: {reason}"))?;
                 let max_bytes = self.config.disk_bytes_of_others;
@@ -138,11 +148,11 @@ impl Services {
                     "the node gives an instance of another owner {max_bytes} bytes of disk at most"
                 );
                 self.reserve_memory(hosted, limits.memory_bytes)?;
-                let image = self.boxes.unpack(program).await?;
+                let image = boxes.unpack(program).await?;
                 self.restore_state(hosted, node, &component.service, &image, limits)
                     .await
                     .context("its state cannot be restored")?;
-                Some(image)
+                Some((boxes, image))
             }
         };
         let services = self.clone();
@@ -178,6 +188,22 @@ impl Services {
 }
 
 impl PreparedInstance {
+    /// Does not return: the instance saves its state, and its home then places it elsewhere.
+    async fn evict_when_lending_ends(&self) {
+        let (services, owner) = (&self.services, self.hosted.id.owner);
+        let is_lent =
+            self.image.is_some() && services.accepted_boxes(services.is_own(owner)).is_none();
+        let mut offers = services.lent.offers.clone();
+        offers.mark_changed();
+        while is_lent && offers.changed().await.is_ok() {
+            if let Err(problem) = (services.lent.of)(&owner) {
+                self.hosted.evict(format!("the node's owner {problem}"));
+                break;
+            }
+        }
+        std::future::pending().await
+    }
+
     /// The variables of the program, once the home has sent every secret among them.
     pub(super) fn environment(&self) -> anyhow::Result<BTreeMap<String, String>> {
         let assignment = self.hosted.assignment();

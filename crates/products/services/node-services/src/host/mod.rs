@@ -164,7 +164,7 @@ impl Services {
         }
     }
 
-    fn is_own(&self, owner: PublicKey) -> bool {
+    pub(crate) fn is_own(&self, owner: PublicKey) -> bool {
         self.owner_of(&self.me()) == Some(owner)
     }
 
@@ -176,13 +176,14 @@ impl Services {
     ) -> anyhow::Result<Report> {
         let memory_bytes = self.memory_bytes;
         let id = (owner, poll.cluster);
-        let is_own = self.is_own(owner);
         let wait = Duration::from_millis(poll.wait_ms.min(LONGEST_WAIT_MS));
         let refuses_boxes =
-            self.check_boxes(is_own).await.err().map(|reason| format!("runs no boxes: {reason}"));
+            self.boxes_for(owner).await.err().map(|reason| format!("runs no boxes: {reason}"));
         let (seen, digest) = (poll.seen, poll.digest);
-        let (signals, is_current) =
-            self.take_assignments(id, leader, poll, refuses_boxes.is_none())?;
+        // The images of a borrower are unpacked only when it runs them, within its share.
+        let stands_by =
+            refuses_boxes.is_none() && self.accepted_boxes(self.is_own(owner)).is_some();
+        let (signals, is_current) = self.take_assignments(id, leader, poll, stands_by)?;
         if let Some(ReportAck { stamp, change_count }) = seen.filter(|_| is_current) {
             let time = self.host.time_of(stamp).map(|at| (at, SystemTime::now() - at.elapsed()));
             signals.confirmed.send_modify(|confirmed| *confirmed = time.max(*confirmed));
@@ -234,7 +235,7 @@ impl Services {
         id: HomeId,
         leader: PublicKey,
         poll: Poll,
-        runs_boxes: bool,
+        stands_by: bool,
     ) -> anyhow::Result<(Arc<HomeSignals>, bool)> {
         let Table { homes, instances, .. } = &mut *lock(&self.host.table);
         ensure!(
@@ -279,7 +280,7 @@ impl Services {
                 hosted
                     .reassign(vetted(&hosted.assignment(), assignment, |it| self.check_order(it)));
             }
-            let accepts = runs_boxes && self.accepts(id.0);
+            let accepts = stands_by && self.accepts(id.0);
             home.standby = standby.into_iter().filter(|_| accepts).take(STANDBY_PER_HOME).collect();
             home.digest = Some(poll.digest);
             self.host.assigned.notify_one();

@@ -111,7 +111,7 @@ impl Services {
             let table = lock(&self.host.table);
             let revoked =
                 table.instances.values().filter(|it| self.is_revoked(&it.assignment().order));
-            revoked.for_each(|hosted| hosted.revoke());
+            revoked.for_each(|hosted| hosted.evict("the key that ordered it was revoked".into()));
         }
     }
 

@@ -1,0 +1,73 @@
+//! What a machine lends to other owners, and what they lend to its owner.
+
+use identity::PublicKey;
+use protocol::{JobId, TaskIndex, lending::Offer};
+use serde::{Deserialize, Serialize};
+
+/// What to lend to one owner. A missing field keeps its value, or gets its default in a new offer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct OfferOrder {
+    /// Default: half of the node's cores.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cores: Option<u16>,
+    /// For all tasks of the borrower together. Default: half of the machine's memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: Option<u64>,
+    /// Default: 20 GiB, or half of the free disk if that is less.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<u64>,
+    /// Cores times wall time in a day; 0 removes the limit. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub daily_core_ms: Option<u64>,
+    /// Lends even if no control groups bound memory and processes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub without_limits: bool,
+}
+
+/// The result of the test of gVisor on a machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SandboxInfo {
+    /// The version of runsc.
+    pub version: String,
+    /// Why the node has no control groups, if it has none.
+    pub lacks_control_groups: Option<String>,
+}
+
+/// An owner to whom this machine lends, or has lent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BorrowerInfo {
+    pub owner: PublicKey,
+    pub name: String,
+    /// Absent if lending to this owner has stopped.
+    pub offer: Option<Offer>,
+    /// Whether the offer holds without control groups.
+    pub without_limits: bool,
+    /// Cores times wall time of all its tasks, installations and services on this machine.
+    pub total_core_ms: u64,
+    pub busy_cores: u16,
+    pub used_disk_bytes: u64,
+    pub running: Vec<BorrowerTask>,
+}
+
+/// A task that runs for a borrower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BorrowerTask {
+    pub job: JobId,
+    pub task: TaskIndex,
+    pub elapsed_ms: u64,
+}
+
+/// A node of another owner that lends to this node's owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LenderInfo {
+    pub node: PublicKey,
+    pub owner: PublicKey,
+    pub name: String,
+    pub offer: Offer,
+}

@@ -1,0 +1,45 @@
+//! Explains what a job that borrows waits for, and why its tasks ended without a result.
+
+use super::{Explanation, JobFacts, capitalized};
+use client::job::lenders::Wanted;
+use identity::PublicKey;
+use protocol::lending::OfferProblem;
+
+impl JobFacts<'_> {
+    pub(super) fn borrows(&self) -> bool {
+        self.detail.order.payload.terms.borrows
+    }
+
+    /// If too few parties can run the job now: the cause, and what one of them must type.
+    pub(super) fn too_few_lenders(&self) -> Option<Explanation> {
+        let wanted = Wanted::of(&self.detail.order.payload);
+        let checked =
+            self.borrows().then(|| wanted.check(&self.detail.summary.submitter, self.nodes));
+        let failure = checked?.err()?;
+        Some(Explanation {
+            text: format!("{}.", capitalized(&failure.message)),
+            next: failure.next,
+        })
+    }
+
+    /// Why a node of another owner takes no task of the job now, if its offer is the cause.
+    pub(super) fn offer_problem(&self, node: &PublicKey) -> Option<OfferProblem> {
+        let submitter = &self.detail.summary.submitter;
+        let info = self.info(node).filter(|info| self.borrows() && info.owner != *submitter)?;
+        info.profile.as_ref()?.offer_problem(submitter, &self.detail.order.payload)
+    }
+
+    /// What the owner of this node must do.
+    pub(super) fn cure(&self, node: &PublicKey, problem: OfferProblem) -> Option<String> {
+        let wanted = Wanted::of(&self.detail.order.payload);
+        let cure = wanted.cure(problem, &self.detail.summary.submitter, self.nodes);
+        Some(format!("ask {} to {cure}", client::text::escape(&self.owner(self.info(node)?))))
+    }
+
+    pub(super) fn did_not_repeat(&self) -> Explanation {
+        Explanation::new(
+            "It did not repeat: too few owners got the same result. Nobody is sanctioned for that.",
+        )
+        .next(format!("see the files that differ with: polity job get {}", self.id()))
+    }
+}

@@ -1,0 +1,86 @@
+//! Recognises an image or a script that `polity run` got in the wrong form, and prints the right
+//! command.
+
+use super::run_options::RunOptions;
+use client::{failure::Failure, job::script::ScriptKind, text};
+use std::{fs::File, io::Read, path::Path};
+
+const ARCHIVE_ENDINGS: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".oci"];
+const BUILD_FILES: [&str; 2] = ["Dockerfile", "Containerfile"];
+/// The commands that read scripts with these endings.
+const READERS: [(&str, &str); 5] =
+    [("jl", "julia"), ("m", "octave"), ("pl", "perl"), ("rb", "ruby"), ("bash", "bash")];
+
+pub(crate) fn check(options: &RunOptions) -> Result<(), Failure> {
+    let path = &options.program;
+    let (shown, file) = (text::path(path), quoted(path));
+    let run = |words: &str| format!("polity run {words}{}", options.typed_again());
+    let (message, next) = if is_image(path) && !options.linux.image {
+        (format!("{shown} is an image"), run(&format!("--image {file}")))
+    } else if let Some(command) = reader_of(path).filter(|_| !options.is_script()) {
+        let has_args = !options.tasks.args.0.is_empty();
+        let name = if options.tasks.each.is_empty() || has_args { "" } else { " --arg {}" };
+        let words = format!("--linux {command} --input {file} --arg {file}{name}");
+        (format!("{shown} is a script for {command}"), run(&words))
+    } else if !options.linux.image {
+        return Ok(());
+    } else if options.is_script() {
+        (format!("{shown} is a script, not an image"), run(&file))
+    } else if let Some(build_file) = build_file_in(path) {
+        (format!("{shown} is a project, not an image"), run(&format!("--image {build_file}")))
+    } else if shown.ends_with(".sif") {
+        let next = "get the image as a tar file of 'docker save', or as a directory";
+        (format!("{shown} is in Apptainer's format, which Polity cannot read"), next.into())
+    } else if path.symlink_metadata().is_err() && is_registry_name(&shown) {
+        let name = text::shell_quote(shown.trim_start_matches("docker://"));
+        let save = format!("docker pull {name} && docker save -o image.tar {name}");
+        let message = format!("there is no file {shown}, and Polity downloads no images");
+        (message, format!("{save} && {}", run("--image image.tar")))
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(message).next(next))
+}
+
+fn quoted(path: &Path) -> String {
+    text::shell_quote(&text::path(path)).to_string()
+}
+
+fn is_image(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_named_so = has_archive_ending(&name) || BUILD_FILES.contains(&&*name);
+    (is_named_so && path.is_file()) || path.join("oci-layout").is_file()
+}
+
+fn has_archive_ending(name: &str) -> bool {
+    ARCHIVE_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
+
+/// Such as `ubuntu:24.04` or `quay.io/biocontainers/samtools`.
+fn is_registry_name(typed: &str) -> bool {
+    !has_archive_ending(typed) && typed.starts_with(|c: char| c.is_ascii_alphanumeric())
+}
+
+/// A root file system may have a Dockerfile, too.
+fn build_file_in(dir: &Path) -> Option<String> {
+    let found = BUILD_FILES.map(|name| dir.join(name)).into_iter().find(|file| file.is_file());
+    found.filter(|_| !dir.join("usr").is_dir()).map(|file| quoted(&file))
+}
+
+/// The command that the first line of a script names, or else its ending.
+fn reader_of(path: &Path) -> Option<String> {
+    if !path.is_file() || ScriptKind::of(path).is_some() {
+        return None;
+    }
+    let mut start = Vec::new();
+    // The caller reports a file that it cannot read.
+    File::open(path).ok()?.take(256).read_to_end(&mut start).ok()?;
+    let start = String::from_utf8_lossy(&start);
+    let line = start.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
+    let mut names = line.split_whitespace().filter_map(|word| word.rsplit('/').next());
+    let named = names.find(|name| *name != "env" && !name.starts_with('-'));
+    let of_ending =
+        || READERS.iter().find(|(it, _)| path.extension().is_some_and(|own| own == *it));
+    let command = named.or_else(|| Some(of_ending()?.1))?;
+    command.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)).then(|| command.into())
+}
