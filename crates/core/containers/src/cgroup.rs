@@ -200,6 +200,15 @@ impl Cgroup {
         Err(io::Error::other("a process of the box cannot be frozen"))
     }
 
+    /// The memory that the kernel cannot drop.
+    pub(crate) fn memory_bytes(&self) -> io::Result<u64> {
+        let text = fs::read_to_string(self.file(("memory.stat", "memory.stat")))?;
+        let counters = text.lines().filter_map(|line| line.split_once(' '));
+        // `rss` of version 1 is `anon` in version 2.
+        let kept = counters.filter(|(name, _)| ["rss", "anon", "shmem"].contains(name));
+        kept.map(|(_, bytes)| bytes.parse::<u64>().map_err(io::Error::other)).sum()
+    }
+
     pub(crate) fn reached_limits(&self) -> io::Result<LimitsReached> {
         let has_counted = |names, counter: &str| {
             let text = fs::read_to_string(self.file(names))?;

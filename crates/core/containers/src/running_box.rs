@@ -107,6 +107,15 @@ impl RunningBox {
         self.supervisor.process.id()
     }
 
+    /// `None` without a control group.
+    pub(crate) fn memory_bytes(&self) -> io::Result<Option<u64>> {
+        self.cgroup.as_ref().map(|cgroup| cgroup.memory_bytes()).transpose()
+    }
+
+    pub(crate) fn has_control_group(&self) -> bool {
+        self.cgroup.is_some()
+    }
+
     /// The box ends when this is shut down.
     pub(crate) fn channel(&self) -> io::Result<UnixStream> {
         self.supervisor.channel.try_clone()

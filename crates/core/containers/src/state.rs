@@ -13,6 +13,8 @@ use std::{
 
 /// An empty file takes no block, but an inode.
 pub(crate) const MIN_BYTES: u64 = 4_096;
+/// A directory with a longer path moves up before it is removed. The kernel takes paths of 4,096 bytes.
+const DEEP_PATH_BYTES: usize = 512;
 
 /// Visits a directory and all below it, each directory before its content. Entries that vanish
 /// meanwhile are skipped.
@@ -22,15 +24,23 @@ pub(crate) fn walk(
 ) -> io::Result<()> {
     let mut waiting = vec![top.to_path_buf()];
     while let Some(path) = waiting.pop() {
-        let Some(metadata) = disk::if_present(fs::symlink_metadata(&path))? else { continue };
+        let Some(metadata) = unless_gone(fs::symlink_metadata(&path))? else { continue };
         visit(&path, &metadata).context(protocol::printable(&path.to_string_lossy(), 300))?;
         if metadata.is_dir() {
-            for entry in disk::if_present(fs::read_dir(&path))?.into_iter().flatten() {
+            for entry in unless_gone(fs::read_dir(&path))?.into_iter().flatten() {
                 waiting.push(entry?.path());
             }
         }
     }
     Ok(())
+}
+
+/// A running box may also have put a file in the place of a directory.
+fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(None),
+        result => disk::if_present(result),
+    }
 }
 
 /// Copies the regular files, links and directories below `source`, with their times.
@@ -126,18 +136,64 @@ fn make_readable(path: &Path, metadata: &Metadata) -> io::Result<()> {
 ///
 /// # Errors
 /// An error of the file system.
-pub fn remove_tree(dir: &Path) -> io::Result<()> {
-    match disk::if_present(fs::remove_dir_all(dir)) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            walk(dir, |path, metadata| {
-                if metadata.is_dir() {
-                    fs::set_permissions(path, Permissions::from_mode(0o700))
-                } else {
-                    Ok(())
-                }
-            })?;
-            fs::remove_dir_all(dir)
+pub fn remove_tree(top: &Path) -> io::Result<()> {
+    match disk::if_present(fs::symlink_metadata(top))? {
+        Some(found) if found.is_dir() => {}
+        Some(found) if found.is_symlink() => return fs::remove_file(top),
+        Some(_) => return Err(io::ErrorKind::NotADirectory.into()),
+        None => return Ok(()),
+    }
+    // Not `remove_dir_all`, which needs stack and a descriptor for each level that a box has nested.
+    let mut dirs = vec![top.to_path_buf()];
+    let mut emptied = 0;
+    allow_changes(top)?;
+    while let Some(dir) = dirs.get(emptied) {
+        for entry in disk::if_present(fs::read_dir(dir))?.into_iter().flatten() {
+            let entry = entry?;
+            let mut path = entry.path();
+            if !entry.file_type()?.is_dir() {
+                disk::if_present(fs::remove_file(path))?;
+                continue;
+            }
+            allow_changes(&path)?;
+            if path.as_os_str().len() > top.as_os_str().len() + DEEP_PATH_BYTES {
+                let near = tempfile::tempdir_in(top)?.keep();
+                fs::rename(std::mem::replace(&mut path, near.clone()), near)?;
+            }
+            dirs.push(path);
         }
-        removed => removed.map(drop),
+        emptied += 1;
+    }
+    dirs.iter().rev().try_for_each(|dir| disk::if_present(fs::remove_dir(dir)).map(drop))
+}
+
+fn allow_changes(dir: &Path) -> io::Result<()> {
+    match disk::if_present(fs::symlink_metadata(dir))? {
+        Some(found) if found.mode() & 0o700 != 0o700 => {
+            fs::set_permissions(dir, Permissions::from_mode(0o700))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::fs::{Mode, OFlags, mkdirat, openat, symlinkat};
+    use std::os::fd::OwnedFd;
+
+    #[test]
+    fn a_tree_is_removed_however_deep_it_is_and_no_link_is_followed() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("kept"), "").unwrap();
+        let mut level: OwnedFd = File::open(dir.path()).unwrap().into();
+        for _ in 0..3_000 {
+            mkdirat(&level, "d", Mode::RWXU).unwrap();
+            level = openat(&level, "d", OFlags::RDONLY, Mode::empty()).unwrap();
+        }
+        symlinkat(dir.path(), &level, "link").unwrap();
+        rustix::fs::fchmod(level, Mode::empty()).unwrap();
+        remove_tree(&dir.path().join("d")).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

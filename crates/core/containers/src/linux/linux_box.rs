@@ -171,7 +171,7 @@ impl LinuxBox {
     ) -> Result<Option<u8>, LinuxError> {
         let is_under_gvisor = walls.isolation == Isolation::Runsc;
         let failure_log = is_under_gvisor.then(|| running.open(FAILURE_LOG)).transpose()?;
-        let usage = Usage::begin(running.supervisor_id(), walls, dir, bounds)?;
+        let usage = Usage::begin(&running, walls, dir, bounds)?;
         let (stdout, stderr) = running.start()?;
         if let Some(watcher) = watcher {
             watcher.started();

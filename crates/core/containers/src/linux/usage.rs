@@ -36,6 +36,7 @@ pub(super) struct Usage {
     gvisor_memory: Arc<OnceLock<PathBuf>>,
     dir: PathBuf,
     bounds: Bounds,
+    /// `None` if a control group tells whether the kernel has killed a process of this box.
     earlier_oom_kills: Option<u64>,
 }
 
@@ -56,7 +57,7 @@ impl Bounds {
 
 impl Usage {
     pub(super) fn begin(
-        supervisor: u32,
+        running: &RunningBox,
         walls: Walls,
         dir: &Path,
         mut bounds: Bounds,
@@ -64,27 +65,40 @@ impl Usage {
         // Small tasks also run on a disk that is within its reserve.
         bounds.reserve_bytes = bounds.reserve_bytes.min(RealDisk.free_bytes(dir)? / 2);
         Ok(Self {
-            supervisor,
+            supervisor: running.supervisor_id(),
             walls,
             gvisor_memory: Arc::default(),
             dir: dir.into(),
             bounds,
-            earlier_oom_kills: oom_kills(),
+            earlier_oom_kills: if running.has_control_group() { None } else { oom_kills() },
         })
     }
 
     /// Returns when the box has taken too much.
     pub(super) async fn exceeded(&self, running: &RunningBox) -> LinuxError {
+        let memory = self.until_failure(|usage| {
+            let reached = running.reached_limits();
+            let in_group = running.memory_bytes();
+            move || {
+                usage.check_group(reached?)?;
+                in_group?.map_or_else(|| usage.check_memory(), |bytes| usage.check_total(bytes))
+            }
+        });
+        // Measuring many files takes long, and must not delay the other check.
+        let disk = self.until_failure(|usage| move || usage.check_disk(false));
+        tokio::select! {
+            error = memory => error,
+            error = disk => error,
+        }
+    }
+
+    async fn until_failure<C>(&self, next_check: impl Fn(Self) -> C) -> LinuxError
+    where
+        C: FnOnce() -> Result<(), LinuxError> + Send + 'static,
+    {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let usage = self.clone();
-            let reached = running.reached_limits();
-            let check = move || {
-                usage.check_group(reached?)?;
-                usage.check_memory()?;
-                usage.check_disk(false)
-            };
-            if let Err(error) = on_thread(check).await {
+            if let Err(error) = on_thread(next_check(self.clone())).await {
                 return error;
             }
         }
@@ -93,7 +107,7 @@ impl Usage {
     /// Fails if the machine, and not the program, may have caused this end.
     pub(super) async fn check_end(&self, end: BoxEnd) -> Result<(), LinuxError> {
         self.check_group(end.reached)?;
-        if end.code != 0 && oom_kills() != self.earlier_oom_kills {
+        if end.code != 0 && self.earlier_oom_kills.is_some_and(|count| oom_kills() != Some(count)) {
             return Err(LinuxError::Stopped(NoResult::HostOutOfMemory));
         }
         let usage = self.clone();
@@ -123,12 +137,7 @@ impl Usage {
             rustix::fs::statvfs(format!("/proc/{}/root{SHARED_MEMORY}", self.supervisor))
                 .map_or(0, |found| (found.f_blocks - found.f_bfree) * found.f_frsize);
         if self.walls.isolation == Isolation::Runsc {
-            let bytes = in_files + self.gvisor_bytes(&processes);
-            let is_guilty = self.walls.lease.as_ref().is_some_and(|it| it.takes_too_much(bytes));
-            if is_guilty || bytes > self.bounds.memory_bytes {
-                return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
-            }
-            return Ok(());
+            return self.check_total(in_files + self.gvisor_bytes(&processes));
         }
         let exceeds = |measure: fn(u32) -> Option<(u64, u64)>| {
             let (private, shared) = (processes.iter().copied().filter_map(measure))
@@ -137,6 +146,15 @@ impl Usage {
         };
         // The first sum is quick, but counts the common pages of forked workers many times.
         if exceeds(resident_kib) && exceeds(proportional_kib) {
+            return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
+        }
+        Ok(())
+    }
+
+    /// Compares all memory of the box with its own limit, and with the share.
+    fn check_total(&self, bytes: u64) -> Result<(), LinuxError> {
+        let is_guilty = self.walls.lease.as_ref().is_some_and(|it| it.takes_too_much(bytes));
+        if is_guilty || bytes > self.bounds.memory_bytes {
             return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
         }
         Ok(())

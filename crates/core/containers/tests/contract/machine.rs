@@ -17,7 +17,7 @@ use tokio::sync::watch;
 pub(crate) const MIB: u64 = 1 << 20;
 pub(crate) const SHARE: Share =
     Share { cores: 2, memory_bytes: 512 * MIB, disk_bytes: 64 * MIB, without_limits: true };
-const APPLETS: &str = "cat cp dd head hostname id ls mkdir mv rm seq sh sleep stat touch wc yes";
+const APPLETS: &str = "cat cp dd head hostname id ls mkdir mv nc rm seq sh sleep stat touch wc yes";
 
 pub(crate) struct Machine {
     pub(crate) dir: TempDir,

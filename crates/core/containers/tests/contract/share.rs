@@ -15,7 +15,7 @@ use protocol::{
     service::Resources,
 };
 use rustix::process::{Pid, Signal, kill_process};
-use std::{fs, sync::Arc};
+use std::{fs, io, sync::Arc};
 use tokio::{
     io::AsyncReadExt,
     sync::{mpsc, oneshot},
@@ -67,7 +67,7 @@ pub(crate) async fn a_killed_gvisor_gives_no_outcome_and_had_no_file_of_the_node
     assert_runsc_is_within_the_wall();
     let kernel = find_process(std::process::id(), "runsc-sandbox").unwrap();
     kill_process(Pid::from_raw(kernel.cast_signed()).unwrap(), Signal::KILL).unwrap();
-    // Another test may have made the kernel kill a process for its memory meanwhile.
+    // Without control groups, a kill for memory anywhere on the machine counts as a possible cause.
     let failures = [NoResult::HostFailure, NoResult::HostOutOfMemory].map(no_result);
     assert!(failures.contains(&task.await.unwrap()));
 }
@@ -208,12 +208,22 @@ pub(crate) async fn a_service_counts_and_ends_at_a_stop() {
     let machine = Machine::new().await;
     let sandbox = machine.sandbox(Share { cores: 1, ..SHARE });
     let boxes = sandbox.boxes();
-    let program = shell(machine.image, WAIT);
+    let script = "trap 'echo asked' TERM; nc -ll -p 8080 -e sh -c 'echo served' & wait; sleep 600";
+    let program = shell(machine.image, script);
     let image = boxes.unpack(&program).await.unwrap();
     let spec = BoxSpec { limits: Resources::USUAL_MOST, ..BoxSpec::default() };
     let mut service = boxes.create(&program, &image, spec.clone()).await.unwrap();
     let (mut printed, _stderr) = service.start().unwrap();
-    printed.read_u8().await.unwrap();
+    let mut caller = loop {
+        // It fails in another way once the box has ended.
+        match service.sockets().connect(8080).await {
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {}
+            connected => break connected.unwrap(),
+        }
+    };
+    assert_eq!(caller.read_u8().await.unwrap(), b's');
+    service.terminate().unwrap();
+    assert_eq!(printed.read_u8().await.unwrap(), b'a');
     assert_runsc_is_within_the_wall();
     assert_eq!(sandbox.busy_cores(), 1);
     assert_eq!(
