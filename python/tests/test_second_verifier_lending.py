@@ -8,6 +8,7 @@ from both_verifiers import (
     DELETE,
     ROOT,
     compare,
+    compare_zip,
     create_key,
     edit,
     flip,
@@ -101,6 +102,13 @@ def differ(intact_forged, kind="linux"):
         receipt["dissent"].append({"statement": reveal["statement"], "leaves": [reveal["leaf"]]})
     forged.sign_from("seal", receipt)
     return forged, receipt
+
+
+def test_a_publication_of_real_lenders_is_agreed(paper):
+    """It has a Linux step with logs and a task that did not repeat, and an image."""
+    paper.write_bytes((ROOT / "web/tests/lent.zip").read_bytes())
+    compare_zip(paper, "34eetmc2uxjtpejmd7heschwnmefw7u2g5cxg3orda5el3mmdxha", "agreed")
+    compare_zip(paper, None, "unpinned")
 
 
 @pytest.mark.parametrize("kind", KINDS)

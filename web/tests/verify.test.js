@@ -275,6 +275,23 @@ test("it shows the script, the command and the environment of a Linux step", asy
   await panel.getByText("r-base 4.5.3 (conda-forge/linux-64)").waitFor();
 });
 
+test("it shows which lenders agreed, and which task did not repeat", async (context) => {
+  // What `polity publish` wrote for a script and an image with `--verify 2of3`, without the unsigned
+  // pages. One task of the script uses RDRAND.
+  const zip = join(import.meta.dirname, "lent.zip");
+  const own = JSON.parse(world.polity("verify", zip, "--json").stdout).network;
+  const page = await trusting(context);
+  await page.getByLabel("Its hash").fill(own);
+  const verdict = words(await drop(page, zip));
+  assert.match(verdict, /^AGREED by lab-a \(the author\), lab-b and lab-c/);
+  assert.match(verdict, /r2.txt did not repeat: lab-c differed from lab-a in draw.txt/);
+  assert.match(verdict, /cannot see what is inside the container image/);
+  assert.match(verdict, /may be one party.* nobody audits them/);
+  await page.getByText("The whole report", { exact: true }).press("Enter");
+  const printed = world.polity("verify", zip, "--genesis", own, "--details").stdout;
+  assert.equal(words(await page.locator("details > pre").textContent()), words(printed));
+});
+
 test("it shows the figures and reports of recorded steps, and runs nothing in them", async (context) => {
   // What `polity publish` wrote for three recorded commands in R, without the unsigned pages.
   const zip = join(import.meta.dirname, "recorded.zip");

@@ -22,7 +22,9 @@ const MEANINGS = {
 };
 const STALE = "An input of this step, or of one before it, has changed since it ran.";
 const LINUX_FACTS =
-  "Command Directory Stdin Stdout Maps Unopened Replaces Variables Clock Packages Lenders".split(" ");
+  "Command Directory Stdin Stdout Maps Unopened Replaces Variables Clock Packages Lenders".split(
+    " ",
+  );
 const DATA_CAVEAT = "The author supplied these files. No check shows that they are real.";
 
 /**

@@ -12,7 +12,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const REFUTES_NOBODY: &str =
-    "Honest native programs can differ too, so this refutes nobody.";
+    "This refutes nobody, since honest native programs can differ too.";
 /// A short report names this many files of one side.
 const MAX_NAMED_FILES: usize = 3;
 

@@ -126,6 +126,10 @@ impl Study {
             let environment = task.valid.environment();
             if environment.is_some_and(lacks_consent) {
                 *skipped.entry("Linux programs run only with --allow-linux").or_default() += 1;
+            } else if task.valid.receipt.body.order.payload.kind == protocol::Kind::Image {
+                *skipped
+                    .entry("nothing fixes the clock or the randomness of an image")
+                    .or_default() += 1;
             } else if environment.is_none()
                 && !task.valid.receipt.body.order.payload.kind.is_compared()
             {
