@@ -15,6 +15,7 @@ mod figure;
 mod laptop;
 mod large;
 mod ledger;
+mod lending;
 mod linux;
 pub(crate) mod local_network;
 mod machine;
@@ -76,6 +77,7 @@ const BENCHES: &[Bench] = &[
     Bench { runs: 3, ..Bench::new("laptop", laptop::run) },
     Bench { runs: 3, prepare: programs::prepare, ..Bench::new("programs", programs::run) },
     Bench { prepare: linux::prepare, ..Bench::new("linux", linux::run) },
+    Bench { prepare: lending::prepare, ..Bench::new("lending", lending::run) },
     Bench { runs: 3, ..Bench::new("sweep", sweep::run) },
     Bench { runs: 3, prepare: pool::prepare, ..Bench::new("pool", pool::run) },
     Bench {

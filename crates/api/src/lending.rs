@@ -4,6 +4,9 @@ use identity::PublicKey;
 use protocol::{JobId, TaskIndex, lending::Offer};
 use serde::{Deserialize, Serialize};
 
+/// The advice of the refusal that only [`OfferOrder::without_limits`] avoids.
+pub const WITHOUT_LIMITS_ADVICE: &str = "to lend all the same, set without_limits";
+
 /// What to lend to one owner. A missing field keeps its value, or gets its default in a new offer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -21,19 +21,19 @@ use api::request::{
         GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt,
         GetRights, GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement,
         GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading,
-        HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations,
-        ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants, ListInvitations,
-        ListJobs, ListLosses, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
-        ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions,
-        ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob,
-        PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators,
-        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
-        ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
-        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
+        HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBorrowers, ListBuckets,
+        ListCompilations, ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants,
+        ListInvitations, ListJobs, ListLenders, ListLosses, ListNodeTasks, ListNodes, ListObjects,
+        ListPins, ListPrograms, ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns,
+        ListSanctions, ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord,
+        NameProgram, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
+        ProveValidators, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm,
+        RepeatJob, ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
+        SetOffer, StopLending, StoreBucketDirectory, SyncCatalog, TestSandbox, WithdrawInvitation,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, JobOrder, TaskOrder};
+use api::{ClusterChange, Code, JobOrder, TaskOrder, lending::OfferOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
@@ -430,6 +430,16 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/slurm",
             r#"{"change":{"resume":{"name":"a"}}}"#,
         ),
+        (ListBorrowers {}.into_any(), "GET /v1/borrowers", ""),
+        (
+            SetOffer { owner, offer: OfferOrder { cores: Some(2), ..Default::default() } }
+                .into_any(),
+            "POST /v1/borrowers",
+            r#"{"owner":"KEY","offer":{"cores":2}}"#,
+        ),
+        (StopLending { owner }.into_any(), "DELETE /v1/borrowers/KEY", ""),
+        (ListLenders {}.into_any(), "GET /v1/lenders", ""),
+        (TestSandbox {}.into_any(), "GET /v1/sandbox", ""),
         (GetTiers {}.into_any(), "GET /v1/tiers", ""),
         (
             ChangeTiers { change: api::tiers::TierChange::Recall { content: "a".into() } }
@@ -528,7 +538,7 @@ fn a_node_reads_every_request_as_it_was_sent() {
     let mut decoder = Decoder { forms: forms(), types: 0 };
     visit_requests(&mut decoder);
     assert_eq!(decoder.forms, []);
-    assert_eq!(decoder.types, 163);
+    assert_eq!(decoder.types, 168);
 }
 
 #[test]

@@ -404,7 +404,12 @@ async fn find_known<N: NodeApi>(
         let indexes = known.missing(table.len());
         let keys: Vec<TaskKey> =
             indexes.iter().map(|at| job.key_of_seed(table, seeds[*at])).collect();
-        let query = ResultQuery { keys: &keys, k: job.verification.k, placement: job.placement };
+        let query = ResultQuery {
+            keys: &keys,
+            k: job.verification.k,
+            placement: job.placement,
+            lenders: &job.terms.needs.owners,
+        };
         let mut found = known::find(&session.node, &pins, &query).await?;
         for (at, ..) in found.parts.iter_mut().flat_map(|part| &mut part.tasks) {
             *at = indexes[*at];

@@ -1077,7 +1077,7 @@ requests! {
     /// Lets an owner run Linux tasks, images and boxed services on this machine, or changes what it
     /// gets. [`Code::Refused`] with the cure if gVisor fails its test, or if there are no control
     /// groups and the offer does not allow that.
-    Lend { owner: PublicKey, #[serde(default)] offer: lending::OfferOrder }
+    SetOffer { owner: PublicKey, #[serde(default)] offer: lending::OfferOrder }
         -> lending::BorrowerInfo as Json, Manage, "POST", "/v1/borrowers" "";
 
     /// Stops lending to an owner: ends its tasks and services, and removes its environments.

@@ -11,14 +11,13 @@ use crate::{
 };
 use api::{
     NodeApi,
-    lending::{BorrowerInfo, LenderInfo, OfferOrder},
+    lending::{BorrowerInfo, LenderInfo, OfferOrder, WITHOUT_LIMITS_ADVICE},
     request::{
         call,
-        list::{Lend, ListBorrowers, ListLenders, StopLending, TestSandbox},
+        list::{ListBorrowers, ListLenders, SetOffer, StopLending},
     },
 };
 use client::{exit::Exit, failure::Failure, text};
-use identity::PublicKey;
 use protocol::lending::{Offer, OfferProblem};
 use serde_json::json;
 use std::time::Duration;
@@ -87,38 +86,32 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let borrower = if args.stop {
         call(&node, StopLending { owner }).await?
     } else {
-        let Some(without_limits) = accepts_no_limits(&node, owner, args.yes, out).await? else {
-            out.print_message("Nothing was changed.");
-            return Ok(Exit::Refused);
-        };
         let Args { cores, memory: memory_bytes, disk: disk_bytes, hours: daily_core_ms, .. } = args;
-        let offer = OfferOrder { cores, memory_bytes, disk_bytes, daily_core_ms, without_limits };
-        call(&node, Lend { owner, offer }).await?
+        let mut offer =
+            OfferOrder { cores, memory_bytes, disk_bytes, daily_core_ms, without_limits: false };
+        match call(&node, SetOffer { owner, offer }).await {
+            Err(error) if error.next.as_deref() == Some(WITHOUT_LIMITS_ADVICE) => {
+                out.print_message(
+                    text::wrap_sentences(&format!(
+                        "On this machine, {}. The node stops a task that takes too much memory or \
+                     starts too many processes, but a fast one can exhaust the machine first. Your \
+                     files, keys and network stay out of reach.",
+                        error.message
+                    ))
+                    .trim_end(),
+                );
+                if !confirmed(args.yes, "Lend all the same?", out)? {
+                    out.print_message("Nothing was changed.");
+                    return Ok(Exit::Refused);
+                }
+                offer.without_limits = true;
+                call(&node, SetOffer { owner, offer }).await?
+            }
+            answer => answer?,
+        }
     };
     out.data(&borrower, || text::wrap_sentences(&describe(&borrower)))?;
     Ok(Exit::Success)
-}
-
-/// Whether the offer must hold without control groups. `None` if the user declines that.
-async fn accepts_no_limits(
-    node: &impl NodeApi,
-    owner: PublicKey,
-    yes: bool,
-    out: Out,
-) -> Result<Option<bool>, Failure> {
-    let Some(reason) = call(node, TestSandbox {}).await?.lacks_control_groups else {
-        return Ok(Some(false));
-    };
-    let borrowers = call(node, ListBorrowers {}).await?;
-    if borrowers.iter().any(|it| it.owner == owner && it.without_limits) {
-        return Ok(Some(true));
-    }
-    out.print_message(format!(
-        "Your node has no control groups ({reason}). It watches the memory and the processes of a \
-         borrower and stops a task that takes too many, but the kernel does not bound them: a fast \
-         task can exhaust this machine first. Files, keys and network stay out of reach."
-    ));
-    Ok(confirmed(yes, "Lend all the same?", out)?.then_some(true))
 }
 
 fn describe(borrower: &BorrowerInfo) -> String {
@@ -169,7 +162,7 @@ fn borrowers_text(borrowers: &[BorrowerInfo]) -> String {
     };
     let rows: Vec<_> = borrowers.iter().map(row).collect();
     let head = ["BORROWER", "CORES", "MEMORY", "DISK", "HOURS TODAY", "IN ALL", "NOTE"];
-    out::table(&head, &rows) + &tasks_text(borrowers)
+    out::list(&head, &rows) + &tasks_text(borrowers)
 }
 
 fn tasks_text(borrowers: &[BorrowerInfo]) -> String {

@@ -117,7 +117,8 @@ enum Command {
     #[command(subcommand)]
     Trust(trust::Command),
     /// Lend this machine to another owner, and see who lends to you
-    Lend(lend::Args),
+    #[command(name = "lend")]
+    Lending(lend::Args),
     /// See who used whose machines, set credits, and write statements
     #[command(subcommand)]
     Account(account::Command),
@@ -327,7 +328,7 @@ impl Command {
                 | Self::Export(_)
                 | Self::Import(_)
                 | Self::Account(_)
-                | Self::Lend(_)
+                | Self::Lending(_)
                 | Self::Dataset(_)
                 | Self::Storage(_)
         );
@@ -457,24 +458,25 @@ fn print_parse_error(error: &clap::Error, advice: Option<String>, json: bool) ->
     Exit::Usage
 }
 
-/// Parses `polity run` again, with the words after `--` as values of `--arg`. Clap cannot do that,
-/// because `polity run -- PROGRAM` is valid, too.
-fn with_trailing_args(args: &[OsString], error: clap::Error) -> Result<Cli, clap::Error> {
-    let end = args.iter().position(|arg| arg == "--");
-    let Some(end) = end.filter(|_| error.kind() == ErrorKind::UnknownArgument) else {
-        return Err(error);
-    };
+/// Parses `polity run` again, with two spellings that clap cannot have: the words after `--` as values
+/// of `--arg`, although `polity run -- PROGRAM` is valid too, and the program in `--image=FILE`.
+fn respelled_run(args: &[OsString]) -> Option<Cli> {
+    let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+    let options = args[..end].iter().flat_map(|word| {
+        match word.to_str().and_then(|word| word.strip_prefix("--image=")) {
+            Some(file) => vec!["--image".into(), file.into()],
+            None => vec![word.clone()],
+        }
+    });
     let as_option = |word: &OsString| OsString::from_iter(["--arg=".as_ref(), word.as_os_str()]);
-    let words = args[..end].iter().cloned().chain(args[end + 1..].iter().map(as_option));
-    let is_run =
-        |cli: &Cli| matches!(cli.command, Command::Run(_) | Command::Job(JobCommand::Run(_)));
-    Cli::try_parse_from(words).ok().filter(is_run).ok_or(error)
+    let cli = Cli::try_parse_from(options.chain(args.iter().skip(end + 1).map(as_option))).ok()?;
+    matches!(cli.command, Command::Run(_) | Command::Job(JobCommand::Run(_))).then_some(cli)
 }
 
 /// Executes the command line.
 pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     let json = args.iter().take_while(|arg| *arg != "--").any(|arg| arg == "--json");
-    let parsed = Cli::try_parse_from(&args).or_else(|error| with_trailing_args(&args, error));
+    let parsed = Cli::try_parse_from(&args).or_else(|error| respelled_run(&args).ok_or(error));
     let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
@@ -561,7 +563,7 @@ fn dispatch(command: Command, context: &Context<'_>) -> Result<Exit, Failure> {
         Command::Job(JobCommand::PrepareLinux(args)) => prepare_linux::run(&args, context),
         Command::Job(JobCommand::Manage(command)) => job::run(command, context),
         Command::Node(command) => block_on(node::run(command, context)),
-        Command::Lend(args) => block_on(lend::run(args, context)),
+        Command::Lending(args) => block_on(lend::run(args, context)),
         Command::Account(command) => block_on(account::run(command, context)),
         Command::Trust(command) => block_on(trust::run(command, context)),
         Command::Validator(command) => block_on(validator::run(command, context)),

@@ -111,6 +111,13 @@ fn prepare(
                 true => {
                     failure.next("for a program that is installed on the devices, add --native")
                 }
+                false if path.extension().is_some_and(|it| it == "sh") => {
+                    let file = text::shell_quote(&text::path(path));
+                    failure.next(format!(
+                        "devices that grant you their shell run it with: polity run --all-nodes \
+                         --native /bin/sh --input {file} --arg {file}"
+                    ))
+                }
                 false => failure,
             }
         })?;

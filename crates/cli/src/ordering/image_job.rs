@@ -34,8 +34,9 @@ pub(crate) fn prepare(
         linux::check_lending_versions(&*node).await?;
         match Lenders::find(execution, &*node, &data).await? {
             Lenders::TooFew(refusal) if !is_dry_run => return Err(refusal),
-            _ => out.print_message(format!("Reading the image {}", text::path(&options.program))),
+            lenders => lenders.warn(out),
         }
+        out.print_message(format!("Reading the image {}", text::path(&options.program)));
         let has_command = !options.tasks.args.0.is_empty();
         let entry = options.linux.entrypoint.as_deref();
         pack_for_tasks(node, &options.program, entry, has_command).await

@@ -99,7 +99,9 @@ pub(crate) fn order_and_wait(
     let find = async { Lenders::find(&options.execution, &connect::node(&data)?, &data).await };
     // With a lock, all results may be known, and then nobody has to lend.
     let has_lock = wanted.project.as_ref().is_some_and(|project| project.lock_path().exists());
-    let borrows = match block_on_several(find)? {
+    let lenders = block_on_several(find)?;
+    lenders.warn(context.out);
+    let borrows = match lenders {
         Lenders::TooFew(refusal) if !has_lock && !flags.dry_run => return Err(refusal),
         Lenders::TooFew(_) | Lenders::Enough(_) => true,
         Lenders::NotAsked => false,

@@ -28,6 +28,7 @@ use client::{
     failure::Failure,
     job::{
         caps, eligibility,
+        engine::EngineNeed,
         follow::WaitOptions,
         job_progress::Wait,
         kept,
@@ -263,7 +264,7 @@ async fn run_request(
 ) -> Result<RunRequest, Failure> {
     let node = &session.node;
     let (verification, how, refusal) = match plan.is_native() {
-        true => native_verification(node, data, &plan, execution).await?,
+        true => native_verification(node, data, &plan, execution, out).await?,
         false => wasm_verification(session, &plan, execution, out).await?,
     };
     let how = if old_verification { format!("{verification}, as before") } else { how };
@@ -345,9 +346,16 @@ async fn native_verification(
     data: &DataDir,
     plan: &Plan,
     execution: &ExecutionOptions,
+    out: Out,
 ) -> Result<Choice, Failure> {
     let asked = execution.verify.unwrap_or(Verification::SINGLE);
-    Ok(match Lenders::find(execution, node, data).await? {
+    let lenders = Lenders::find(execution, node, data).await?;
+    // The others have warned before they locked or packed anything.
+    let is_rerun = matches!(plan.engine, EngineNeed::AsBefore(_));
+    if is_rerun || (plan.lock.is_none() && !plan.is_image) {
+        lenders.warn(out);
+    }
+    Ok(match lenders {
         Lenders::Enough(names) => (asked, format!("{asked}, by {}", names.join(", ")), None),
         Lenders::TooFew(refusal) => (asked, format!("{asked}, as you asked"), Some(refusal)),
         Lenders::NotAsked if plan.lock.is_some() || plan.is_image => {

@@ -2,7 +2,7 @@
 //! command.
 
 use super::run_options::RunOptions;
-use client::{failure::Failure, job::script::ScriptKind, text};
+use client::{failure::Failure, text};
 use std::{fs::File, io::Read, path::Path};
 
 const ARCHIVE_ENDINGS: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".oci"];
@@ -15,13 +15,26 @@ pub(crate) fn check(options: &RunOptions) -> Result<(), Failure> {
     let path = &options.program;
     let (shown, file) = (text::path(path), quoted(path));
     let run = |words: &str| format!("polity run {words}{}", options.typed_again());
-    let (message, next) = if is_image(path) && !options.linux.image {
-        (format!("{shown} is an image"), run(&format!("--image {file}")))
-    } else if let Some(command) = reader_of(path).filter(|_| !options.is_script()) {
+    let start = start_of(path);
+    let with_args = |command: &str, program: &str| {
         let has_args = !options.tasks.args.0.is_empty();
         let name = if options.tasks.each.is_empty() || has_args { "" } else { " --arg {}" };
-        let words = format!("--linux {command} --input {file} --arg {file}{name}");
-        (format!("{shown} is a script for {command}"), run(&words))
+        run(&format!("--linux {command} --input {file} --arg {program}{name}"))
+    };
+    let (message, next) = if start.starts_with(b"\0asm") {
+        return Ok(());
+    } else if start.starts_with(b"\x7fELF") {
+        let name = Path::new(".").join(path.file_name().unwrap_or_default());
+        let program = quoted(if path.is_relative() && path.parent() != Some("".as_ref()) {
+            path
+        } else {
+            &name
+        });
+        (format!("{shown} is a native program"), with_args("env", &program))
+    } else if is_image(path) && !options.linux.image {
+        (format!("{shown} is an image"), run(&format!("--image {file}")))
+    } else if let Some(command) = reader_of(path, &start).filter(|_| !options.is_script()) {
+        (format!("{shown} is a script for {command}"), with_args(&command, &file))
     } else if !options.linux.image {
         return Ok(());
     } else if options.is_script() {
@@ -67,15 +80,22 @@ fn build_file_in(dir: &Path) -> Option<String> {
     found.filter(|_| !dir.join("usr").is_dir()).map(|file| quoted(&file))
 }
 
+/// Empty if the file cannot be read, which the caller reports later.
+fn start_of(path: &Path) -> Vec<u8> {
+    let mut start = Vec::new();
+    let read = |file: File| file.take(256).read_to_end(&mut start);
+    match path.is_file() && File::open(path).and_then(read).is_ok() {
+        true => start,
+        false => Vec::new(),
+    }
+}
+
 /// The command that the first line of a script names, or else its ending.
-fn reader_of(path: &Path) -> Option<String> {
-    if !path.is_file() || ScriptKind::of(path).is_some() {
+fn reader_of(path: &Path, start: &[u8]) -> Option<String> {
+    if start.is_empty() {
         return None;
     }
-    let mut start = Vec::new();
-    // The caller reports a file that it cannot read.
-    File::open(path).ok()?.take(256).read_to_end(&mut start).ok()?;
-    let start = String::from_utf8_lossy(&start);
+    let start = String::from_utf8_lossy(start);
     let line = start.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
     let mut names = line.split_whitespace().filter_map(|word| word.rsplit('/').next());
     let named = names.find(|name| *name != "env" && !name.starts_with('-'));

@@ -223,10 +223,11 @@ pub async fn pack_for_tasks(
         ..ServiceFile::default()
     };
     let pack = move |take: &Take<'_>| pack_box(Tree::new(take), Path::new("/"), &file, Vec::new());
-    let ((mut service, mut notes), _) = send_missing(node, pack).await?;
+    // Its notes are about ports, devices and rights that no task has.
+    let ((mut service, _), _) = send_missing(node, pack).await?;
+    let mut notes = Vec::new();
     service.slots.clear();
     service.stop_signal = None;
-    notes.retain(|note| !note.starts_with("EXPOSE") && !note.starts_with("STOPSIGNAL"));
     let program = service.as_box().expect("an image gives a box");
     let fixed = &program.entry[..program.entry.len() - program.default_args as usize];
     if program.entry.is_empty() {

@@ -62,6 +62,7 @@ impl RunningBox {
         cgroup: Option<Cgroup>,
         image: Option<UnpackedImage>,
     ) -> io::Result<Self> {
+        plan.runtime = helper::program(plan.isolation)?;
         plan.has_one_user = ids == Ids::Single;
         if let Some(cgroup) = &cgroup {
             (plan.enter_group, plan.leave_group) = cgroup.membership_files();

@@ -4,7 +4,7 @@ use super::ApiService;
 use api::{
     ApiError,
     lending::{BorrowerInfo, BorrowerTask, LenderInfo, OfferOrder},
-    request::list::{Lend, ListBorrowers, ListLenders, StopLending, TestSandbox},
+    request::list::{ListBorrowers, ListLenders, SetOffer, StopLending, TestSandbox},
 };
 use futures::FutureExt;
 use identity::{PublicKey, Signed};
@@ -20,7 +20,7 @@ use work::Input;
 
 pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, ListBorrowers {}, _| api.list_borrowers().map(Ok).boxed());
-    routes.on(|api, Lend { owner, offer }, _| api.lend(owner, offer).boxed());
+    routes.on(|api, SetOffer { owner, offer }, _| api.lend(owner, offer).boxed());
     routes.on(|api, StopLending { owner }, _| api.stop_lending(owner).boxed());
     routes.on(|api, ListLenders {}, _| api.list_lenders().boxed());
     routes.on(|api, TestSandbox {}, _| api.lending.test_sandbox().boxed());

@@ -14,7 +14,7 @@ pub(super) type Loans = BTreeMap<PublicKey, Loan>;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Loan {
     /// `None` once lending has stopped. The counts stay, so that lending again resets no limit.
-    pub(super) terms: Option<Terms>,
+    pub(super) limits: Option<LoanLimits>,
     /// The day of `used_core_ms`, counted from 1970 in UTC.
     day: u64,
     used_core_ms: u64,
@@ -22,7 +22,7 @@ pub(super) struct Loan {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Terms {
+pub(super) struct LoanLimits {
     pub(super) cores: u16,
     pub(super) memory_bytes: u64,
     pub(super) disk_bytes: u64,
@@ -44,7 +44,7 @@ impl Loan {
     }
 
     pub(super) fn offer(&self, borrower: PublicKey, lacks_sandbox: bool) -> Option<Offer> {
-        let Terms { cores, memory_bytes, disk_bytes, daily_core_ms, .. } = self.terms?;
+        let LoanLimits { cores, memory_bytes, disk_bytes, daily_core_ms, .. } = self.limits?;
         let used_core_ms = self.used_core_ms;
         Some(Offer {
             borrower,
@@ -58,7 +58,7 @@ impl Loan {
     }
 }
 
-impl Terms {
+impl LoanLimits {
     pub(super) fn share(&self) -> containers::Share {
         let Self { cores, memory_bytes, disk_bytes, without_limits, .. } = *self;
         containers::Share { cores, memory_bytes, disk_bytes, without_limits }
@@ -86,14 +86,14 @@ mod tests {
     #[test]
     fn the_hours_return_on_another_day_and_survive_a_restart() {
         let borrower = PublicKey([1; 32]);
-        let terms = Terms {
+        let limits = LoanLimits {
             cores: 2,
             memory_bytes: 1 << 30,
             disk_bytes: 1 << 30,
             daily_core_ms: Some(1_000),
             without_limits: false,
         };
-        let mut loan = Loan { terms: Some(terms), ..Loan::default() };
+        let mut loan = Loan { limits: Some(limits), ..Loan::default() };
         let problem = |loan: &Loan| loan.offer(borrower, false).unwrap().problem();
         loan.charge(999, Time(5 * DAY_MS));
         assert_eq!(problem(&loan), None);

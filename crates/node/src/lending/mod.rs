@@ -5,7 +5,7 @@ mod loans;
 
 use api::{
     ApiError, Code,
-    lending::{BorrowerInfo, OfferOrder, SandboxInfo},
+    lending::{BorrowerInfo, OfferOrder, SandboxInfo, WITHOUT_LIMITS_ADVICE},
 };
 use client::text::format_size;
 use concurrency::{blocking, lock};
@@ -13,7 +13,7 @@ use containers::{BoundedFetch, Boxes, GvisorSupport, Sandbox};
 use disk::{Disk, RealDisk};
 use futures::FutureExt;
 use identity::PublicKey;
-use loans::{Loan, Loans, Terms};
+use loans::{Loan, LoanLimits, Loans};
 use node_core::{
     errors::{internal, refused},
     fetch::ObjectFetcher,
@@ -22,7 +22,6 @@ use node_core::{
 use protocol::{
     Job,
     lending::{Offer, OfferProblem},
-    limits,
     port::{Clock, Runtime},
 };
 use std::{
@@ -84,7 +83,7 @@ impl State {
         let loan = self.borrowers.get(owner)?.loan;
         let lacks_sandbox = match &self.gvisor {
             Some(Ok(support)) => {
-                support.lacks_control_groups.is_some() && !loan.terms?.without_limits
+                support.lacks_control_groups.is_some() && !loan.limits?.without_limits
             }
             Some(Err(_)) => true,
             None => false,
@@ -193,38 +192,38 @@ impl Lending {
         let free_bytes = blocking(move || RealDisk.free_bytes(&dir)).await.map_err(internal)?;
         let free_bytes = free_bytes.map_err(internal)?;
         self.change(|loans| {
-            let before = loans.get(&owner).and_then(|loan| loan.terms);
-            let terms = self.terms_of(order, before, free_bytes)?;
-            if let Some(reason) = unbounded.filter(|_| !terms.without_limits) {
-                let message = format!("no control groups can bound a borrower here ({reason})");
-                return Err(refused(message).next("to lend all the same, set without_limits"));
+            let before = loans.get(&owner).and_then(|loan| loan.limits);
+            let limits = self.limits_of(order, before, free_bytes)?;
+            if let Some(reason) = unbounded.filter(|_| !limits.without_limits) {
+                let message = format!("no control group can bound the memory and the processes of a borrower ({reason})");
+                return Err(refused(message).next(WITHOUT_LIMITS_ADVICE));
             }
-            let count = loans.values().filter(|loan| loan.terms.is_some()).count();
-            if before.is_none() && count >= limits::BORROWERS {
+            let count = loans.values().filter(|loan| loan.limits.is_some()).count();
+            if before.is_none() && count >= protocol::limits::BORROWERS {
                 return Err(refused(format!("one machine lends to at most {count} owners")));
             }
-            loans.entry(owner).or_default().terms = Some(terms);
+            loans.entry(owner).or_default().limits = Some(limits);
             Ok(())
         })
         .await
     }
 
-    /// Completes an order with the present terms, or else with the defaults.
-    fn terms_of(
+    /// Completes an order with the present limits, or else with the defaults.
+    fn limits_of(
         &self,
         order: OfferOrder,
-        before: Option<Terms>,
+        before: Option<LoanLimits>,
         free_bytes: u64,
-    ) -> Result<Terms, ApiError> {
+    ) -> Result<LoanLimits, ApiError> {
         let (all_cores, all_bytes) = (self.0.parts.cores, measure::memory_bytes());
-        let base = before.unwrap_or(Terms {
+        let base = before.unwrap_or(LoanLimits {
             cores: (all_cores / 2).max(1),
             memory_bytes: all_bytes / 2,
             disk_bytes: DEFAULT_DISK_BYTES.min(free_bytes / 2),
             daily_core_ms: None,
             without_limits: false,
         });
-        let terms = Terms {
+        let limits = LoanLimits {
             cores: order.cores.unwrap_or(base.cores),
             memory_bytes: order.memory_bytes.unwrap_or(base.memory_bytes),
             disk_bytes: order.disk_bytes.unwrap_or(base.disk_bytes),
@@ -232,25 +231,25 @@ impl Lending {
             without_limits: order.without_limits || base.without_limits,
         };
         let [least, most] = [MIN_BYTES, all_bytes].map(format_size);
-        if !(1..=all_cores).contains(&terms.cores) {
+        if !(1..=all_cores).contains(&limits.cores) {
             Err(refused(format!("this node can lend 1 to {all_cores} cores"))
                 .next("change --cores, or threads under [execution] in config.toml"))
-        } else if !(MIN_BYTES..=all_bytes).contains(&terms.memory_bytes) {
+        } else if !(MIN_BYTES..=all_bytes).contains(&limits.memory_bytes) {
             Err(refused(format!("this node can lend {least} to {most} of memory"))
                 .next("give a size with its unit, such as --memory 4G"))
-        } else if terms.disk_bytes < MIN_BYTES {
+        } else if limits.disk_bytes < MIN_BYTES {
             Err(refused(format!("a borrower needs at least {least} of disk"))
                 .next("give a size with its unit, such as --disk 20G"))
         } else {
-            Ok(terms)
+            Ok(limits)
         }
     }
 
     /// Ends the owner's tasks and services, and removes its files.
     pub(crate) async fn stop(&self, owner: PublicKey) -> Result<(), ApiError> {
         let stop = |loans: &mut Loans| {
-            let terms = loans.get_mut(&owner).and_then(|loan| loan.terms.take());
-            terms.map(drop).ok_or_else(|| {
+            let limits = loans.get_mut(&owner).and_then(|loan| loan.limits.take());
+            limits.map(drop).ok_or_else(|| {
                 ApiError::new(Code::NotFound, "this machine does not lend to that owner")
                     .next("see to whom it lends with: polity lend")
             })
@@ -279,7 +278,7 @@ impl Lending {
                 owner,
                 name: String::new(),
                 offer,
-                without_limits: loan.terms.is_some_and(|terms| terms.without_limits),
+                without_limits: loan.limits.is_some_and(|limits| limits.without_limits),
                 total_core_ms: loan.total_core_ms,
                 busy_cores: sandbox.as_ref().map_or(0, Sandbox::busy_cores),
                 used_disk_bytes: match sandbox {
@@ -292,7 +291,7 @@ impl Lending {
         borrowers
     }
 
-    /// Saves the loans with an edit of their terms, and only then acts on them.
+    /// Saves the loans with an edit of their limits, and only then acts on them.
     async fn change(
         &self,
         edit: impl FnOnce(&mut Loans) -> Result<(), ApiError>,
@@ -313,14 +312,14 @@ impl Lending {
         Ok(())
     }
 
-    /// Takes over the terms of these loans, and the counts of new borrowers.
+    /// Takes over the limits of these loans, and the counts of new borrowers.
     fn apply(&self, loans: Loans) {
         let mut state = lock(&self.0.state);
         for (owner, loan) in loans {
             let new = Borrower { loan, sandbox: None, charged_core_ms: 0 };
             let borrower = state.borrowers.entry(owner).or_insert(new);
-            borrower.loan.terms = loan.terms;
-            if let Some(share) = loan.terms.as_ref().map(Terms::share) {
+            borrower.loan.limits = loan.limits;
+            if let Some(share) = loan.limits.as_ref().map(LoanLimits::share) {
                 let create =
                     || self.0.parts.boxes.sandbox(&owner.to_string(), share, self.fetch(owner));
                 borrower.sandbox.get_or_insert_with(create).set_share(share);

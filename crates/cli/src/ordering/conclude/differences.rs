@@ -28,7 +28,7 @@ pub(super) async fn lines(
     let mut lines: Vec<_> = tasks.iter().take(NAMED).map(|task| task.text(false)).collect();
     if let Some((side, file)) = first.others.iter().find_map(|it| Some((it, it.files.first()?))) {
         let owners = [&first.owners, &side.owners].map(|owners| first_name(owners));
-        lines.splice(1..1, compare(node, file, &owners, data).await);
+        lines.splice(1..1, compare(node, file, &owners, first.has_result, data).await);
     }
     if tasks.len() > NAMED {
         let count = text::plural(tasks.len(), "task");
@@ -50,6 +50,7 @@ async fn compare(
     node: &impl NodeApi,
     file: &DifferingOutput,
     owners: &[String; 2],
+    is_outvoted: bool,
     data: &DataDir,
 ) -> Vec<String> {
     let name = file.path.as_deref().map_or("The printed output".into(), text::escape);
@@ -62,7 +63,11 @@ async fn compare(
         tokio::time::timeout(FETCH_TIME, try_join(read(one), read(other))).await
     {
         let [first_label, second_label] = owners.each_ref().map(|owner| format!("{owner} got"));
-        let difference = explain_contents([&first, &second], [&first_label, &second_label]);
+        // The others got equal bytes, so the program itself is hardly random.
+        let machine = format!("the machine of {}: its processor, a fault, or a lie", owners[1]);
+        let labels = [&*first_label, &second_label];
+        let difference =
+            explain_contents([&first, &second], labels, is_outvoted.then_some(&machine));
         return vec![format!("  {name} {difference}")];
     }
     let command = |(owner, cid)| {

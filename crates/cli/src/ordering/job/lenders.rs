@@ -3,6 +3,7 @@
 
 use crate::{
     diagnosis::parties, lookup::device_names::DeviceNames, ordering::run_options::ExecutionOptions,
+    terminal::out::Out,
 };
 use api::{
     NodeApi, defaults,
@@ -54,5 +55,14 @@ impl Lenders {
         let memory_limit_bytes = execution.limits(Limits::UNLIMITED).memory_bytes;
         let wanted = Wanted { parties: verification.k, needs: &needs, memory_limit_bytes };
         Ok(wanted.check(&owner, &node.nodes().await?).map_or_else(Self::TooFew, Self::Enough))
+    }
+
+    /// Says who can read the job's files. It must come before any of them is sent.
+    pub(crate) fn warn(&self, out: Out) {
+        if matches!(self, Self::Enough(_)) {
+            out.print_message(
+                "This job uses other owners' machines, so members can read its inputs and results.",
+            );
+        }
     }
 }

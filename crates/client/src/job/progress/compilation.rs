@@ -30,9 +30,12 @@ pub async fn describe(node: &impl NodeApi, job: Option<JobId>) -> Option<String>
     let places = progress_text(&listed.ok()?.ok()?)?;
     if let Some(job) = job
         && let Ok(Ok(detail)) = timeout(ANSWER_TIMEOUT, node.job(job, TaskIndex(0))).await
-        && detail.order.payload.kind == Kind::Linux
     {
-        return Some(format!("installing the packages: {places}"));
+        match detail.order.payload.kind {
+            Kind::Linux => return Some(format!("installing the packages: {places}")),
+            Kind::Image => return Some(format!("fetching the image: {places}")),
+            _ => {}
+        }
     }
     Some(format!("compiling the program: {places}"))
 }

@@ -14,9 +14,10 @@ use crate::{
 use api::{Code, KnownTask, NodeApi, path};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use identity::PublicKey;
 use protocol::{JobId, Outcome, Placement, Receipt, Report, TaskIndex, TaskKey, Time, limits};
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
     time::Duration,
 };
 
@@ -39,6 +40,8 @@ pub struct ResultQuery<'a> {
     pub k: u16,
     /// How the replicas must have been drawn.
     pub placement: Placement,
+    /// The owners whose unchecked word counts for a native task, besides the earlier job's author.
+    pub lenders: &'a BTreeSet<PublicKey>,
 }
 
 /// Results of earlier jobs that this run can use.
@@ -137,6 +140,7 @@ async fn check_receipt(
     let pins = pins.clone();
     let k = query.k;
     let placement = query.placement;
+    let lenders = query.lenders.clone();
     let taken = tokio::task::spawn_blocking(move || {
         let (receipt, report) = verify_abridged_of(&bytes, &job, &pins)?;
         if receipt.body.order.payload.verification.k < k {
@@ -144,6 +148,13 @@ async fn check_receipt(
         }
         if placement == Placement::Sealed && report.placement != placement {
             return Err(refused("its nodes were not chosen as --placement requires"));
+        }
+        let order = &receipt.body.order.payload;
+        let mut executors = report.settled.values().flat_map(|task| &task.executors);
+        let is_unnamed = |owner: &PublicKey| *owner != report.submitter && !lenders.contains(owner);
+        let is_unchecked = order.terms.borrows && !order.compares_native_results();
+        if is_unchecked && executors.any(|(_, owner)| is_unnamed(owner)) {
+            return Err(refused("it rests on the word of a lender whom --owner does not name"));
         }
         let tasks: Vec<_> = asked
             .into_iter()

@@ -51,7 +51,7 @@ pub(super) fn run_task(plan: &BoxPlan, linux: &LinuxRoot) -> io::Result<u8> {
 
 /// Returns the report of process 1.
 fn run_runsc(plan: &BoxPlan, linux: &LinuxRoot, log: &File) -> io::Result<Vec<u8>> {
-    wall::enter()?;
+    wall::enter(plan)?;
     linux_root::prefer_for_oom_kill()?;
     // In another user namespace, the mounts are locked: they stay read-only, and cover what they do.
     init::enter_user_namespace((0, 0))?;

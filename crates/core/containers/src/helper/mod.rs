@@ -54,6 +54,8 @@ static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
 pub(crate) struct BoxPlan {
     pub(crate) image: PathBuf,
     pub(crate) isolation: Isolation,
+    /// The executable of the isolation. The helpers have no search path to find it.
+    pub(crate) runtime: Option<PathBuf>,
     pub(crate) command: Vec<String>,
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) directory: String,

@@ -6,11 +6,12 @@ use crate::Isolation;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use std::{
-    fs, io,
+    env, fs, io,
     path::{Path, PathBuf},
     process::Command,
 };
 
+/// Searched after the directories of `PATH`.
 const DIRECTORIES: [&str; 4] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
 
 /// The executable of a runtime, unless it is the built-in one.
@@ -20,7 +21,10 @@ pub(crate) fn program(isolation: Isolation) -> io::Result<Option<PathBuf>> {
         Isolation::Runc => "runc",
         Isolation::Runsc => "runsc",
     };
-    let found = DIRECTORIES.iter().map(|dir| Path::new(dir).join(name)).find(|path| path.is_file());
+    let search_path = env::var_os("PATH").unwrap_or_default();
+    let dirs = env::split_paths(&search_path).filter(|dir| dir.is_absolute());
+    let dirs = dirs.chain(DIRECTORIES.map(PathBuf::from));
+    let found = dirs.map(|dir| dir.join(name)).find(|path| path.is_file());
     found.map(Some).ok_or_else(|| {
         io::Error::other(format!(
             "{name} is not installed; install it, or change isolation under [boxes] in config.toml"
@@ -33,7 +37,7 @@ pub(super) fn prepare_runc(plan: &BoxPlan) -> io::Result<Command> {
     kernel_files::mount_proc("/proc")?;
     let config = serde_json::to_vec(&bundle(plan, root::ROOT))?;
     fs::write(Path::new(root::STAGE).join("config.json"), config)?;
-    let mut command = Command::new(program(Isolation::Runc)?.ok_or(io::ErrorKind::NotFound)?);
+    let mut command = Command::new(plan.runtime.as_ref().ok_or(io::ErrorKind::NotFound)?);
     command.current_dir(root::STAGE).arg(format!("--root={}/state", root::STAGE));
     command.args(["--rootless=true", "run", "box"]);
     Ok(command)
@@ -41,7 +45,7 @@ pub(super) fn prepare_runc(plan: &BoxPlan) -> io::Result<Command> {
 
 /// Enters the [`wall`].
 pub(super) fn prepare_runsc(plan: &BoxPlan) -> io::Result<Command> {
-    wall::enter()?;
+    wall::enter(plan)?;
     fs::write("config.json", serde_json::to_vec(&bundle(plan, wall::BOX_ROOT))?)?;
     let mut command = runsc_command();
     // The host of this network is the box.

@@ -2,10 +2,10 @@
 //! that breaks out of gVisor finds no file of the node there.
 
 use super::{
-    kernel_files, oci,
+    BoxPlan, kernel_files,
     root::{self, DEVICES, PLAIN, ROOT},
 };
-use crate::{IoContext, Isolation};
+use crate::IoContext;
 use nix::mount::{MsFlags, mount};
 use std::{
     env,
@@ -24,8 +24,8 @@ const WALL: &str = "/dev/shm/wall";
 const WALL_BYTES: u64 = 64 << 20;
 
 /// Leaves the machine's root behind for good. The caller is the init of the box.
-pub(super) fn enter() -> io::Result<()> {
-    let runsc = fs::canonicalize(oci::program(Isolation::Runsc)?.ok_or(io::ErrorKind::NotFound)?)?;
+pub(super) fn enter(plan: &BoxPlan) -> io::Result<()> {
+    let runsc = fs::canonicalize(plan.runtime.as_ref().ok_or(io::ErrorKind::NotFound)?)?;
     fs::create_dir(WALL)?;
     root::mount_memory(WALL, Some(WALL_BYTES), 0o755)?;
     env::set_current_dir(WALL)?;

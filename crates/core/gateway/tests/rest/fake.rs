@@ -365,6 +365,7 @@ impl RequestHandler for FakeNode {
                 .or_else(|| catalog::answer(other.clone()))
                 .or_else(|| services::answer(&other))
                 .or_else(|| super::tiers::answer(&other))
+                .or_else(|| super::lending::answer(&other))
                 .or_else(|| super::slurm::answer(&other))
                 .or_else(|| super::trust::answer(&other))
                 .or_else(|| super::accounts::answer(&other))

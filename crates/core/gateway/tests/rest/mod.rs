@@ -13,6 +13,7 @@ mod flows;
 mod http2;
 mod kv;
 mod ledger_samples;
+mod lending;
 mod live;
 mod node_samples;
 mod openapi;

@@ -1,7 +1,7 @@
-//! Linux jobs: only their owner's nodes run them, and they never stand for WebAssembly.
+//! Linux jobs: only their owner's nodes run them unless they borrow, and they never stand for WebAssembly.
 
 use crate::{
-    fixture::{Polity, agree, public},
+    fixture::{Polity, agree, fair, lie, public},
     rules::updated,
 };
 use identity::Signed;
@@ -10,7 +10,8 @@ use objects::{Cid, Codec};
 use protocol::{
     Input, Job, Kind, Limits, TaskIndex, TaskSpec, TaskTable, Tx, Verification,
     draw::{Skip, SkipReason},
-    linux::{LINUX_RULES, linux_engine},
+    lending::LENDING_RULES,
+    linux::{BoxVersion, LINUX_RULES, linux_engine},
 };
 
 fn with_linux_engine(polity: &Polity, kind: Kind) -> Signed<Job> {
@@ -81,4 +82,55 @@ fn files_change_the_key_of_a_linux_task_but_not_its_randomness() {
     let limits = Limits { memory_bytes: 8 << 30, ..job.limits.with_time(7) };
     assert_eq!(key_and_seed(&Job { limits, ..job.clone() }, b"1", "0").0, key);
     assert_ne!(key_and_seed(&Job { kind: Kind::Sweep, ..job }, b"1", "0").0, key);
+}
+
+fn borrowing(polity: &Polity) -> Signed<Job> {
+    polity.order_with(|job| {
+        job.kind = Kind::Linux;
+        job.engine = BoxVersion::V2.engine();
+        job.terms.borrows = true;
+    })
+}
+
+fn agreed_by(polity: &Polity, order: &Signed<Job>, nodes: [u8; 2]) -> Tx {
+    agree(polity.agreed_by(order, &[0], |_| nodes.map(public).into()))
+}
+
+#[test]
+fn any_two_parties_can_agree_on_a_lent_task_from_the_new_rules_on() {
+    let old = Polity::with(|params| params.rules = LENDING_RULES - 1);
+    let refusal = old.refusal(agreed_by(&old, &borrowing(&old), [102, 103]));
+    assert_eq!(refusal, Some(Refusal::UnknownKind(Kind::Linux)));
+
+    let mut polity = updated();
+    let order = borrowing(&polity);
+    for pair in [[101, 102], [101, 103], [102, 104]] {
+        assert_eq!(polity.refusal(agreed_by(&polity, &order, pair)), None, "{pair:?}");
+    }
+    polity.block(vec![agreed_by(&polity, &order, [102, 103])]);
+    polity.block(vec![]);
+    assert!(polity.ledger.is_final(&order.payload.id(), TaskIndex(0)));
+    assert_eq!(polity.ledger.pending_audits().count(), 0);
+}
+
+#[test]
+fn an_owner_and_its_invitee_are_one_lender() {
+    let mut polity = updated();
+    polity.block(vec![polity.admission(protocol::InvitationKind::Owner, 2, 9, 109)]);
+    polity.block(vec![]);
+    let order = borrowing(&polity);
+    let refusal = polity.refusal(agreed_by(&polity, &order, [102, 109]));
+    assert_eq!(refusal, Some(Refusal::Unfair(TaskIndex(0))));
+}
+
+#[test]
+fn lenders_who_differ_cannot_be_brought_before_the_validators() {
+    let polity = updated();
+    let dispute = |order: &Signed<Job>| {
+        let [first, second] =
+            [0, 1].map(|at| polity.candidates(&order.payload.id(), 0, polity.height())[at]);
+        polity.refusal(polity.dispute(order, 0, &[(first, fair(0)), (second, lie(0))]))
+    };
+    assert_eq!(dispute(&polity.order(2, 3)), None);
+    assert!(dispute(&borrowing(&polity)).is_some());
 }

@@ -181,8 +181,8 @@ impl OrderChecker<'_> {
                 "try again in a few minutes; if that fails, see the versions with: \
                  polity node list --json"
             } else {
-                "their owners install this version, and type on their machines: polity down, and \
-                 then polity up. See the versions with: polity node list --json"
+                "their owners stop them, install this version, and type on their machines: \
+                 polity up. See the versions with: polity node list --json"
             };
             return Err(ApiError::new(Code::Refused, message).next(next));
         }

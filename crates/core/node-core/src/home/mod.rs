@@ -161,7 +161,7 @@ pub async fn run(
     messages: mpsc::Receiver<InboundMessage<ToHome>>,
 ) -> Result<(), HomeError> {
     let mut tasks: JoinSet<Result<(), HomeError>> = JoinSet::new();
-    tasks.spawn(home.clone().handle_worker_messages(messages));
+    tasks.spawn(home.clone().handle_worker_messages(messages, peer_info.clone()));
     let mirroring = mirror::serve(
         home.store.clone(),
         home.chain.clone(),

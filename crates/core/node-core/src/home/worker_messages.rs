@@ -2,11 +2,15 @@
 //! about this home's jobs, never reach the replicated log.
 
 use super::{Home, HomeError};
-use crate::messenger::InboundMessage;
+use crate::{
+    messenger::InboundMessage,
+    peer_info_cache::{PATIENCE, PeerInfoCache},
+};
 use futures::{StreamExt, stream::FuturesUnordered};
 use identity::PublicKey;
 use protocol::{
-    Attempt, JobId, TaskIndex, ToHome, ToWorker, lending::LENDING_RULES, limits, port::Offence,
+    Attempt, JobId, NoResult, TaskIndex, ToHome, ToWorker, lending::LENDING_RULES, limits,
+    port::Offence,
 };
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
@@ -26,17 +30,40 @@ impl Home {
     pub(super) async fn handle_worker_messages(
         self,
         mut messages: mpsc::Receiver<InboundMessage<ToHome>>,
+        peer_info: PeerInfoCache,
     ) -> Result<(), HomeError> {
+        let handle = async |message| {
+            self.renew_offers_after_refusal(&message, &peer_info).await;
+            self.clone().handle_message(message).await
+        };
         // Messages share a write to disk, whose end then wakes only this one task.
         let mut handling = FuturesUnordered::new();
         loop {
             tokio::select! {
                 message = messages.recv(), if handling.len() < MAX_CONCURRENT_MESSAGES => {
                     let Some(message) = message else { return Ok(()) };
-                    handling.push(self.clone().handle_message(message));
+                    handling.push(handle(message));
                 }
                 Some(handled) = handling.next() => handled?,
             }
+        }
+    }
+
+    /// A lender does not say why it refuses a task, but its offers do.
+    async fn renew_offers_after_refusal(
+        &self,
+        InboundMessage { from, message, .. }: &InboundMessage<ToHome>,
+        peer_info: &PeerInfoCache,
+    ) {
+        let ToHome::NoResult { job, replicas } = message else { return };
+        let borrows =
+            |work: &Work| work.job(job).is_some_and(|it| it.order().payload.terms.borrows);
+        if replicas.iter().any(|(.., reason)| *reason == NoResult::Refused)
+            && !self.is_local(from)
+            && self.cluster.read_local(borrows).0
+        {
+            // The queue also gets an answer that comes later.
+            let _late = tokio::time::timeout(PATIENCE, peer_info.refresh(vec![*from])).await;
         }
     }
 

@@ -1,6 +1,7 @@
 //! The worker runs replicas of the tasks that homes assign to this node: it executes them, commits
 //! to the outcomes, and reveals them when the home has shown it the complete set of commitments.
 
+mod admission;
 mod billing;
 mod box_outcomes;
 mod commitment_log;
@@ -50,7 +51,6 @@ use crate::{
     messenger::{InboundMessage, Messenger, NodeMessage},
     restrictions::Restrictions,
 };
-use concurrency::lock;
 use fair_queue::FairQueue;
 use identity::{Immediate, PublicKey, SecretKey, Signed};
 use protocol::{
@@ -377,63 +377,6 @@ impl Worker {
             }
         }
         self.decline_all(home, job, busy, NoResult::Busy);
-    }
-
-    /// Checks an order independently of the home that sent it.
-    fn admit(&self, from: PublicKey, order: &Signed<Job>) -> Result<(), &'static str> {
-        let ledger = self.parts.chain.ledger();
-        let mut checked_order = lock(&self.checked_order);
-        if checked_order.as_ref() != Some(order) {
-            Job::check(order, self.parts.chain.network()).map_err(|error| {
-                self.parts.streams.penalise(from, Offence::BadSignature);
-                let job = order.payload.id();
-                tracing::debug!(%job, %error, "the order is invalid");
-                "its signature or content is invalid"
-            })?;
-            *checked_order = Some(order.clone());
-        }
-        let roster = ledger.roster();
-        if !acts_for(roster, &from, &order.payload.home) {
-            return Err("its sender and its home have different owners");
-        }
-        if roster.node(&from).is_none() {
-            return Err("its home is not admitted");
-        }
-        if [from, self.parts.key.public()].iter().any(|node| !Job::is_open_to(order, roster, node))
-        {
-            return Err("it is private, and closed to this node or to its home");
-        }
-        if roster.owner_of(&self.parts.key.public()) != Some(Job::submitter(order)) {
-            self.admit_from_other_owner(order, roster)?;
-        }
-        if ledger.check_order_is_live(order).is_err() {
-            return Err("its submitter's key is unknown or replaced, or its home is not allowed");
-        }
-        if order.payload.expires <= self.parts.clock.now() {
-            return Err("it has expired");
-        }
-        self.check_quarantine(from, order)
-    }
-
-    fn admit_from_other_owner(
-        &self,
-        order: &Signed<Job>,
-        roster: &Roster,
-    ) -> Result<(), &'static str> {
-        let job = &order.payload;
-        if self.parts.control.serves_only_owner() {
-            return Err("this node runs jobs only for its owner");
-        }
-        if job.kind.runs_in_box() {
-            // An offer bounds the time, in place of `max_task_ms`.
-            let is_from_borrower = roster.owner_of(&job.home) == Some(Job::submitter(order));
-            let is_lent = is_from_borrower && self.parts.executor.lent_runtime(job).is_ok();
-            return if is_lent { Ok(()) } else { Err("this node does not lend to it now") };
-        }
-        if job.limits.wall_ms > self.parts.control.max_task_ms() {
-            return Err("its tasks may take longer than max_task_ms allows");
-        }
-        Ok(())
     }
 
     /// Nodes that have the objects of a job: its home, and the other members of the home's cluster.

@@ -161,7 +161,7 @@ impl Ledger {
         let (beacon, roster) = self.draw_at(&job, agreements.drawn);
         for task in settled {
             let candidates = draw::candidates(&beacon, &job, task.task, &roster);
-            self.check(&task, &candidates, usize::from(agreements.order.payload.verification.k));
+            self.check(&task, &candidates, &agreements.order.payload);
             self.check_dispute(&task);
             let before = self.finals.insert((job, task.task), task);
             assert_eq!(before, None, "each task is settled once");
@@ -176,10 +176,12 @@ impl Ledger {
     }
 
     /// Checks that the executors follow from the draw.
-    fn check(&self, task: &Settled, candidates: &[draw::Candidate], k: usize) {
+    fn check(&self, task: &Settled, candidates: &[draw::Candidate], job: &protocol::Job) {
+        let k = usize::from(job.verification.k);
         let is_candidate = |node: &PublicKey| candidates.iter().any(|c| c.node == *node);
         let fair = match task.first {
             _ if task.decided => task.executors.iter().all(is_candidate),
+            first if job.compares_native_results() => first.is_none() && task.skipped.is_empty(),
             None => draw::is_fair(candidates, &task.skipped, &task.executors),
             Some(first) => {
                 draw::is_fair_with_first(&first, candidates, &task.skipped, &task.executors)

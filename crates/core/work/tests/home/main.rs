@@ -17,6 +17,7 @@ mod invalid_messages;
 mod kv;
 mod large_jobs;
 mod ledger;
+mod lenders;
 mod lifecycle;
 mod locality;
 mod loss;

@@ -44,6 +44,8 @@ pub(crate) struct Worker {
     /// The commitment set that each replica got.
     pub(crate) shown: BTreeMap<ReplicaId, Digest>,
     verification: BTreeMap<JobId, u16>,
+    /// The engines of jobs that borrow, and whether they compare results.
+    borrowers: BTreeMap<JobId, (Digest, bool)>,
 }
 
 /// The outcome of a task, which is right if `lie` is 0.
@@ -72,6 +74,7 @@ impl Worker {
             reveals: BTreeMap::new(),
             shown: BTreeMap::new(),
             verification: BTreeMap::new(),
+            borrowers: BTreeMap::new(),
         }
     }
 
@@ -93,6 +96,10 @@ impl Worker {
                 assert_eq!(addition.is_some(), order.payload.is_added(replicas[0].0));
                 let job = addition.map_or(job, |addition| addition.id(&job));
                 self.verification.insert(job, order.payload.verification.k);
+                if order.payload.terms.borrows {
+                    let compares = order.payload.compares_native_results();
+                    self.borrowers.insert(job, (order.payload.engine, compares));
+                }
                 self.run(job, replicas)
             }
             ToWorker::Sets { job, sets, commits } => self.reveal(*job, sets, commits),
@@ -116,7 +123,10 @@ impl Worker {
         }
         let lie = if let Behaviour::Liar(lie) = self.behaviour { lie } else { 0 };
         let end = End::Exit(u32::from(self.behaviour == Behaviour::Failing));
-        Outcome { end, ..outcome_of(job, task, lie) }
+        let outcome = Outcome { end, ..outcome_of(job, task, lie) };
+        let Some(&(fingerprint, compares)) = self.borrowers.get(&job) else { return outcome };
+        let stderr = Cid::of(Codec::Raw, &self.public().0);
+        Outcome { fingerprint, stderr, logs: compares.then(Vec::new), ..outcome }
     }
 
     pub(crate) fn salt(&self, (job, task, attempt): ReplicaId) -> Salt {

@@ -165,17 +165,21 @@ pub fn explain_difference(paths: [&Path; 2]) -> Result<String, Failure> {
     });
     let difference = FileDifference::between([first?, second?]);
     let difference = difference.map_err(|error| Failure::file(paths[0], &error))?;
-    Ok(explanation(difference.as_ref(), ["first", "then"]))
+    Ok(explanation(difference.as_ref(), ["first", "then"], None))
 }
 
 /// As [`explain_difference`], for two contents. Each of the `labels`, such as `lab-b got`, comes before
-/// the excerpt of its content.
-pub fn explain_contents(contents: [&[u8]; 2], labels: [&str; 2]) -> String {
+/// the excerpt of its content. A `cause` replaces the one that the contents suggest.
+pub fn explain_contents(contents: [&[u8]; 2], labels: [&str; 2], cause: Option<&str>) -> String {
     let difference = FileDifference::between(contents).expect("reading from memory cannot fail");
-    explanation(difference.as_ref(), labels)
+    explanation(difference.as_ref(), labels, cause)
 }
 
-fn explanation(difference: Option<&FileDifference>, [one, other]: [&str; 2]) -> String {
+fn explanation(
+    difference: Option<&FileDifference>,
+    [one, other]: [&str; 2],
+    cause: Option<&str>,
+) -> String {
     let place = match difference {
         Some(FileDifference { line, excerpts: Some([first, second]), .. }) => {
             format!(" in line {line}: {one} {}, {other} {}", quoted(first), quoted(second))
@@ -183,7 +187,7 @@ fn explanation(difference: Option<&FileDifference>, [one, other]: [&str; 2]) -> 
         Some(FileDifference { byte, .. }) => format!(" from byte {}", format_number(*byte)),
         None => String::new(),
     };
-    format!("differs{place}. Likely cause: {}.", likely_cause(difference))
+    format!("differs{place}. Likely cause: {}.", cause.unwrap_or_else(|| likely_cause(difference)))
 }
 
 /// Empty stdout has no file.
