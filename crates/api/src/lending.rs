@@ -4,14 +4,14 @@ use identity::PublicKey;
 use protocol::{JobId, TaskIndex, lending::Offer};
 use serde::{Deserialize, Serialize};
 
-/// The advice of the refusal that only [`OfferOrder::without_limits`] avoids.
-pub const WITHOUT_LIMITS_ADVICE: &str = "to lend all the same, set without_limits";
+/// The advice of the refusal that only [`OfferChange::without_control_groups`] avoids.
+pub const NO_CONTROL_GROUPS_ADVICE: &str = "to lend anyway, set without_control_groups";
 
 /// What to lend to one owner. A missing field keeps its value, or gets its default in a new offer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
-pub struct OfferOrder {
+pub struct OfferChange {
     /// Default: half of the node's cores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cores: Option<u16>,
@@ -26,13 +26,13 @@ pub struct OfferOrder {
     pub daily_core_ms: Option<u64>,
     /// Lends even if no control groups bound memory and processes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub without_limits: bool,
+    pub without_control_groups: bool,
 }
 
 /// The result of the test of gVisor on a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct SandboxInfo {
+pub struct GvisorInfo {
     /// The version of runsc.
     pub version: String,
     /// Why the node has no control groups, if it has none.
@@ -48,7 +48,7 @@ pub struct BorrowerInfo {
     /// Absent if lending to this owner has stopped.
     pub offer: Option<Offer>,
     /// Whether the offer holds without control groups.
-    pub without_limits: bool,
+    pub without_control_groups: bool,
     /// Cores times wall time of all its tasks, installations and services on this machine.
     pub total_core_ms: u64,
     pub busy_cores: u16,

@@ -29,11 +29,11 @@ use api::request::{
         NameProgram, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
         ProveValidators, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm,
         RepeatJob, ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
-        SetOffer, StopLending, StoreBucketDirectory, SyncCatalog, TestSandbox, WithdrawInvitation,
+        SetOffer, StopLending, StoreBucketDirectory, SyncCatalog, TestGvisor, WithdrawInvitation,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, JobOrder, TaskOrder, lending::OfferOrder};
+use api::{ClusterChange, Code, JobOrder, TaskOrder, lending::OfferChange};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
@@ -432,14 +432,14 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
         (ListBorrowers {}.into_any(), "GET /v1/borrowers", ""),
         (
-            SetOffer { owner, offer: OfferOrder { cores: Some(2), ..Default::default() } }
+            SetOffer { owner, offer: OfferChange { cores: Some(2), ..Default::default() } }
                 .into_any(),
             "POST /v1/borrowers",
             r#"{"owner":"KEY","offer":{"cores":2}}"#,
         ),
         (StopLending { owner }.into_any(), "DELETE /v1/borrowers/KEY", ""),
         (ListLenders {}.into_any(), "GET /v1/lenders", ""),
-        (TestSandbox {}.into_any(), "GET /v1/sandbox", ""),
+        (TestGvisor {}.into_any(), "GET /v1/gvisor", ""),
         (GetTiers {}.into_any(), "GET /v1/tiers", ""),
         (
             ChangeTiers { change: api::tiers::TierChange::Recall { content: "a".into() } }

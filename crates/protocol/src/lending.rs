@@ -26,7 +26,7 @@ pub struct Offer {
     pub used_core_ms: u64,
     /// Whether gVisor has failed its test on the lender's machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lacks_sandbox: bool,
+    pub lacks_gvisor: bool,
 }
 
 /// Why a node runs no native task of another owner now.
@@ -39,7 +39,7 @@ pub enum OfferProblem {
     /// Today's core-hours are used up.
     HoursUsed,
     /// gVisor is missing, or fails its test.
-    NoSandbox,
+    NoGvisor,
     /// A task needs more cores than the node lends.
     Cores,
     /// A task's memory limit is above what the node lends.
@@ -51,7 +51,7 @@ impl fmt::Display for OfferProblem {
         f.write_str(match self {
             Self::Missing => "does not lend to you",
             Self::HoursUsed => "has lent you all of today's hours",
-            Self::NoSandbox => "lends to you, but has no working gVisor",
+            Self::NoGvisor => "lends to you, but has no working gVisor",
             Self::Cores => "lends you fewer cores than --cpus asks for",
             Self::Memory => "lends you less memory than --memory asks for",
         })
@@ -61,8 +61,8 @@ impl fmt::Display for OfferProblem {
 impl Offer {
     /// Why the borrower can start nothing now, if so.
     pub fn problem(&self) -> Option<OfferProblem> {
-        if self.lacks_sandbox {
-            return Some(OfferProblem::NoSandbox);
+        if self.lacks_gvisor {
+            return Some(OfferProblem::NoGvisor);
         }
         let is_used_up = self.daily_core_ms.is_some_and(|limit_ms| self.used_core_ms >= limit_ms);
         is_used_up.then_some(OfferProblem::HoursUsed)
@@ -123,7 +123,7 @@ impl Job {
     pub(crate) fn check_borrowing(&self) -> Result<(), Error> {
         let reason = if !self.terms.borrows {
             return Ok(());
-        } else if !self.kind.is_lendable() {
+        } else if !self.kind.is_linux_or_image() {
             "only Linux tasks and images can run at lenders"
         } else if self.placement == Placement::Sealed {
             "lenders are not drawn, so the job cannot be sealed"

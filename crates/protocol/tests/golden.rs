@@ -339,7 +339,7 @@ fn lending(t: &mut String) {
         disk_bytes: 1 << 34,
         daily_core_ms: Some(3_600_000),
         used_core_ms: 5,
-        lacks_sandbox: true,
+        lacks_gvisor: true,
     };
     line(t, "offer", &offer);
 }

@@ -1077,7 +1077,7 @@ requests! {
     /// Lets an owner run Linux tasks, images and boxed services on this machine, or changes what it
     /// gets. [`Code::Refused`] with the cure if gVisor fails its test, or if there are no control
     /// groups and the offer does not allow that.
-    SetOffer { owner: PublicKey, #[serde(default)] offer: lending::OfferOrder }
+    SetOffer { owner: PublicKey, #[serde(default)] offer: lending::OfferChange }
         -> lending::BorrowerInfo as Json, Manage, "POST", "/v1/borrowers" "";
 
     /// Stops lending to an owner: ends its tasks and services, and removes its environments.
@@ -1088,7 +1088,7 @@ requests! {
     ListLenders {} -> Vec<lending::LenderInfo> as Json, Read, "GET", "/v1/lenders" "";
 
     /// Tests gVisor on this machine. [`Code::Refused`] with the cause and the cure if it fails.
-    TestSandbox {} -> lending::SandboxInfo as Json, Manage, "GET", "/v1/sandbox" "";
+    TestGvisor {} -> lending::GvisorInfo as Json, Manage, "GET", "/v1/gvisor" "";
 
     /// Lists the tiers of this node, and their policies.
     GetTiers {} -> TiersInfo as Json, Manage, "GET", "/v1/tiers" "";

@@ -11,7 +11,7 @@ use crate::{
 };
 use api::{
     NodeApi,
-    lending::{BorrowerInfo, LenderInfo, OfferOrder, WITHOUT_LIMITS_ADVICE},
+    lending::{BorrowerInfo, LenderInfo, NO_CONTROL_GROUPS_ADVICE, OfferChange},
     request::{
         call,
         list::{ListBorrowers, ListLenders, SetOffer, StopLending},
@@ -61,7 +61,7 @@ pub(super) struct Args {
     /// Core-hours a day, or unlimited. Default: unlimited
     #[arg(long, value_name = "N", value_parser = parse_hours, requires = "owner")]
     hours: Option<u64>,
-    /// Do not ask if this machine cannot limit the owner's memory and processes
+    /// Lend without confirmation, even if memory and processes cannot be limited
     #[arg(long, requires = "owner")]
     yes: bool,
     /// Stop lending to this owner: end its tasks and services, and remove its files
@@ -87,10 +87,15 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         call(&node, StopLending { owner }).await?
     } else {
         let Args { cores, memory: memory_bytes, disk: disk_bytes, hours: daily_core_ms, .. } = args;
-        let mut offer =
-            OfferOrder { cores, memory_bytes, disk_bytes, daily_core_ms, without_limits: false };
+        let mut offer = OfferChange {
+            cores,
+            memory_bytes,
+            disk_bytes,
+            daily_core_ms,
+            without_control_groups: false,
+        };
         match call(&node, SetOffer { owner, offer }).await {
-            Err(error) if error.next.as_deref() == Some(WITHOUT_LIMITS_ADVICE) => {
+            Err(error) if error.next.as_deref() == Some(NO_CONTROL_GROUPS_ADVICE) => {
                 out.print_message(
                     text::wrap_sentences(&format!(
                         "On this machine, {}. The node stops a task that takes too much memory or \
@@ -100,11 +105,11 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                     ))
                     .trim_end(),
                 );
-                if !confirmed(args.yes, "Lend all the same?", out)? {
+                if !confirmed(args.yes, "Lend anyway?", out)? {
                     out.print_message("Nothing was changed.");
                     return Ok(Exit::Refused);
                 }
-                offer.without_limits = true;
+                offer.without_control_groups = true;
                 call(&node, SetOffer { owner, offer }).await?
             }
             answer => answer?,
@@ -149,7 +154,7 @@ fn borrowers_text(borrowers: &[BorrowerInfo]) -> String {
             return [&name, "-", "-", "-", "-", &total, "stopped"].map(String::from).into();
         };
         let [used, disk] = [borrower.used_disk_bytes, offer.disk_bytes].map(text::format_size);
-        let note = if borrower.without_limits { "unbounded" } else { "" };
+        let note = if borrower.without_control_groups { "no cgroups" } else { "" };
         vec![
             name,
             format!("{} of {}", borrower.busy_cores, offer.cores),
@@ -161,19 +166,21 @@ fn borrowers_text(borrowers: &[BorrowerInfo]) -> String {
         ]
     };
     let rows: Vec<_> = borrowers.iter().map(row).collect();
-    let head = ["BORROWER", "CORES", "MEMORY", "DISK", "HOURS TODAY", "IN ALL", "NOTE"];
+    let head = ["BORROWER", "CORES", "MEMORY", "DISK", "HOURS TODAY", "TOTAL", "NOTE"];
     out::list(&head, &rows) + &tasks_text(borrowers)
 }
 
 fn tasks_text(borrowers: &[BorrowerInfo]) -> String {
-    let tasks = borrowers.iter().flat_map(|it| it.running.iter().map(move |task| (it, task)));
+    let tasks = borrowers
+        .iter()
+        .flat_map(|borrower| borrower.running.iter().map(move |task| (borrower, task)));
     let rows = tasks.map(|(borrower, task)| {
         let time = text::format_duration(Duration::from_millis(task.elapsed_ms));
         vec![borrower.name.clone(), text::short_id(task.job), task.task.to_string(), time]
     });
     let rows: Vec<_> = rows.collect();
     let (shown, others) = rows.split_at(rows.len().min(SHOWN_TASKS));
-    let table = out::table(&["RUNNING FOR", "JOB", "TASK", "TIME"], shown);
+    let table = out::table(&["BORROWER", "JOB", "TASK", "TIME"], shown);
     match (shown.len(), others.len()) {
         (0, _) => String::new(),
         (_, 0) => format!("\n{table}"),
@@ -201,7 +208,7 @@ fn lenders_text(lenders: &[LenderInfo]) -> String {
 }
 
 fn problem(offer: &Offer) -> Option<&'static str> {
-    let is_broken = offer.problem()? == OfferProblem::NoSandbox;
+    let is_broken = offer.problem()? == OfferProblem::NoGvisor;
     Some(if is_broken { "no gVisor" } else { "used up" })
 }
 

@@ -128,8 +128,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let limits = execution.limits(ordered.limits);
     limit_options::warn_of_tiny_memory(execution.memory, context.out);
     let lock = linux::lock_of(ordered, &node).await?;
-    let is_lendable = ordered.kind.is_lendable();
-    limit_options::check_for(if is_lendable { ordered.kind } else { Kind::Sweep }, &limits)?;
+    let is_linux_or_image = ordered.kind.is_linux_or_image();
+    limit_options::check_for(if is_linux_or_image { ordered.kind } else { Kind::Sweep }, &limits)?;
     if resume && !ordered.has_checkpoints() {
         return Err(no_checkpoints());
     }
@@ -143,7 +143,7 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
         context.out.print_message("All tasks of this job have succeeded.");
         return Ok(Exit::Success);
     }
-    if is_lendable {
+    if is_linux_or_image {
         linux_options::check_supported(ordered.kind, &execution, &result_options, false)?;
         check_cpus(execution.needs.cpus, &table)?;
     }

@@ -51,7 +51,7 @@ Linux tasks and images run once, on your own machines. With --owner or --verify
 they run on those of owners who lend to you, and who can then read the inputs.
 'polity lend' lists these owners.
 
-Words after -- are arguments for the program, as with --arg.
+Arguments after -- go to the program, as with --arg.
 
 The command writes results to the directory DIR of -o as they become final:
   DIR/PATH            from a single task: its file PATH

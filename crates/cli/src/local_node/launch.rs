@@ -123,7 +123,7 @@ pub trait Launch: Sync {
     ///
     /// # Errors
     /// Why it fails, and how to get one that works.
-    fn check_gvisor(&self) -> Result<api::lending::SandboxInfo, String> {
+    fn check_gvisor(&self) -> Result<api::lending::GvisorInfo, String> {
         Err("this program runs no boxes".into())
     }
 

@@ -80,7 +80,7 @@ pub(crate) fn check_supported(
     is_private: bool,
 ) -> Result<(), Failure> {
     let needs = &execution.needs;
-    let lent = "other owners lend their machines for them, without a price";
+    let lent = "lending is free";
     let is_race = |asked: Verification| asked.k == 1 && asked.n > 1;
     let is_sealed = execution.placement == Some(Placement::Sealed);
     let other_arch = |arch: &String| kind == Kind::Linux && arch != ARCH;
@@ -88,7 +88,7 @@ pub(crate) fn check_supported(
     let options = [
         ("--private", is_private, "members that know a CID can read their files"),
         ("--verify", execution.verify.is_some_and(is_race), ONE_RESULT),
-        ("--witness", results.witness, "--verify 2of3 has the owners who lend to you repeat them"),
+        ("--witness", results.witness, "use --verify 2of3 to repeat them at lenders"),
         ("--placement", is_sealed, "no draw chooses their nodes"),
         ("--segments", execution.segments.is_some(), no_checkpoints),
         ("--state-limit", execution.state_limit.is_some(), no_checkpoints),

@@ -15,4 +15,5 @@ pub(crate) mod run_options;
 pub(crate) mod saved_job;
 pub(crate) mod scheduling_options;
 pub(crate) mod sweep;
+mod verification;
 pub(crate) mod wrong_form;

@@ -4,15 +4,14 @@
 use super::{
     conclude::{Ending, RunContext, announce, conclude},
     job::{
-        collect, cost::CostEstimate, lenders::Lenders, limit_options, origin::RunOrigin, packages,
-        program_names, select,
+        collect, cost::CostEstimate, limit_options, origin::RunOrigin, packages, program_names,
+        select,
     },
-    linux_options, private_job,
     run_options::{ExecutionOptions, ResultOptions},
+    verification,
 };
 use crate::{
     content::spread::put_and_spread,
-    diagnosis::parties,
     local_node::connect,
     lookup::device_names::DeviceNames,
     terminal::{
@@ -28,7 +27,6 @@ use client::{
     failure::Failure,
     job::{
         caps, eligibility,
-        engine::EngineNeed,
         follow::WaitOptions,
         job_progress::Wait,
         kept,
@@ -43,7 +41,7 @@ use client::{
     witness::WitnessOptions,
 };
 use objects::CHUNK_BYTES;
-use protocol::{JobId, Kind, Limits, Placement, TaskSpec, Verification, limits};
+use protocol::{JobId, Limits, Placement, TaskSpec, limits};
 use std::{borrow::Cow, collections::BTreeSet, path::PathBuf, sync::Arc};
 
 /// What `run` or `rerun` asks for.
@@ -264,8 +262,8 @@ async fn run_request(
 ) -> Result<RunRequest, Failure> {
     let node = &session.node;
     let (verification, how, refusal) = match plan.is_native() {
-        true => native_verification(node, data, &plan, execution, out).await?,
-        false => wasm_verification(session, &plan, execution, out).await?,
+        true => verification::for_native(node, data, &plan, execution, out).await?,
+        false => verification::for_wasm(session, &plan, execution, out).await?,
     };
     let how = if old_verification { format!("{verification}, as before") } else { how };
     let placement = execution.placement.unwrap_or(Placement::Fast);
@@ -299,73 +297,6 @@ async fn run_request(
     let deadline = execution.needs.deadline;
     let options = order::JobOptions { verification, placement, timeout, deadline, scheduling };
     Ok(RunRequest { plan, options, after, missing: BTreeSet::new(), refusal })
-}
-
-/// How many owners must agree, a description of that, and why the job would be refused.
-type Choice = (Verification, String, Option<Failure>);
-
-async fn wasm_verification(
-    session: &Session<impl NodeApi>,
-    plan: &Plan,
-    execution: &ExecutionOptions,
-    out: Out,
-) -> Result<Choice, Failure> {
-    let (node, home, asked) = (&session.node, &session.home, execution.verify);
-    let online = client::nodes::parties_online(node, &home.status, asked).await?;
-    let is_private = plan.table.private().is_some();
-    let found = match is_private {
-        true => Ok(private_job::verification(session, execution, out).await?),
-        false => order::verification(asked, online, home.status.distinct),
-    };
-    let has_one_founder = parties::has_one_founder(&home.genesis);
-    Ok(match (found, execution.verify) {
-        (Ok((verification, _)), None) if has_one_founder && !is_private => {
-            let how = "single, compared with nothing (the network has one founder)";
-            (verification, how.to_string(), None)
-        }
-        (Ok((verification, _)), _)
-            if verification.k > 1 && home.status.parties_before_outage.is_some() =>
-        {
-            let how = format!("{verification} (waits until your node reaches the others again)");
-            (verification, how, None)
-        }
-        (Ok((verification, how)), _) => (verification, how, None),
-        (Err(refusal), Some(asked)) => {
-            let refusal = match has_one_founder {
-                true => parties::needs_second_founder(&format!("--verify {asked}")),
-                false => parties::explain_shortage(refusal, &client::nodes::admitted(node).await?),
-            };
-            (asked, format!("{asked}, as you asked"), Some(refusal))
-        }
-        (Err(refusal), None) => return Err(refusal),
-    })
-}
-
-async fn native_verification(
-    node: &impl NodeApi,
-    data: &DataDir,
-    plan: &Plan,
-    execution: &ExecutionOptions,
-    out: Out,
-) -> Result<Choice, Failure> {
-    let asked = execution.verify.unwrap_or(Verification::SINGLE);
-    let lenders = Lenders::find(execution, node, data).await?;
-    // The others have warned before they locked or packed anything.
-    let is_rerun = matches!(plan.engine, EngineNeed::AsBefore(_));
-    if is_rerun || (plan.lock.is_none() && !plan.is_image) {
-        lenders.warn(out);
-    }
-    Ok(match lenders {
-        Lenders::Enough(names) => (asked, format!("{asked}, by {}", names.join(", ")), None),
-        Lenders::TooFew(refusal) => (asked, format!("{asked}, as you asked"), Some(refusal)),
-        Lenders::NotAsked if plan.lock.is_some() || plan.is_image => {
-            (asked, "single, on your own machines".into(), None)
-        }
-        Lenders::NotAsked => {
-            check_box(asked, node).await?;
-            (asked, "none: a box is one machine's word".into(), None)
-        }
-    })
 }
 
 /// Completes the limits, which depend on whose nodes may run the job, and checks that enough nodes
@@ -480,22 +411,4 @@ fn detach_from(
     };
     out.print_message(format!("Fetch its results with:\n  {next}"));
     Ok(Exit::Success)
-}
-
-async fn check_box(asked: Verification, node: &impl NodeApi) -> Result<(), Failure> {
-    if asked != Verification::SINGLE {
-        return Err(linux_options::refusal(Kind::Box, "--verify", linux_options::ONE_RESULT));
-    }
-    // Another node of the owner may run boxes although this one does not.
-    let me = node.status().await?;
-    let nodes = client::nodes::admitted(node).await?;
-    let has_others = me.distinct != protocol::Distinct::Nodes
-        && nodes.iter().any(|info| info.owner == me.owner && info.node != me.node);
-    match api::request::call(node, api::request::list::GetBoxes {}).await {
-        Err(error) if !has_others => Err(Failure::new(
-            Exit::Refused,
-            format!("your node cannot run boxes: {}", error.message),
-        )),
-        _ => Ok(()),
-    }
 }

@@ -217,7 +217,9 @@ impl RunOptions {
         let quoted = |word: &OsString| text::shell_quote(&text::path(Path::new(word))).to_string();
         let mut line = String::new();
         for (name, values) in &given.0 {
-            line.extend(values.is_empty().then(|| format!(" --{name}")));
+            if values.is_empty() {
+                line.push_str(&format!(" --{name}"));
+            }
             for value in values.iter().map(quoted) {
                 let gap = if value.trim_start_matches('\'').starts_with('-') { '=' } else { ' ' };
                 line.push_str(&format!(" --{name}{gap}{value}"));

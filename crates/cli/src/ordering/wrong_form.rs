@@ -100,7 +100,7 @@ fn reader_of(path: &Path, start: &[u8]) -> Option<String> {
     let mut names = line.split_whitespace().filter_map(|word| word.rsplit('/').next());
     let named = names.find(|name| *name != "env" && !name.starts_with('-'));
     let of_ending =
-        || READERS.iter().find(|(it, _)| path.extension().is_some_and(|own| own == *it));
+        || READERS.iter().find(|(ending, _)| path.extension().is_some_and(|own| own == *ending));
     let command = named.or_else(|| Some(of_ending()?.1))?;
     command.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)).then(|| command.into())
 }

@@ -104,7 +104,7 @@ fn task_runs((receipt, report): &(Receipt, Report)) -> BTreeMap<String, TaskRun<
         let executor = report.settled.get(&task).and_then(|settled| settled.executors.first());
         let result = report.result_of(body, task).zip(executor.map(|(node, _)| *node));
         let seed = body.table.seed_of_row(&body.order.payload.seed, &row);
-        let logs = body.order.payload.kind.is_lendable().then_some(&body.table);
+        let logs = body.order.payload.kind.is_linux_or_image().then_some(&body.table);
         (row.name.clone(), TaskRun { seed, result, logs })
     })
     .collect()

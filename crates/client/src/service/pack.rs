@@ -236,7 +236,7 @@ pub async fn pack_for_tasks(
     }
     if has_command && entry.is_none() && !fixed.is_empty() {
         notes.push(format!(
-            "Your words follow the image's entry point, {}. To run them alone, add --entrypoint ''",
+            "Your arguments are appended to the image's entry point, {}. To run them alone, add --entrypoint ''",
             text::escape(&fixed.join(" "))
         ));
     }

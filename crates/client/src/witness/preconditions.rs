@@ -37,8 +37,8 @@ pub(super) fn check(
 ) -> Result<(), Failure> {
     let (message, next) = if job.kind == Kind::Linux {
         (
-            "no node runs the Linux tasks of another owner, so nobody can witness this job",
-            "let reviewers run: polity verify DIR --rerun --allow-linux",
+            "nobody can witness Linux tasks",
+            "run them at lenders with --verify 2of3, or let reviewers run: polity verify DIR --rerun --allow-linux",
         )
     } else if !job.kind.is_compared() {
         (

@@ -8,7 +8,7 @@ use crate::{
     helper::{self, BoxPlan},
     ids::Ids,
     images::Images,
-    sandbox::Allowance,
+    sandbox::ShareTracker,
     state,
 };
 use concurrency::blocking;
@@ -53,7 +53,7 @@ pub(crate) struct BoxesState {
     pub(crate) ids: Ids,
     pub(crate) cores: Arc<Cores>,
     /// The share of the borrower whose boxes these are.
-    pub(crate) allowance: Option<Arc<Allowance>>,
+    pub(crate) allowance: Option<Arc<ShareTracker>>,
     images: Arc<Images>,
     gpus: Arc<Gpus>,
     pub(crate) blobs: Arc<dyn Blobs>,
@@ -129,7 +129,7 @@ impl Boxes {
     /// The boxes of a borrower. Only the directory for the inputs of calls is that of the node.
     pub(crate) fn of_borrower(
         &self,
-        allowance: Arc<Allowance>,
+        allowance: Arc<ShareTracker>,
         fetch: Fetch,
         linux: LinuxTasks,
     ) -> Self {
@@ -271,7 +271,7 @@ impl Boxes {
         let allowance = self.shared.allowance.as_deref();
         let opening =
             self.shared.images.open(program.image, fetch, allowance.map(|it| it.disk.clone()));
-        let opened = Allowance::unless_stopped(allowance, opening).await;
+        let opened = ShareTracker::unless_stopped(allowance, opening).await;
         opened.map_err(|_| io::Error::other("the lender has stopped lending"))?
     }
 

@@ -65,7 +65,8 @@ impl Cores {
 /// start together do not all choose the first cores.
 pub(crate) fn allowed_cores() -> io::Result<Vec<usize>> {
     let all = sched_getaffinity(Pid::from_raw(0))?;
-    let mut cores: Vec<_> = (0..CpuSet::count()).filter(|it| all.is_set(*it) == Ok(true)).collect();
+    let mut cores: Vec<_> =
+        (0..CpuSet::count()).filter(|core| all.is_set(*core) == Ok(true)).collect();
     let current = sched_getcpu()?;
     cores.sort_by_key(|core| *core < current);
     Ok(cores)

@@ -6,7 +6,7 @@ use crate::{
     exit_code,
     helper::{self, BoxPlan, Channel, SupervisorCommand},
     ids::Ids,
-    sandbox::Lease,
+    sandbox::CoreLease,
 };
 use concurrency::{blocking, try_blocking};
 use rustix::{
@@ -40,7 +40,7 @@ pub struct RunningBox {
     _image: Option<UnpackedImage>,
     /// Dropped after the processes have ended.
     _gpus: Option<Arc<GpuLease>>,
-    pub(crate) lease: Option<Arc<Lease>>,
+    pub(crate) lease: Option<Arc<CoreLease>>,
 }
 
 struct Supervisor {

@@ -6,7 +6,7 @@
 use crate::{
     BoxEnd, BoxSpec, Boxes, GpuLease, UnpackedImage,
     helper::{OUTPUTS, TaskFiles},
-    sandbox::Allowance,
+    sandbox::ShareTracker,
     state,
 };
 use bytes::Bytes;
@@ -172,7 +172,7 @@ impl Boxes {
         let wall_time = Duration::from_millis(request.limits.wall_ms);
         let run = self.run_to_end(prepared, directory, request, gpus);
         let run = tokio::time::timeout(wall_time, run);
-        match Allowance::unless_stopped(self.shared.allowance.as_deref(), run).await {
+        match ShareTracker::unless_stopped(self.shared.allowance.as_deref(), run).await {
             Err(reason) => RunResult::NoResult(reason),
             Ok(Ok(Ok(output))) => RunResult::Done(output),
             Ok(Ok(Err(error))) => {

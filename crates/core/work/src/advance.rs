@@ -58,7 +58,7 @@ impl Work {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
         let order = &record.order.payload;
-        let has_memory_limit = order.kind.is_lendable()
+        let has_memory_limit = order.kind.is_linux_or_image()
             && order.limits.memory_bytes != protocol::Limits::UNLIMITED.memory_bytes;
         // Another executor in the same process would reach the same limit.
         let would_repeat = self.one_process

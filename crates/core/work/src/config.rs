@@ -181,7 +181,7 @@ impl Config {
     }
 
     /// Whether a score chooses the node of a job's first replica. Lenders are never drawn.
-    pub(crate) fn scores(&self, job: &protocol::Job) -> bool {
+    pub(crate) fn places_by_score(&self, job: &protocol::Job) -> bool {
         self.weights != Weights::DRAWN || job.terms.borrows
     }
 

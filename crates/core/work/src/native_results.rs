@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 impl TaskAttempts {
     /// The outcome that most of the replicas that count have revealed, and their number.
-    fn commonest_outcome(&self) -> Option<(OutcomeDigest, usize)> {
+    fn most_common_outcome(&self) -> Option<(OutcomeDigest, usize)> {
         let mut counts = BTreeMap::new();
         for outcome in self.live_outcomes() {
             *counts.entry(outcome).or_default() += 1;
@@ -28,7 +28,7 @@ impl TaskAttempts {
 
     /// The fewest parties with which `k` results can still become equal.
     pub(crate) fn parties_needed(&self, k: u16) -> usize {
-        let equal = self.commonest_outcome().map_or(0, |(_, count)| count);
+        let equal = self.most_common_outcome().map_or(0, |(_, count)| count);
         usize::from(k) + self.live_outcomes().count() - equal
     }
 }
@@ -58,7 +58,7 @@ impl Work {
         let order = &record.order.payload;
         let attempts = record.attempts(task).filter(|_| order.compares_native_results());
         let Some(attempts) = attempts else { return false };
-        let Some((outcome, equal)) = attempts.commonest_outcome() else { return false };
+        let Some((outcome, equal)) = attempts.most_common_outcome() else { return false };
         if attempts.parties_needed(order.verification.k) > usize::from(order.verification.n) {
             self.unsettle(job, task, NotAgreed::Dissent, step);
             return true;

@@ -93,7 +93,8 @@ impl Work {
         if !self.affords_replicas(record, task, outcome.fuel, replicas) {
             return self.unsettle(job, task, NotAgreed::OverBudget, step);
         }
-        let differ = self.jobs.get_mut(&job).is_some_and(|it| it.keep_differing_results(task));
+        let differ =
+            self.jobs.get_mut(&job).is_some_and(|record| record.keep_differing_results(task));
         let Some(attempts) = self.take_attempts(job, task, step) else { return };
         let Some(record) = self.jobs.get_mut(&job) else { return };
         if differ && let Some(contest) = record.contests.get_mut(&task) {

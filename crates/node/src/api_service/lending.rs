@@ -3,8 +3,8 @@
 use super::ApiService;
 use api::{
     ApiError,
-    lending::{BorrowerInfo, BorrowerTask, LenderInfo, OfferOrder},
-    request::list::{ListBorrowers, ListLenders, SetOffer, StopLending, TestSandbox},
+    lending::{BorrowerInfo, BorrowerTask, LenderInfo, OfferChange},
+    request::list::{ListBorrowers, ListLenders, SetOffer, StopLending, TestGvisor},
 };
 use futures::FutureExt;
 use identity::{PublicKey, Signed};
@@ -23,7 +23,7 @@ pub(super) fn routes(routes: &mut RoutesTo<'_, ApiService>) {
     routes.on(|api, SetOffer { owner, offer }, _| api.lend(owner, offer).boxed());
     routes.on(|api, StopLending { owner }, _| api.stop_lending(owner).boxed());
     routes.on(|api, ListLenders {}, _| api.list_lenders().boxed());
-    routes.on(|api, TestSandbox {}, _| api.lending.test_sandbox().boxed());
+    routes.on(|api, TestGvisor {}, _| api.lending.test_gvisor().boxed());
 }
 
 impl ApiService {
@@ -32,8 +32,7 @@ impl ApiService {
     }
 
     fn owner_name(&self, owner: &PublicKey) -> String {
-        let ledger = self.home().chain.ledger();
-        ledger.roster().owner(owner).map(|record| record.name.clone()).unwrap_or_default()
+        super::members::disputes::owner_name(&self.home().chain.ledger(), owner)
     }
 
     async fn list_borrowers(&self) -> Vec<BorrowerInfo> {
@@ -51,7 +50,7 @@ impl ApiService {
         borrowers
     }
 
-    async fn lend(&self, owner: PublicKey, offer: OfferOrder) -> Result<BorrowerInfo, ApiError> {
+    async fn lend(&self, owner: PublicKey, offer: OfferChange) -> Result<BorrowerInfo, ApiError> {
         self.check_owner_admitted(&owner)?;
         if self.own_owner() == Some(owner) {
             return Err(refused("your own tasks run on this machine without lending")
@@ -77,10 +76,13 @@ impl ApiService {
         let (me, offers) = (self.me(), self.lending.offers());
         let mut profiles = self.own_profiles.watch();
         let is_published = profiles.wait_for(|profiles| {
-            profiles.iter().any(|it| it.by == me && it.payload.offers == *offers.borrow())
+            profiles
+                .iter()
+                .any(|profile| profile.by == me && profile.payload.offers == *offers.borrow())
         });
         is_published.await.map_err(internal)?;
-        let borrower = self.list_borrowers().await.into_iter().find(|it| it.owner == owner);
+        let borrower =
+            self.list_borrowers().await.into_iter().find(|borrower| borrower.owner == owner);
         borrower.ok_or_else(|| internal("a borrower has no record"))
     }
 
@@ -124,7 +126,7 @@ impl ApiService {
         self.home().require_rules(LENDING_RULES).await?;
         self.list_lenders().await?;
         let nodes = self.list_nodes(false).await;
-        let wanted = client::job::lenders::Wanted::of(job);
+        let wanted = client::job::lenders::LenderNeeds::of(job);
         wanted.check(&Job::submitter(order), &nodes).map(drop).map_err(|failure| {
             let error = refused(failure.message);
             match failure.next {

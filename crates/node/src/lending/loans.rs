@@ -27,7 +27,7 @@ pub(super) struct LoanLimits {
     pub(super) memory_bytes: u64,
     pub(super) disk_bytes: u64,
     pub(super) daily_core_ms: Option<u64>,
-    pub(super) without_limits: bool,
+    pub(super) without_control_groups: bool,
 }
 
 impl Loan {
@@ -43,7 +43,7 @@ impl Loan {
         self.total_core_ms += core_ms;
     }
 
-    pub(super) fn offer(&self, borrower: PublicKey, lacks_sandbox: bool) -> Option<Offer> {
+    pub(super) fn offer(&self, borrower: PublicKey, lacks_gvisor: bool) -> Option<Offer> {
         let LoanLimits { cores, memory_bytes, disk_bytes, daily_core_ms, .. } = self.limits?;
         let used_core_ms = self.used_core_ms;
         Some(Offer {
@@ -53,15 +53,20 @@ impl Loan {
             disk_bytes,
             daily_core_ms,
             used_core_ms,
-            lacks_sandbox,
+            lacks_gvisor,
         })
     }
 }
 
 impl LoanLimits {
     pub(super) fn share(&self) -> containers::Share {
-        let Self { cores, memory_bytes, disk_bytes, without_limits, .. } = *self;
-        containers::Share { cores, memory_bytes, disk_bytes, without_limits }
+        let Self { cores, memory_bytes, disk_bytes, without_control_groups, .. } = *self;
+        containers::Share {
+            cores,
+            memory_bytes,
+            disk_bytes,
+            without_limits: without_control_groups,
+        }
     }
 }
 
@@ -91,7 +96,7 @@ mod tests {
             memory_bytes: 1 << 30,
             disk_bytes: 1 << 30,
             daily_core_ms: Some(1_000),
-            without_limits: false,
+            without_control_groups: false,
         };
         let mut loan = Loan { limits: Some(limits), ..Loan::default() };
         let problem = |loan: &Loan| loan.offer(borrower, false).unwrap().problem();

@@ -5,7 +5,7 @@ mod loans;
 
 use api::{
     ApiError, Code,
-    lending::{BorrowerInfo, OfferOrder, SandboxInfo, WITHOUT_LIMITS_ADVICE},
+    lending::{BorrowerInfo, GvisorInfo, NO_CONTROL_GROUPS_ADVICE, OfferChange},
 };
 use client::text::format_size;
 use concurrency::{blocking, lock};
@@ -81,14 +81,14 @@ struct Borrower {
 impl State {
     fn offer_to(&self, owner: &PublicKey) -> Option<Offer> {
         let loan = self.borrowers.get(owner)?.loan;
-        let lacks_sandbox = match &self.gvisor {
+        let lacks_gvisor = match &self.gvisor {
             Some(Ok(support)) => {
-                support.lacks_control_groups.is_some() && !loan.limits?.without_limits
+                support.lacks_control_groups.is_some() && !loan.limits?.without_control_groups
             }
             Some(Err(_)) => true,
             None => false,
         };
-        loan.offer(*owner, lacks_sandbox)
+        loan.offer(*owner, lacks_gvisor)
     }
 
     fn offers(&self) -> Vec<Offer> {
@@ -144,59 +144,60 @@ impl Lending {
 
     /// Counts the hours for as long as the node runs, and tests gVisor until it works.
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let clock = &self.0.parts.clock;
-        let count = async {
-            let mut offers = self.offers();
-            loop {
-                // A node that lends nothing stays asleep.
-                offers.wait_for(|offers| !offers.is_empty()).await?;
-                clock.pause(TICK_MS).await;
-                self.update();
-                if offers.has_changed()?
-                    && let Err(error) = self.change(|_| Ok(())).await
-                {
-                    tracing::warn!(%error, "the hours of the borrowers cannot be saved");
-                }
-            }
-        };
-        let test = async {
-            let mut offers = self.offers();
-            let mut is_due = !offers.borrow().is_empty();
-            loop {
-                if is_due && let Err(error) = self.test_sandbox().await {
-                    tracing::warn!(%error, "this machine cannot lend");
-                }
-                offers.wait_for(|offers| offers.iter().any(|offer| offer.lacks_sandbox)).await?;
-                clock.pause(RETEST_MS).await;
-                is_due = true;
-            }
-        };
         tokio::select! {
-            ended = count => ended,
-            ended = test => ended,
+            ended = self.count_hours() => ended,
+            ended = self.retest_gvisor() => ended,
+        }
+    }
+
+    async fn count_hours(&self) -> anyhow::Result<()> {
+        let mut offers = self.offers();
+        loop {
+            // A node that lends nothing stays asleep.
+            offers.wait_for(|offers| !offers.is_empty()).await?;
+            self.0.parts.clock.pause(TICK_MS).await;
+            self.update();
+            if offers.has_changed()?
+                && let Err(error) = self.change(|_| Ok(())).await
+            {
+                tracing::warn!(%error, "the hours of the borrowers cannot be saved");
+            }
+        }
+    }
+
+    async fn retest_gvisor(&self) -> anyhow::Result<()> {
+        let mut offers = self.offers();
+        let mut is_due = !offers.borrow().is_empty();
+        loop {
+            if is_due && let Err(error) = self.test_gvisor().await {
+                tracing::warn!(%error, "this machine cannot lend");
+            }
+            offers.wait_for(|offers| offers.iter().any(|offer| offer.lacks_gvisor)).await?;
+            self.0.parts.clock.pause(RETEST_MS).await;
+            is_due = true;
         }
     }
 
     /// Tests gVisor. The offers then tell the borrowers how that went.
-    pub(crate) async fn test_sandbox(&self) -> Result<SandboxInfo, ApiError> {
+    pub(crate) async fn test_gvisor(&self) -> Result<GvisorInfo, ApiError> {
         let tested = Boxes::check_gvisor().await;
         lock(&self.0.state).gvisor = Some(tested.clone());
         self.update();
         let GvisorSupport { version, lacks_control_groups } = tested.map_err(refused)?;
-        Ok(SandboxInfo { version, lacks_control_groups })
+        Ok(GvisorInfo { version, lacks_control_groups })
     }
 
-    pub(crate) async fn lend(&self, owner: PublicKey, order: OfferOrder) -> Result<(), ApiError> {
-        let unbounded = self.test_sandbox().await?.lacks_control_groups;
+    pub(crate) async fn lend(&self, owner: PublicKey, order: OfferChange) -> Result<(), ApiError> {
+        let unbounded = self.test_gvisor().await?.lacks_control_groups;
         let dir = self.0.parts.dir.clone();
         let free_bytes = blocking(move || RealDisk.free_bytes(&dir)).await.map_err(internal)?;
         let free_bytes = free_bytes.map_err(internal)?;
         self.change(|loans| {
             let before = loans.get(&owner).and_then(|loan| loan.limits);
             let limits = self.limits_of(order, before, free_bytes)?;
-            if let Some(reason) = unbounded.filter(|_| !limits.without_limits) {
+            if let Some(reason) = unbounded.filter(|_| !limits.without_control_groups) {
                 let message = format!("no control group can bound the memory and the processes of a borrower ({reason})");
-                return Err(refused(message).next(WITHOUT_LIMITS_ADVICE));
+                return Err(refused(message).next(NO_CONTROL_GROUPS_ADVICE));
             }
             let count = loans.values().filter(|loan| loan.limits.is_some()).count();
             if before.is_none() && count >= protocol::limits::BORROWERS {
@@ -211,7 +212,7 @@ impl Lending {
     /// Completes an order with the present limits, or else with the defaults.
     fn limits_of(
         &self,
-        order: OfferOrder,
+        order: OfferChange,
         before: Option<LoanLimits>,
         free_bytes: u64,
     ) -> Result<LoanLimits, ApiError> {
@@ -221,14 +222,14 @@ impl Lending {
             memory_bytes: all_bytes / 2,
             disk_bytes: DEFAULT_DISK_BYTES.min(free_bytes / 2),
             daily_core_ms: None,
-            without_limits: false,
+            without_control_groups: false,
         });
         let limits = LoanLimits {
             cores: order.cores.unwrap_or(base.cores),
             memory_bytes: order.memory_bytes.unwrap_or(base.memory_bytes),
             disk_bytes: order.disk_bytes.unwrap_or(base.disk_bytes),
             daily_core_ms: order.daily_core_ms.or(base.daily_core_ms).filter(|ms| *ms > 0),
-            without_limits: order.without_limits || base.without_limits,
+            without_control_groups: order.without_control_groups || base.without_control_groups,
         };
         let [least, most] = [MIN_BYTES, all_bytes].map(format_size);
         if !(1..=all_cores).contains(&limits.cores) {
@@ -255,7 +256,8 @@ impl Lending {
             })
         };
         self.change(stop).await?;
-        let sandbox = lock(&self.0.state).borrowers.get(&owner).and_then(|it| it.sandbox.clone());
+        let sandbox =
+            lock(&self.0.state).borrowers.get(&owner).and_then(|borrower| borrower.sandbox.clone());
         let Some(sandbox) = sandbox else { return Ok(()) };
         sandbox.remove_files().await.map_err(|error| {
             internal(format!("lending has stopped, but the borrower's files remain: {error}"))
@@ -267,8 +269,8 @@ impl Lending {
         self.update();
         let all: Vec<_> = {
             let state = lock(&self.0.state);
-            let row = |(owner, it): (&PublicKey, &Borrower)| {
-                (*owner, it.loan, state.offer_to(owner), it.sandbox.clone())
+            let row = |(owner, borrower): (&PublicKey, &Borrower)| {
+                (*owner, borrower.loan, state.offer_to(owner), borrower.sandbox.clone())
             };
             state.borrowers.iter().map(row).collect()
         };
@@ -278,7 +280,9 @@ impl Lending {
                 owner,
                 name: String::new(),
                 offer,
-                without_limits: loan.limits.is_some_and(|limits| limits.without_limits),
+                without_control_groups: loan
+                    .limits
+                    .is_some_and(|limits| limits.without_control_groups),
                 total_core_ms: loan.total_core_ms,
                 busy_cores: sandbox.as_ref().map_or(0, Sandbox::busy_cores),
                 used_disk_bytes: match sandbox {

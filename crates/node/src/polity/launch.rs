@@ -3,7 +3,7 @@
 use crate::logging;
 use anyhow::Context;
 use api::NodeApi;
-use api::lending::SandboxInfo;
+use api::lending::GvisorInfo;
 use bytes::Bytes;
 use cli::{Background, Launch, PermanentFailure, Ready, UpOptions};
 use client::{
@@ -123,10 +123,10 @@ impl Launch for NodeLauncher {
         Ok(offline_runtime()?.block_on(self.engines.linux().check())?)
     }
 
-    fn check_gvisor(&self) -> Result<SandboxInfo, String> {
+    fn check_gvisor(&self) -> Result<GvisorInfo, String> {
         let runtime = offline_runtime().map_err(|error| error.to_string())?;
         let tested = runtime.block_on(containers::Boxes::check_gvisor())?;
-        Ok(SandboxInfo {
+        Ok(GvisorInfo {
             version: tested.version,
             lacks_control_groups: tested.lacks_control_groups,
         })

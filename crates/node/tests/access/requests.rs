@@ -189,7 +189,7 @@ const TABLE: &[(&str, Allowed, &str)] = &[
     ("SetOffer", Owner, ""),
     ("StopLending", Owner, ""),
     ("ListLenders", Readers, ""),
-    ("TestSandbox", Owner, ""),
+    ("TestGvisor", Owner, ""),
     ("GetTiers", Owner, ""),
     ("ChangeTiers", Owner, ""),
     ("LocateContent", Owner, ""),

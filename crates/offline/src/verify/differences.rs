@@ -84,7 +84,9 @@ pub fn differences(body: &Body, report: &Report) -> Vec<DifferingTask> {
             let both = both.map(|(first, second)| [*first, *second]);
             DifferingSide {
                 owners: owners_of(side),
-                ends: both.map(|both| both.map(|it| it.end)).filter(|[one, other]| one != other),
+                ends: both
+                    .map(|both| both.map(|outcome| outcome.end))
+                    .filter(|[one, other]| one != other),
                 files: both.map(DifferingOutput::between).unwrap_or_default(),
             }
         };
@@ -138,7 +140,7 @@ impl DifferingOutput {
 
 impl DifferingSide {
     /// What differs, such as `fit.csv and the printed output`. It names at most `max_files` files.
-    pub fn parts(&self, max_files: usize) -> String {
+    fn parts(&self, max_files: usize) -> String {
         let name = |file: &DifferingOutput| match &file.path {
             Some(path) => quoted(path),
             None => "the printed output".into(),

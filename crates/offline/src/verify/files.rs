@@ -110,7 +110,7 @@ impl Files {
         placed.extend(crate::segments::present(&dir, optional));
         let kind = body.order.payload.kind;
         let mut logs = Vec::new();
-        for outcome in body.outcomes.iter().filter(|_| kind.is_lendable()) {
+        for outcome in body.outcomes.iter().filter(|_| kind.is_linux_or_image()) {
             logs.extend(linux::logs_among(body, outcome, &layout::files(&body.table, outcome)));
         }
         let compared = Self::compare_without(&dir, placed, &logs);

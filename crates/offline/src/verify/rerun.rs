@@ -349,7 +349,7 @@ pub(super) fn evidence(
         dispute.ok_or_else(|| Failure::new(Exit::Unverified, "the file has no dispute"))?;
     let job = &dispute.payload.order.payload;
     // Validators of an invented network could sign this to have native code run without consent.
-    if job.kind.is_lendable() || !job.has_engine_of_its_kind() {
+    if job.kind.is_linux_or_image() || !job.has_engine_of_its_kind() {
         return Err(Failure::new(
             Exit::Unverified,
             "the file disputes a Linux task, which no honest network does",

@@ -263,7 +263,7 @@ impl Job {
             return wrong("several replicas, whose outcomes are not compared".into());
         }
         // Earlier rules allow other kinds any engine, so the ledger checks those.
-        if job.kind.is_lendable() && !job.has_engine_of_its_kind() {
+        if job.kind.is_linux_or_image() && !job.has_engine_of_its_kind() {
             return wrong("native tasks for a different engine".into());
         }
         let max_tasks = job.most_tasks();
@@ -314,7 +314,7 @@ impl Job {
     /// As [`Self::key_of`], for a task whose seed is known.
     pub fn key_of_seed(&self, table: &TaskTable, seed: Digest) -> TaskKey {
         let Limits { fuel, memory_bytes, output_bytes, .. } = self.limits;
-        if self.kind.is_lendable() {
+        if self.kind.is_linux_or_image() {
             let domain = match self.kind {
                 Kind::Image => "polity image task key",
                 _ => "polity linux task key",

@@ -165,17 +165,17 @@ impl Kind {
 
     /// Whether its tasks are native programs, which may give another outcome each time.
     pub fn runs_in_box(self) -> bool {
-        self == Self::Box || self.is_lendable()
+        self == Self::Box || self.is_linux_or_image()
     }
 
     /// Whether its tasks are native programs that a lender may run.
-    pub fn is_lendable(self) -> bool {
+    pub fn is_linux_or_image(self) -> bool {
         matches!(self, Self::Linux | Self::Image)
     }
 
     /// Whether its tasks may be long, and have files that do not fit into memory.
     pub fn allows_large_tasks(self) -> bool {
-        self.is_compared() || self.is_lendable()
+        self.is_compared() || self.is_linux_or_image()
     }
 
     /// Whether validators and auditors may run its tasks again.

@@ -28,7 +28,7 @@ impl Limits {
     pub fn max_for(kind: Kind, has_long_task_rules: bool) -> Self {
         let output_bytes = SizeCaps::of(kind, has_long_task_rules).output_bytes;
         let (memory_bytes, wall_ms) = match has_long_task_rules && kind.allows_large_tasks() {
-            true if kind.is_lendable() => (LINUX_MEMORY_BYTES, Self::UNLIMITED.wall_ms),
+            true if kind.is_linux_or_image() => (LINUX_MEMORY_BYTES, Self::UNLIMITED.wall_ms),
             true => (Self::UNLIMITED.memory_bytes, Self::UNLIMITED.wall_ms),
             false => (limits::TASK_MEMORY_BYTES, limits::TASK_WALL_MS),
         };

@@ -26,7 +26,9 @@ pub(super) async fn lines(
     tasks.sort_by_key(|task| task.has_result);
     let Some(first) = tasks.first() else { return Vec::new() };
     let mut lines: Vec<_> = tasks.iter().take(NAMED).map(|task| task.text(false)).collect();
-    if let Some((side, file)) = first.others.iter().find_map(|it| Some((it, it.files.first()?))) {
+    if let Some((side, file)) =
+        first.others.iter().find_map(|side| Some((side, side.files.first()?)))
+    {
         let owners = [&first.owners, &side.owners].map(|owners| first_name(owners));
         lines.splice(1..1, compare(node, file, &owners, first.has_result, data).await);
     }

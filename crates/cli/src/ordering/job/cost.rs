@@ -81,7 +81,7 @@ pub(crate) fn usage_line(usage: &[OwnerUsage], names: &OwnerNames) -> String {
         ));
     }
     match usage.iter().map(|owner| owner.cost).sum() {
-        _ if !has_fuel => format!("Results that count: {}", parts.join(", ")),
+        _ if !has_fuel => format!("Accepted results: {}", parts.join(", ")),
         Sum::ZERO => format!("Fuel used: {}", parts.join(", ")),
         cost => format!("Fuel used: {}; cost {cost}", parts.join(", ")),
     }

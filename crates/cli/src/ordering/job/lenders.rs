@@ -12,7 +12,7 @@ use api::{
 use client::{
     data::DataDir,
     failure::Failure,
-    job::{lenders::Wanted, linux},
+    job::{lenders::LenderNeeds, linux},
 };
 use protocol::{Limits, Verification};
 
@@ -53,7 +53,7 @@ impl Lenders {
         // The answer also renews the offers in the list of nodes.
         call(node, ListLenders {}).await?;
         let memory_limit_bytes = execution.limits(Limits::UNLIMITED).memory_bytes;
-        let wanted = Wanted { parties: verification.k, needs: &needs, memory_limit_bytes };
+        let wanted = LenderNeeds { parties: verification.k, needs: &needs, memory_limit_bytes };
         Ok(wanted.check(&owner, &node.nodes().await?).map_or_else(Self::TooFew, Self::Enough))
     }
 

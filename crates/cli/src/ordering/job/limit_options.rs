@@ -65,7 +65,7 @@ pub(crate) async fn is_unlimited(
     }
     let nodes = match status.distinct {
         Distinct::Nodes => Vec::new(),
-        _ if job.kind.is_lendable() => Vec::new(),
+        _ if job.kind.is_linux_or_image() => Vec::new(),
         _ if status.parties > 1 && job.terms.needs == NodeRequirements::default() => {
             return Ok(false);
         }
@@ -76,7 +76,7 @@ pub(crate) async fn is_unlimited(
 
 /// The limits that a task can reach.
 pub(crate) fn describe(kind: Kind, limits: &Limits) -> String {
-    let is_linux = kind.is_lendable();
+    let is_linux = kind.is_linux_or_image();
     let Limits { fuel, memory_bytes, output_bytes, wall_ms } = *limits;
     let none = Limits::UNLIMITED;
     let wall = text::format_duration(Duration::from_millis(wall_ms));

@@ -92,7 +92,7 @@ fn reason_against(
         return Some(selection.reason().into());
     }
     if job.kind.runs_in_box() && !job.terms.borrows && node.owner != *submitter {
-        return Some("of other owners, whom neither --owner nor --verify asks".into());
+        return Some("of other owners, which the job uses only with --owner or --verify".into());
     }
     match needs.excludes_owner(submitter, &node.owner) {
         Some(Ineligible::Class) => {

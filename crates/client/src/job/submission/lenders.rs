@@ -11,7 +11,7 @@ const NAMED: usize = 5;
 
 /// What a job asks of its lenders.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct LenderNeeds<'a> {
     /// How many parties must run each task.
     pub parties: u16,
     pub needs: &'a NodeRequirements,
@@ -27,7 +27,7 @@ enum Availability {
     NoOffer,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> LenderNeeds<'a> {
     pub fn of(job: &'a Job) -> Self {
         let memory_limit_bytes = job.limits.memory_bytes;
         Self { parties: job.verification.k, needs: &job.terms.needs, memory_limit_bytes }
@@ -85,30 +85,34 @@ impl<'a> Wanted<'a> {
             }
             Some((state, node)) => {
                 let problem = state.problem().unwrap_or(OfferProblem::Missing);
-                format!("ask {} to {}", name(node), self.cure(problem, borrower, nodes))
+                self.cure(problem, &name(node), borrower, nodes)
             }
             None => "see the owners with: polity node list".into(),
         };
         Err(Failure::new(Exit::Refused, message).next(next))
     }
 
-    /// What a lender must do, after "ask NAME to".
-    pub fn cure(&self, problem: OfferProblem, borrower: &PublicKey, nodes: &[NodeInfo]) -> String {
+    /// The command that the owner named `lender` must type.
+    pub fn cure(
+        &self,
+        problem: OfferProblem,
+        lender: &str,
+        borrower: &PublicKey,
+        nodes: &[NodeInfo],
+    ) -> String {
         let lend = format!("polity lend {}", typed_name(borrower, nodes));
         let command = match problem {
             OfferProblem::Missing => lend,
-            OfferProblem::NoSandbox => "polity doctor".into(),
+            OfferProblem::HoursUsed => format!("{lend} --hours N"),
+            OfferProblem::NoGvisor => "polity doctor".into(),
             OfferProblem::Cores => format!("{lend} --cores {}", self.needs.cpus),
             OfferProblem::Memory => {
                 format!("{lend} --memory {}", text::size_arg(self.memory_limit_bytes))
             }
-            OfferProblem::HoursUsed => {
-                return format!(
-                    "raise them before midnight UTC, by typing on their machine: {lend} --hours N"
-                );
-            }
         };
-        format!("type on their machine: {command}")
+        let wait =
+            if problem == OfferProblem::HoursUsed { "wait until midnight UTC, or " } else { "" };
+        format!("{wait}ask {lender} to type on their machine: {command}")
     }
 
     fn allows(&self, borrower: &PublicKey, node: &NodeInfo) -> bool {

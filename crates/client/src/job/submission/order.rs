@@ -65,7 +65,7 @@ pub struct Plan {
     pub seed: Digest,
     /// The processor that the program needs, if it is a box.
     pub box_arch: Option<String>,
-    /// Whether that box runs like a Linux task even at home.
+    /// Whether the job uses `--image`.
     pub is_image: bool,
     /// The program, if the tasks are Linux tasks.
     pub lock: Option<Lock>,

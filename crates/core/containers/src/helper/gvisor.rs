@@ -107,10 +107,11 @@ fn read_report(plan: &BoxPlan, report: &[u8]) -> io::Result<io::Result<u8>> {
 
 /// As `struct plan` in `init/init.c`. runsc itself would shuffle the variables.
 fn encode_plan(plan: &BoxPlan, linux: &LinuxRoot) -> io::Result<Vec<u8>> {
-    let paths = paths_to_try(&plan.command[0], plan.env.get("PATH").map_or(DEFAULT_PATH, |it| it));
+    let paths =
+        paths_to_try(&plan.command[0], plan.env.get("PATH").map_or(DEFAULT_PATH, |path| path));
     let variables: Vec<_> =
         plan.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let capabilities = init::CAPABILITIES.iter().map(|it| 1 << it.index()).sum();
+    let capabilities = init::CAPABILITIES.iter().map(|capability| 1 << capability.index()).sum();
     let counts = [paths.len(), plan.command.len(), variables.len()];
     let numbers = [capabilities, linux.uptime_seconds, MAX_PROCESSES].into_iter();
     let numbers = numbers.chain(counts.map(|count| count as u32));

@@ -1,6 +1,6 @@
 //! Gets the archives that a node lacks from other nodes. A node never asks a channel.
 
-use super::{LinuxError, build_site::BuildSite};
+use super::{LinuxError, install_context::InstallContext};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use objects::{Cid, DirectoryWalker, FileWalker};
@@ -22,7 +22,7 @@ pub(super) fn fetch_missing(
     lock: &Lock,
     dir: &Path,
     scratch: &Path,
-    site: &BuildSite<'_>,
+    site: &InstallContext<'_>,
 ) -> Result<(), LinuxError> {
     let is_missing = |package: &Package| !dir.join(package.archive_path()).is_file();
     let missing: Vec<_> = lock.all_archives().filter(is_missing).collect();
@@ -141,7 +141,7 @@ mod tests {
         fs::write(installer, "").unwrap();
         let work = move || {
             let state = &LinuxTasks::new(machine).state;
-            let site = BuildSite { state, waiting: None, on_progress: &|_| () };
+            let site = InstallContext { state, waiting: None, on_progress: &|_| () };
             let result = fetch_missing(&lock, dir.path(), dir.path(), &site);
             (result, fs::read_to_string(dir.path().join(lock.packages[0].archive_path())).ok())
         };

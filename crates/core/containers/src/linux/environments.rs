@@ -4,9 +4,8 @@
 //! that. Its users hold a shared lock on a file in `in-use`, whose time is that of the last use.
 
 use super::{
-    LinuxError, archives,
-    build_site::BuildSite,
-    environment_files,
+    LinuxError, archives, environment_files,
+    install_context::InstallContext,
     installation::install,
     scratch_dir::{ScratchDir, lock_file, try_lock},
 };
@@ -110,7 +109,7 @@ impl Environments {
     pub(super) fn open(
         &self,
         lock: &Lock,
-        site: &BuildSite<'_>,
+        site: &InstallContext<'_>,
     ) -> Result<Environment, LinuxError> {
         let _writing = site.state.disk().map(|share| share.begin_writing());
         let name = name_of(lock);
@@ -132,7 +131,12 @@ impl Environments {
         Ok(Environment { dir, manifest, _use: in_use })
     }
 
-    fn build(&self, lock: &Lock, target: &Path, site: &BuildSite<'_>) -> Result<(), LinuxError> {
+    fn build(
+        &self,
+        lock: &Lock,
+        target: &Path,
+        site: &InstallContext<'_>,
+    ) -> Result<(), LinuxError> {
         // Something else, such as a cleaner of caches, may have removed a part of it.
         state::remove_tree(target)?;
         let mut scratch = ScratchDir::new(&self.scratch_parent())?;

@@ -5,10 +5,10 @@
 
 use super::{
     LinuxError, archives,
-    build_site::BuildSite,
     environment_files::{FileVersions, normalize, overlapping, stem},
     environments::{HOME_DIR, Manifest, PREFIX_DIR},
-    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT, Walls},
+    install_context::InstallContext,
+    linux_box::{BoxUser, Confinement, LinuxBox, STDERR, STDOUT},
     repeat::{Conditions, PREFIX, package_variables},
     scratch_dir::ScratchDir,
     usage::Bounds,
@@ -49,8 +49,8 @@ struct Installation<'a> {
     conditions: Conditions,
     bounds: Bounds,
     manifest: Manifest,
-    site: &'a BuildSite<'a>,
-    walls: Walls,
+    site: &'a InstallContext<'a>,
+    confinement: Confinement,
     reported: Cell<usize>,
 }
 
@@ -60,13 +60,14 @@ pub(super) fn install(
     cache: &Path,
     scratch: &ScratchDir,
     target: &Path,
-    site: &BuildSite<'_>,
+    site: &InstallContext<'_>,
 ) -> Result<Manifest, LinuxError> {
     let machine = &site.state.machine;
-    let walls = site.walls(scratch.watch.clone())?;
-    let cores = walls.lease.as_ref().map_or(machine.cores, |lease| lease.cores.into()).to_string();
+    let confinement = site.confinement(scratch.watch.clone())?;
+    let cores =
+        confinement.lease.as_ref().map_or(machine.cores, |lease| lease.cores.into()).to_string();
     let scratch = &*scratch.path;
-    let is_under_gvisor = walls.isolation == Isolation::Runsc;
+    let is_under_gvisor = confinement.isolation == Isolation::Runsc;
     // Both versions install the same files, but version 1 would wait in each step under gVisor.
     let version = if is_under_gvisor { BoxVersion::V2 } else { BoxVersion::V1 };
     let start_seconds = lock.day.start().0 / 1_000;
@@ -84,7 +85,7 @@ pub(super) fn install(
         bounds: Bounds::new(STEP_LIMITS, machine.memory_bytes, RESERVE_BYTES),
         manifest: Manifest { variables: package_variables(lock), ..Manifest::default() },
         site,
-        walls,
+        confinement,
         reported: Cell::new(0),
     };
     installation.user.create_dir(&scratch.join("archives"))?;
@@ -223,7 +224,7 @@ impl Installation<'_> {
         }
         step.mount("/archives", Mount::ReadOnly(self.scratch.join("archives")));
         step.directory = "/tmp".into();
-        step.walls = self.walls.clone();
+        step.confinement = self.confinement.clone();
         let code = self.site.wait_for(async {
             let mut running = std::pin::pin!(step.run(self.scratch, self.bounds, None));
             loop {

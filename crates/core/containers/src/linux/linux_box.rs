@@ -9,7 +9,7 @@ use crate::{
     Isolation, RunningBox,
     helper::{BoxPlan, FAILURE_LOG, HOSTNAME, LinuxRoot, Mount},
     ids::{FIRST_ID, Ids},
-    sandbox::{DiskWatch, Lease},
+    sandbox::{CoreLease, DiskWatch},
     state,
 };
 use concurrency::blocking;
@@ -48,15 +48,15 @@ pub(super) struct LinuxBox {
     /// The ids under which the one user and the one group of the box appear.
     pub(super) user: (u32, u32),
     pub(super) root: LinuxRoot,
-    pub(super) walls: Walls,
+    pub(super) confinement: Confinement,
 }
 
 /// What confines a box. By default, that is its namespaces alone.
 #[derive(Clone, Default)]
-pub(super) struct Walls {
+pub(super) struct Confinement {
     pub(super) isolation: Isolation,
     /// For a borrower, the box's part of the share.
-    pub(super) lease: Option<Arc<Lease>>,
+    pub(super) lease: Option<Arc<CoreLease>>,
     pub(super) disk: Option<Arc<DiskWatch>>,
 }
 
@@ -72,7 +72,7 @@ impl LinuxBox {
             directory: "/".into(),
             user: (USER_ID, USER_ID),
             root: LinuxRoot::default(),
-            walls: Walls::default(),
+            confinement: Confinement::default(),
         }
     }
 
@@ -127,7 +127,7 @@ impl LinuxBox {
             env: self.variables,
             directory: self.directory,
             user: self.user,
-            isolation: self.walls.isolation,
+            isolation: self.confinement.isolation,
             // With more room than the limit, the node sees that it was passed.
             scratch_bytes: 2 * memory_bytes,
             linux: Some(self.root),
@@ -135,7 +135,7 @@ impl LinuxBox {
         };
         blocking(move || {
             let ids = BoxUser::find()?.0;
-            match self.walls.lease {
+            match self.confinement.lease {
                 Some(lease) => {
                     let limits = lease.task_limits(memory_bytes);
                     lease.create_box(plan, ids, limits, None)
@@ -154,24 +154,25 @@ impl LinuxBox {
         mut bounds: Bounds,
         watcher: Option<&dyn RunWatcher>,
     ) -> Result<Option<u8>, LinuxError> {
-        let walls = self.walls.clone();
-        if let Some(lease) = &walls.lease {
+        let confinement = self.confinement.clone();
+        if let Some(lease) = &confinement.lease {
             bounds.memory_bytes = bounds.memory_bytes.min(lease.memory_bytes);
         }
-        Self::follow(self.create(bounds.memory_bytes).await?, walls, dir, bounds, watcher).await
+        Self::follow(self.create(bounds.memory_bytes).await?, confinement, dir, bounds, watcher)
+            .await
     }
 
     /// As [`Self::run`], for a box that is created already.
     pub(super) async fn follow(
         mut running: RunningBox,
-        walls: Walls,
+        confinement: Confinement,
         dir: &Path,
         bounds: Bounds,
         watcher: Option<&dyn RunWatcher>,
     ) -> Result<Option<u8>, LinuxError> {
-        let is_under_gvisor = walls.isolation == Isolation::Runsc;
+        let is_under_gvisor = confinement.isolation == Isolation::Runsc;
         let failure_log = is_under_gvisor.then(|| running.open(FAILURE_LOG)).transpose()?;
-        let usage = Usage::begin(&running, walls, dir, bounds)?;
+        let usage = Usage::begin(&running, confinement, dir, bounds)?;
         let (stdout, stderr) = running.start()?;
         if let Some(watcher) = watcher {
             watcher.started();

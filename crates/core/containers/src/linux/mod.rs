@@ -5,12 +5,12 @@
 //! its environment and a few fixed files.
 
 mod archives;
-mod build_site;
 mod environment_files;
 mod environments;
-mod gvisor_test;
+mod gvisor_probe;
 mod image_task;
 mod inputs;
+mod install_context;
 mod installation;
 mod linux_box;
 mod outputs;
@@ -23,16 +23,15 @@ mod trial;
 mod usage;
 
 pub(crate) use environments::Environments;
-pub(crate) use gvisor_test::test_gvisor;
+pub(crate) use gvisor_probe::test_gvisor;
 pub(crate) use trial::traced_calls;
 
 use crate::{
     Fetch, Isolation,
     cores::Cores,
     images::Images,
-    sandbox::{Allowance, DiskShare},
+    sandbox::{DiskShare, ShareTracker},
 };
-use build_site::{BuildSite, WaitingTasks};
 use bytes::Bytes;
 use concurrency::{blocking, lock};
 use environments::Environment;
@@ -40,6 +39,7 @@ use futures::{FutureExt, StreamExt, channel::mpsc, future, stream};
 use identity::Digest;
 use image_task::ImageProgram;
 use inputs::InputCache;
+use install_context::{InstallContext, WaitingTasks};
 use objects::Cid;
 use protocol::{
     NoResult,
@@ -102,7 +102,7 @@ enum TaskProgram {
 
 struct Prepared {
     key: (TaskEngine, Cid),
-    /// `None` for bytes that are no program.
+    /// `None` for an invalid program.
     program: Option<TaskProgram>,
 }
 
@@ -111,9 +111,9 @@ struct LinuxState {
     /// Only runsc makes a difference.
     isolation: Isolation,
     /// The share of the borrower whose tasks these are.
-    allowance: Option<Arc<Allowance>>,
+    allowance: Option<Arc<ShareTracker>>,
     cores: Arc<Cores>,
-    has_walls: OnceCell<()>,
+    isolation_checked: OnceCell<()>,
     environments: tokio::sync::Mutex<Option<Environments>>,
     waiting: WaitingTasks,
     images: OnceCell<Arc<Images>>,
@@ -177,7 +177,10 @@ impl LinuxTasks {
         LinuxState { images, ..LinuxState::new(machine, isolation, cores) }.into_runtime()
     }
 
-    pub(crate) fn of_borrower(allowance: Arc<Allowance>, store: (Arc<dyn Blobs>, Fetch)) -> Self {
+    pub(crate) fn of_borrower(
+        allowance: Arc<ShareTracker>,
+        store: (Arc<dyn Blobs>, Fetch),
+    ) -> Self {
         let machine = LinuxMachine {
             environment_dirs: vec![allowance.disk.environments_dir.clone()],
             tasks_dir: None,
@@ -217,7 +220,7 @@ impl LinuxTasks {
                 _ => support::check_namespaces().await,
             }
         };
-        self.state.has_walls.get_or_try_init(try_walls).await.copied()
+        self.state.isolation_checked.get_or_try_init(try_walls).await.copied()
     }
 
     /// Builds the environment of a lock, unless it is built. `on_progress` gets thousandths. Returns
@@ -287,7 +290,8 @@ impl LinuxTasks {
         &self,
         work: impl Future<Output = Result<T, LinuxError>>,
     ) -> Result<T, LinuxError> {
-        let done = Allowance::unless_stopped(self.state.allowance.as_deref(), Box::pin(work)).await;
+        let done =
+            ShareTracker::unless_stopped(self.state.allowance.as_deref(), Box::pin(work)).await;
         done.map_err(LinuxError::Stopped)?
     }
 
@@ -333,7 +337,8 @@ impl LinuxTasks {
             state.allowance.as_ref().map(|_| state.waiting.join(environments::name_of(&locked)));
         let (waiting, _waits) = joined.unzip();
         on_thread(move || {
-            environments.open(&locked, &BuildSite { state: &state, waiting, on_progress: &report })
+            environments
+                .open(&locked, &InstallContext { state: &state, waiting, on_progress: &report })
         })
         .await
     }
@@ -374,7 +379,7 @@ impl LinuxState {
             isolation,
             allowance: None,
             cores,
-            has_walls: OnceCell::new(),
+            isolation_checked: OnceCell::new(),
             environments: tokio::sync::Mutex::default(),
             waiting: WaitingTasks::default(),
             images: OnceCell::new(),

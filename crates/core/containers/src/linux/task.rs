@@ -6,7 +6,7 @@ use super::{
     environments::Environment,
     image_task::ImageProgram,
     inputs::{CachedInput, InputLayout, InputSource, write_tree},
-    linux_box::{BoxUser, LinuxBox, Walls},
+    linux_box::{BoxUser, Confinement, LinuxBox},
     on_thread, outputs, recorded,
     repeat::Conditions,
     usage::Bounds,
@@ -87,13 +87,13 @@ impl LinuxTasks {
             Some(allowance) => (Some(allowance.lease_for_task(cpus).await), None),
             None => (None, Some(state.cores.take(cpus).await)),
         };
-        let walls = Walls { isolation: state.isolation, lease, disk: None };
+        let confinement = Confinement { isolation: state.isolation, lease, disk: None };
         let parent = self.scratch_parent().await?;
         let cached = request.stored.as_ref().map(|stored| state.inputs.claim(stored));
         let cached = cached.unwrap_or_default();
         // The inputs of the last task make room, unless this one shares them.
         state.inputs.keep(Vec::new());
-        let result = self.run_in(Arc::new(root), &walls, &cached, request).await;
+        let result = self.run_in(Arc::new(root), &confinement, &cached, request).await;
         state.inputs.keep(cached);
         result.map_err(|error| error.in_dir(&parent))
     }
@@ -101,7 +101,7 @@ impl LinuxTasks {
     async fn run_in(
         &self,
         root: Arc<TaskRoot>,
-        walls: &Walls,
+        confinement: &Confinement,
         cached: &[Arc<CachedInput>],
         request: RunRequest,
     ) -> Result<RunOutput, LinuxError> {
@@ -136,12 +136,12 @@ impl LinuxTasks {
             }
         }
         let is_recorded = inputs.recording.is_some();
-        let (staged, walls) = (root.clone(), walls.clone());
+        let (staged, confinement) = (root.clone(), confinement.clone());
         let stage = move || {
             let mut dir = scratch.child()?;
             let mut task = staged.stage(&dir.path, &inputs, args, env)?;
             dir.watch = share.map(|share| share.watch(&dir.path)).transpose()?;
-            task.walls = Walls { disk: dir.watch.clone(), ..walls };
+            task.confinement = Confinement { disk: dir.watch.clone(), ..confinement };
             Ok((dir, task))
         };
         let (dir, task) = on_thread(stage).await?;

@@ -1,6 +1,6 @@
 //! Watches the memory and the disk of a box, which may have no control group.
 
-use super::{LinuxError, linux_box::Walls, on_thread};
+use super::{LinuxError, linux_box::Confinement, on_thread};
 use crate::{BoxEnd, Isolation, LimitsReached, RunningBox, helper::SHARED_MEMORY};
 use disk::{Disk, RealDisk};
 use protocol::{Limits, NoResult};
@@ -31,7 +31,7 @@ pub(super) struct Bounds {
 #[derive(Clone)]
 pub(super) struct Usage {
     supervisor: u32,
-    walls: Walls,
+    confinement: Confinement,
     /// The path of [`GVISOR_MEMORY`], once it is found.
     gvisor_memory: Arc<OnceLock<PathBuf>>,
     dir: PathBuf,
@@ -58,7 +58,7 @@ impl Bounds {
 impl Usage {
     pub(super) fn begin(
         running: &RunningBox,
-        walls: Walls,
+        confinement: Confinement,
         dir: &Path,
         mut bounds: Bounds,
     ) -> io::Result<Self> {
@@ -66,7 +66,7 @@ impl Usage {
         bounds.reserve_bytes = bounds.reserve_bytes.min(RealDisk.free_bytes(dir)? / 2);
         Ok(Self {
             supervisor: running.supervisor_id(),
-            walls,
+            confinement,
             gvisor_memory: Arc::default(),
             dir: dir.into(),
             bounds,
@@ -122,7 +122,7 @@ impl Usage {
     }
 
     fn check_disk(&self, has_ended: bool) -> Result<(), LinuxError> {
-        if let Some(watch) = &self.walls.disk {
+        if let Some(watch) = &self.confinement.disk {
             watch.check(self.supervisor, has_ended)?;
         }
         let is_full = RealDisk.free_bytes(&self.dir)? < self.bounds.reserve_bytes
@@ -136,7 +136,7 @@ impl Usage {
         let in_files =
             rustix::fs::statvfs(format!("/proc/{}/root{SHARED_MEMORY}", self.supervisor))
                 .map_or(0, |found| (found.f_blocks - found.f_bfree) * found.f_frsize);
-        if self.walls.isolation == Isolation::Runsc {
+        if self.confinement.isolation == Isolation::Runsc {
             return self.check_total(in_files + self.gvisor_bytes(&processes));
         }
         let exceeds = |measure: fn(u32) -> Option<(u64, u64)>| {
@@ -153,8 +153,9 @@ impl Usage {
 
     /// Compares all memory of the box with its own limit, and with the share.
     fn check_total(&self, bytes: u64) -> Result<(), LinuxError> {
-        let is_guilty = self.walls.lease.as_ref().is_some_and(|it| it.takes_too_much(bytes));
-        if is_guilty || bytes > self.bounds.memory_bytes {
+        let must_stop =
+            self.confinement.lease.as_ref().is_some_and(|lease| lease.record_memory(bytes));
+        if must_stop || bytes > self.bounds.memory_bytes {
             return Err(LinuxError::OutOfMemory(self.bounds.memory_bytes));
         }
         Ok(())
@@ -165,8 +166,9 @@ impl Usage {
         let find = || {
             let listings = processes.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd")));
             let mut files = listings.flatten().flatten().map(|entry| entry.path());
-            let path = files
-                .find(|path| fs::read_link(path).is_ok_and(|it| it == Path::new(GVISOR_MEMORY)))?;
+            let path = files.find(|path| {
+                fs::read_link(path).is_ok_and(|target| target == Path::new(GVISOR_MEMORY))
+            })?;
             Some(self.gvisor_memory.get_or_init(|| path))
         };
         let file = self.gvisor_memory.get().or_else(find).and_then(|path| fs::metadata(path).ok());

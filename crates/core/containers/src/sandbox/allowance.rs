@@ -28,7 +28,7 @@ const HOST_THREADS: u64 = 6 * MAX_PROCESSES as u64;
 /// could choose another one.
 const MEMORY_MARGIN_BYTES: u64 = 256 << 20;
 
-pub(crate) struct Allowance {
+pub(crate) struct ShareTracker {
     pub(crate) cores: Arc<Cores>,
     pub(crate) disk: Arc<DiskShare>,
     pub(crate) fetch: BoundedFetch,
@@ -63,8 +63,8 @@ struct Holder {
 }
 
 /// The cores of one task, installation or service. Its boxes run one after the other.
-pub(crate) struct Lease {
-    allowance: Arc<Allowance>,
+pub(crate) struct CoreLease {
+    allowance: Arc<ShareTracker>,
     id: u64,
     pub(crate) cores: u16,
     /// That of the whole share, when the lease began.
@@ -79,7 +79,7 @@ pub(super) async fn find_groups() -> Result<OwnGroups, String> {
     found.await.map_err(|error| error.to_string())
 }
 
-impl Allowance {
+impl ShareTracker {
     pub(super) fn new(
         share: Share,
         cores: Arc<Cores>,
@@ -188,7 +188,7 @@ impl Allowance {
 
     /// Waits for free cores of the share and of the machine. A task that wants more than there are
     /// gets all.
-    pub(crate) async fn lease_for_task(self: &Arc<Self>, wanted: u32) -> Arc<Lease> {
+    pub(crate) async fn lease_for_task(self: &Arc<Self>, wanted: u32) -> Arc<CoreLease> {
         let _turn = self.turn.lock().await;
         let wanted = wanted.min(self.cores.count);
         self.until(|state| state.task_cores() + state.granted(wanted) <= state.share.cores.max(1))
@@ -197,13 +197,17 @@ impl Allowance {
         self.lease(cores, Some(self.cores.take(cores.into()).await))
     }
 
-    pub(crate) fn lease_for_service(self: &Arc<Self>, millicores: u64) -> Arc<Lease> {
+    pub(crate) fn lease_for_service(self: &Arc<Self>, millicores: u64) -> Arc<CoreLease> {
         let wanted = millicores.div_ceil(1_000).min(self.cores.count.into()) as u32;
         let cores = self.state.borrow().granted(wanted);
         self.lease(cores, None)
     }
 
-    fn lease(self: &Arc<Self>, cores: u16, of_machine: Option<OwnedSemaphorePermit>) -> Arc<Lease> {
+    fn lease(
+        self: &Arc<Self>,
+        cores: u16,
+        of_machine: Option<OwnedSemaphorePermit>,
+    ) -> Arc<CoreLease> {
         let holder = Holder { cores, is_task: of_machine.is_some(), ..Holder::default() };
         let mut id = 0;
         self.change(|state| {
@@ -212,7 +216,7 @@ impl Allowance {
             state.holders.insert(id, holder);
         });
         let state = self.state.borrow();
-        Arc::new(Lease {
+        Arc::new(CoreLease {
             allowance: self.clone(),
             id,
             cores,
@@ -261,19 +265,19 @@ impl AllowanceState {
         self.core_time + (now - self.counted_until) * self.busy_cores().into()
     }
 
-    fn holder(&mut self, lease: &Lease) -> &mut Holder {
+    fn holder(&mut self, lease: &CoreLease) -> &mut Holder {
         self.holders.get_mut(&lease.id).expect("only the end of a lease removes its holder")
     }
 }
 
-impl Lease {
+impl CoreLease {
     /// The limits of a task with this much memory of its own.
     pub(crate) fn task_limits(&self, memory_bytes: u64) -> Resources {
         let millicores = 1_000 * u64::from(self.cores);
         Resources { memory_bytes, millicores, processes: HOST_THREADS, disk_bytes: 0 }
     }
 
-    /// Creates a box within `limits` and within the share, after [`Allowance::check`]. It blocks.
+    /// Creates a box within `limits` and within the share, after [`ShareTracker::check`]. It blocks.
     pub(crate) fn create_box(
         self: Arc<Self>,
         mut plan: BoxPlan,
@@ -317,23 +321,23 @@ impl Lease {
     }
 
     /// Notes the memory that the box uses. Returns whether it must end to keep all within the share.
-    pub(crate) fn takes_too_much(&self, memory_bytes: u64) -> bool {
-        let mut is_guilty = false;
+    pub(crate) fn record_memory(&self, memory_bytes: u64) -> bool {
+        let mut must_stop = false;
         self.allowance.state.send_if_modified(|state| {
             state.holder(self).memory_bytes = memory_bytes;
             let used = || state.holders.values().map(|holder| holder.memory_bytes);
             let share_bytes = self.memory_bytes.max(state.share.memory_bytes);
             let total_bytes: u64 = used().sum();
-            is_guilty = total_bytes > memory_bytes
+            must_stop = total_bytes > memory_bytes
                 && total_bytes > share_bytes - MEMORY_MARGIN_BYTES.min(share_bytes / 8)
                 && used().all(|other| other <= memory_bytes);
             false
         });
-        is_guilty
+        must_stop
     }
 }
 
-impl Drop for Lease {
+impl Drop for CoreLease {
     fn drop(&mut self) {
         self.allowance.change(|state| {
             self.allowance.cores.unpin(&state.holder(self).pinned);

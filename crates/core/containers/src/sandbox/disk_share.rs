@@ -175,7 +175,8 @@ impl DiskShare {
     /// Removes unused environments and images until all takes at most `max_bytes`. Returns whether
     /// it does. The caller has the turn.
     fn make_room(&self, max_bytes: u64) -> io::Result<bool> {
-        let measure = || self.measure_stored().map(|it| lock(&self.counts).stored_bytes = Some(it));
+        let measure =
+            || self.measure_stored().map(|bytes| lock(&self.counts).stored_bytes = Some(bytes));
         if lock(&self.counts).stored_bytes.is_none() {
             measure()?;
         }
@@ -217,7 +218,7 @@ impl Counts {
 }
 
 impl DiskClaim {
-    /// `publish` turns the claimed files into an environment or an image, as which they count then.
+    /// `publish` turns the claimed files into an environment or an image. They then count as stored.
     pub(crate) fn store(&self, publish: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let _turn = lock(&self.share.turn);
         publish()?;

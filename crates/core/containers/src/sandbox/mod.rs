@@ -3,7 +3,7 @@
 mod allowance;
 mod disk_share;
 
-pub(crate) use allowance::{Allowance, Lease};
+pub(crate) use allowance::{CoreLease, ShareTracker};
 pub(crate) use disk_share::{DiskClaim, DiskShare, DiskWatch};
 
 use crate::{Boxes, Fetch, LinuxTasks, linux};
@@ -54,7 +54,7 @@ pub type BoundedFetch =
 /// to clone.
 #[derive(Clone)]
 pub struct Sandbox {
-    allowance: Arc<Allowance>,
+    allowance: Arc<ShareTracker>,
     tasks: LinuxTasks,
     boxes: Boxes,
 }
@@ -66,11 +66,11 @@ impl Boxes {
     /// # Panics
     /// If `name` is not the plain name of a directory.
     pub fn sandbox(&self, name: &str, share: Share, fetch: BoundedFetch) -> Sandbox {
-        assert!(Path::new(name).file_name() == Some(name.as_ref()), "{name:?} is no plain name");
+        assert!(Path::new(name).file_name() == Some(name.as_ref()), "{name:?} is not a plain name");
         let node = &*self.shared;
         let dir = node.dir.join(BORROWERS).join(name);
         let disk = Arc::new(DiskShare::new(dir, share.disk_bytes, node.ids, &node.blobs));
-        let allowance = Arc::new(Allowance::new(share, node.cores.clone(), disk, fetch));
+        let allowance = Arc::new(ShareTracker::new(share, node.cores.clone(), disk, fetch));
         let within_share: Fetch = {
             let allowance = allowance.clone();
             Arc::new(move |root| (allowance.fetch)(root, allowance.disk.unclaimed_bytes()))
@@ -84,7 +84,7 @@ impl Boxes {
     /// Runs a small task under gVisor, which checks what tasks rely on. Each call tries anew.
     ///
     /// # Errors
-    /// The cause, and the commands that install a runsc that serves.
+    /// The cause, and the commands that install a working runsc.
     pub async fn check_gvisor() -> Result<GvisorSupport, String> {
         let version = linux::test_gvisor().await?;
         let groups = allowance::find_groups().await;

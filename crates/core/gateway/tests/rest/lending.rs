@@ -3,10 +3,10 @@
 use super::fake::job;
 use api::{
     Reply,
-    lending::{BorrowerInfo, BorrowerTask, LenderInfo, SandboxInfo},
+    lending::{BorrowerInfo, BorrowerTask, GvisorInfo, LenderInfo},
     request::{
         AnyAnswer, AnyRequest as Any, Request,
-        list::{ListBorrowers, ListLenders, SetOffer, StopLending, TestSandbox},
+        list::{ListBorrowers, ListLenders, SetOffer, StopLending, TestGvisor},
     },
 };
 use identity::PublicKey;
@@ -22,20 +22,20 @@ pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
         disk_bytes: 4,
         daily_core_ms: Some(5),
         used_core_ms: 1,
-        lacks_sandbox: true,
+        lacks_gvisor: true,
     };
     let borrower = BorrowerInfo {
         owner,
         name: "lab-a".into(),
         offer: Some(offer),
-        without_limits: false,
+        without_control_groups: false,
         total_core_ms: 1,
         busy_cores: 1,
         used_disk_bytes: 2,
         running: vec![BorrowerTask { job: job(), task: TaskIndex(0), elapsed_ms: 1 }],
     };
     let lender = LenderInfo { node: PublicKey([4; 32]), owner, name: "lab-b".into(), offer };
-    let sandbox = SandboxInfo { version: "1".into(), lacks_control_groups: None };
+    let sandbox = GvisorInfo { version: "1".into(), lacks_control_groups: None };
     Some(match request {
         Any::ListBorrowers(_) => ListBorrowers::reply(ready(Ok(vec![borrower]))),
         Any::SetOffer(_) => SetOffer::reply(ready(Ok(borrower))),
@@ -43,7 +43,7 @@ pub(crate) fn answer(request: &Any) -> Option<Reply<'static, AnyAnswer>> {
             StopLending::reply(ready(Ok(BorrowerInfo { offer: None, ..borrower })))
         }
         Any::ListLenders(_) => ListLenders::reply(ready(Ok(vec![lender]))),
-        Any::TestSandbox(_) => TestSandbox::reply(ready(Ok(sandbox))),
+        Any::TestGvisor(_) => TestGvisor::reply(ready(Ok(sandbox))),
         _ => return None,
     })
 }

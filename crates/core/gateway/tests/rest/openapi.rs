@@ -188,7 +188,7 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST", "/v1/borrowers", r#"{"owner":"KEY","offer":{"cores":2}}"#),
     ("DELETE", "/v1/borrowers/KEY", ""),
     ("GET", "/v1/lenders", ""),
-    ("GET", "/v1/sandbox", ""),
+    ("GET", "/v1/gvisor", ""),
     ("GET", "/v1/tiers", ""),
     ("POST", "/v1/tiers", r#"{"change":{"sync":{"tier":"cold"}}}"#),
     ("GET", "/v1/tiers/content?content=a", ""),

@@ -82,7 +82,8 @@ impl OrderChecker<'_> {
                 .next("list the admitted nodes with: polity node list"));
         }
         // This node's owner would reuse the unchecked results of such a job, or run it again.
-        if job.kind.is_lendable() && roster.owner_of(&self.me) != Some(Job::submitter(&order)) {
+        if job.kind.is_linux_or_image() && roster.owner_of(&self.me) != Some(Job::submitter(&order))
+        {
             return Err(refused("this node takes Linux and image jobs only from its owner")
                 .next("submit it to a node of your own"));
         }
@@ -425,7 +426,7 @@ impl Home {
                 return Err(refused("the order allows segments, but its task table has no state"));
             }
         }
-        let knows_places = job.engine == script_fingerprint() || job.kind.is_lendable();
+        let knows_places = job.engine == script_fingerprint() || job.kind.is_linux_or_image();
         if !table.common().places.is_empty() && !knows_places {
             return Err(refused(
                 "the task table gives inputs other paths, which only the engine for scripts does",

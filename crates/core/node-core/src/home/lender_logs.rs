@@ -15,7 +15,7 @@ const NOTE: &[u8] = b"polity: the logs of this task did not arrive from the node
 
 impl Home {
     /// Replaces the logs that `node` does not deliver by a note. No digest changes.
-    pub(super) async fn secure_logs(&self, node: PublicKey, outcomes: &mut [Outcome]) {
+    pub(super) async fn fetch_or_drop_logs(&self, node: PublicKey, outcomes: &mut [Outcome]) {
         let secure = async |outcome: &mut Outcome| {
             let fetched = tokio::time::timeout(FETCH_TIME, self.fetch_logs(node, outcome)).await;
             let Err(reason) = fetched.unwrap_or_else(|_| Err("they take too long".into())) else {

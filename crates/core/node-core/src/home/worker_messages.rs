@@ -57,7 +57,7 @@ impl Home {
     ) {
         let ToHome::NoResult { job, replicas } = message else { return };
         let borrows =
-            |work: &Work| work.job(job).is_some_and(|it| it.order().payload.terms.borrows);
+            |work: &Work| work.job(job).is_some_and(|record| record.order().payload.terms.borrows);
         if replicas.iter().any(|(.., reason)| *reason == NoResult::Refused)
             && !self.is_local(from)
             && self.cluster.read_local(borrows).0
@@ -150,7 +150,7 @@ impl Home {
         }
         self.excuse_missing_inputs(&mut input).await;
         if let Input::Revealed { outcomes, .. } = &mut input {
-            self.secure_logs(node, outcomes).await;
+            self.fetch_or_drop_logs(node, outcomes).await;
         }
         match self.submit_input(input).await {
             Err(cluster::Error::TooLarge { size_bytes, limit_bytes }) => {

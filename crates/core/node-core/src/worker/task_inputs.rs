@@ -139,7 +139,7 @@ fn check_sizes(
 /// The inputs that the tasks of a job read into memory only once.
 fn shared_files(job: &Job, common: &[Input]) -> FileSet {
     let mut files = large_files(common);
-    if files.is_empty() || job.kind.names_devices() || job.kind.is_lendable() {
+    if files.is_empty() || job.kind.names_devices() || job.kind.is_linux_or_image() {
         return FileSet::new();
     }
     // Kernels read all weights of a model for each token.

@@ -28,7 +28,7 @@ impl Work {
             return;
         }
         let root = roster.root();
-        let scored = self.config.scores(&record.order.payload);
+        let scored = self.config.places_by_score(&record.order.payload);
         record.draw = Some(Draw::new(drawn, beacon, root, &roster, scored));
         let parties = roster.parties();
         self.rosters.insert(root, roster);

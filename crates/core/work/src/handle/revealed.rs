@@ -99,7 +99,8 @@ impl Work {
         fresh: Vec<(Reveal, Outcome, u64)>,
         step: &mut StepContext<'_>,
     ) {
-        let is_own = self.jobs.get(&job).is_some_and(|record| self.is_submitters(record, &node));
+        let is_own =
+            self.jobs.get(&job).is_some_and(|record| self.belongs_to_submitter(record, &node));
         let Some(record) = self.jobs.get_mut(&job).filter(|_| !fresh.is_empty()) else { return };
         let leaves = batch.leaves.len();
         let Some(number) = record.reveals.keep(candidate, batch, fresh.len(), leaves) else {

@@ -20,7 +20,8 @@ impl Work {
         let (_, root) = self.roster.unwrap_or_default();
         let roster = self.rosters.entry(root).or_default();
         let parties = roster.parties();
-        let draw = Draw::new(drawn, beacon, root, roster, self.config.scores(&order.payload));
+        let draw =
+            Draw::new(drawn, beacon, root, roster, self.config.places_by_score(&order.payload));
         if self.admit(order, Some(draw), step) {
             self.start_job(job, parties, step);
         }

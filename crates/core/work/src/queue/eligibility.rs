@@ -92,7 +92,7 @@ impl Work {
         node: &PublicKey,
     ) -> Option<Ineligible> {
         let needs = &record.order.payload.terms.needs;
-        self.unmet_by_lender(record, node)
+        self.lending_problem(record, node)
             .or_else(|| self.too_far(needs, node))
             .or_else(|| Self::missing_resource(record, self.workers.profile(node)))
     }

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 
 impl Work {
     /// Why a node of another owner does not lend to this job, if so.
-    pub(crate) fn unmet_by_lender(
+    pub(crate) fn lending_problem(
         &self,
         record: &JobRecord,
         node: &PublicKey,
     ) -> Option<Ineligible> {
-        if !record.order.payload.terms.borrows || self.is_submitters(record, node) {
+        if !record.order.payload.terms.borrows || self.belongs_to_submitter(record, node) {
             return None;
         }
         let Some(profile) = self.workers.profile(node) else { return Some(Ineligible::Unknown) };
@@ -24,7 +24,7 @@ impl Work {
     }
 
     /// Whether a node belongs to the submitter of a job.
-    pub(crate) fn is_submitters(&self, record: &JobRecord, node: &PublicKey) -> bool {
+    pub(crate) fn belongs_to_submitter(&self, record: &JobRecord, node: &PublicKey) -> bool {
         let roster = record.roster().and_then(|root| self.rosters.get(&root));
         roster.and_then(|roster| roster.owner_of(node)) == Some(record.submitter())
     }
@@ -40,12 +40,13 @@ impl Work {
         let borrowers = self.jobs.values().filter(|other| other.order.payload.terms.borrows);
         let taken: usize =
             borrowers.map(|other| cpus_of(other) * self.uncommitted(node, other).count()).sum();
-        let offer = self.workers.profile(node).and_then(|it| it.offer_to(&record.submitter()));
+        let offer =
+            self.workers.profile(node).and_then(|profile| profile.offer_to(&record.submitter()));
         let cores = offer.map_or_else(|| self.cores(node), |offer| offer.cores.into());
         taken > 0 && taken + cpus_of(record) > cores
     }
 
-    /// Whether only a command of somebody would let a node run a job that borrows.
+    /// Whether a node stays ineligible for a job that borrows until a person acts.
     pub(crate) fn is_ruled_out(&self, record: &JobRecord, node: &PublicKey) -> bool {
         record.order.payload.terms.borrows
             && match self.unmet_requirement(record, node) {
@@ -75,7 +76,8 @@ impl Work {
                 candidates.into_iter().map(|candidate| record.party(candidate)).collect();
             parties.len() < usize::from(job.verification.k)
         };
-        let jobs: Vec<JobId> = self.jobs.values().filter(lacks_lenders).map(|it| it.id).collect();
+        let jobs: Vec<JobId> =
+            self.jobs.values().filter(lacks_lenders).map(|record| record.id).collect();
         for job in jobs {
             self.unsettle_rest(job, &NotAgreed::NoCandidates, step);
             step.changed_jobs.insert(job);

@@ -28,7 +28,7 @@ fn offer(cores: u16) -> Offer {
         disk_bytes: 1 << 30,
         daily_core_ms: None,
         used_core_ms: 0,
-        lacks_sandbox: false,
+        lacks_gvisor: false,
     }
 }
 
@@ -61,7 +61,8 @@ fn borrow(world: &mut World, tasks: u32, verification: &str) -> JobId {
 fn is_right(world: &World, job: JobId, task: u32) -> bool {
     let right = outcome_of(job, TaskIndex(task), 0).stdout;
     let mut outcomes = world.work.job(&job).unwrap().outcomes();
-    world.is_final(job, task) && outcomes.any(|it| it.task.0 == task && it.stdout == right)
+    world.is_final(job, task)
+        && outcomes.any(|outcome| outcome.task.0 == task && outcome.stdout == right)
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn only_a_node_with_a_usable_offer_to_the_submitter_gets_tasks() {
     for (offer, problem) in [
         (None, OfferProblem::Missing),
         (Some(Offer { borrower: key(1, 2).public(), ..offer(2) }), OfferProblem::Missing),
-        (Some(Offer { lacks_sandbox: true, ..offer(2) }), OfferProblem::NoSandbox),
+        (Some(Offer { lacks_gvisor: true, ..offer(2) }), OfferProblem::NoGvisor),
         (Some(Offer { daily_core_ms: Some(0), ..offer(2) }), OfferProblem::HoursUsed),
         (Some(Offer { memory_bytes: 1, ..offer(2) }), OfferProblem::Memory),
     ] {

@@ -38,7 +38,7 @@ impl ApiService {
         guest: Option<&GuestView>,
     ) -> Result<OrderedJob, ApiError> {
         let is_linux = order.kind == Kind::Linux;
-        let is_native = order.kind.is_lendable();
+        let is_native = order.kind.is_linux_or_image();
         if is_native {
             self.home().require_rules(order.kind.rules()).await?;
             order.verify.get_or_insert(Verification::SINGLE);
@@ -282,8 +282,8 @@ impl ApiService {
         })?;
         let issued = self.home().clock.now();
         let (priority, deadline, needs) = (order.priority, order.deadline, order.needs.clone());
-        let borrows =
-            order.kind.is_lendable() && defaults::borrows(verification, &needs, &status.owner);
+        let borrows = order.kind.is_linux_or_image()
+            && defaults::borrows(verification, &needs, &status.owner);
         let job = Job {
             network: status.network,
             home: status.node,

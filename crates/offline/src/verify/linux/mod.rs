@@ -15,7 +15,7 @@ use protocol::{Body, Kind, Outcome, linux::Recording};
 /// step. Nothing compares these. `position` is its place in [`crate::layout::files_of`].
 pub(super) fn is_log(body: &Body, outcome: &Outcome, position: usize, file: &ResultFile) -> bool {
     let kind = body.order.payload.kind;
-    kind.is_lendable()
+    kind.is_linux_or_image()
         && match outcome.outputs.get(position) {
             Some(output) => protocol::linux::is_log(&body.table, &output.path),
             None => {

@@ -223,7 +223,7 @@ impl Step {
 
     /// Whether its tasks are Linux programs or ran in an image. Such tasks have no witnesses.
     pub fn is_native(&self) -> bool {
-        self.jobs().any(|job| job.kind.is_lendable())
+        self.jobs().any(|job| job.kind.is_linux_or_image())
     }
 
     /// Whether other owners could lend their machines to it.

@@ -127,7 +127,7 @@ impl Signers {
             signers.add_tasks(&part, &witnessing, review, confirmed);
         }
         let is_native =
-            parts.iter().all(|part| part.valid.receipt.body.order.payload.kind.is_lendable());
+            parts.iter().all(|part| part.valid.receipt.body.order.payload.kind.is_linux_or_image());
         signers.needs_no_network = (review.is_network_optional || is_native)
             && [Verdict::Agreed, Verdict::Witnessed].iter().all(|verdict| !signers.has(*verdict));
         signers.verdicts.values_mut().for_each(|verdicts| verdicts.sort_unstable());
@@ -164,7 +164,7 @@ impl Signers {
         let times = part.valid.receipt.body.parts.iter().map(|part| part.header.time);
         self.recorded = times.fold(self.recorded, Time::max);
         // Native tasks have neither witnesses nor disputes.
-        if part.valid.receipt.body.order.payload.kind.is_lendable() {
+        if part.valid.receipt.body.order.payload.kind.is_linux_or_image() {
             return;
         }
         let owners = witnessing.validators.seats.keys();
@@ -193,7 +193,7 @@ impl Signers {
         let body = &part.valid.receipt.body;
         // No honest node of another owner runs such a job.
         let is_for_own_nodes =
-            body.order.payload.kind.is_lendable() && !body.order.payload.terms.borrows;
+            body.order.payload.kind.is_linux_or_image() && !body.order.payload.terms.borrows;
         let reruns = part.valid.rerun.iter().flat_map(|rerun| &rerun.0);
         let repeated: BTreeSet<_> = reruns
             .filter(|rerun| rerun.found == Comparison::Same)

@@ -1,7 +1,7 @@
 //! Explains what a job that borrows waits for, and why its tasks ended without a result.
 
 use super::{Explanation, JobFacts, capitalized};
-use client::job::lenders::Wanted;
+use client::job::lenders::LenderNeeds;
 use identity::PublicKey;
 use protocol::lending::OfferProblem;
 
@@ -12,7 +12,7 @@ impl JobFacts<'_> {
 
     /// If too few parties can run the job now: the cause, and what one of them must type.
     pub(super) fn too_few_lenders(&self) -> Option<Explanation> {
-        let wanted = Wanted::of(&self.detail.order.payload);
+        let wanted = LenderNeeds::of(&self.detail.order.payload);
         let checked =
             self.borrows().then(|| wanted.check(&self.detail.summary.submitter, self.nodes));
         let failure = checked?.err()?;
@@ -31,9 +31,9 @@ impl JobFacts<'_> {
 
     /// What the owner of this node must do.
     pub(super) fn cure(&self, node: &PublicKey, problem: OfferProblem) -> Option<String> {
-        let wanted = Wanted::of(&self.detail.order.payload);
-        let cure = wanted.cure(problem, &self.detail.summary.submitter, self.nodes);
-        Some(format!("ask {} to {cure}", client::text::escape(&self.owner(self.info(node)?))))
+        let wanted = LenderNeeds::of(&self.detail.order.payload);
+        let lender = client::text::escape(&self.info(node)?.owner_name);
+        Some(wanted.cure(problem, &lender, &self.detail.summary.submitter, self.nodes))
     }
 
     pub(super) fn did_not_repeat(&self) -> Explanation {

@@ -6,7 +6,7 @@ use protocol::{Limits, NoResult};
 
 impl JobFacts<'_> {
     pub(super) fn is_linux(&self) -> bool {
-        self.detail.order.payload.kind.is_lendable()
+        self.detail.order.payload.kind.is_linux_or_image()
     }
 
     /// A clause with its advice. `None` if the reason means the same as for WebAssembly.
@@ -17,13 +17,14 @@ impl JobFacts<'_> {
         let memory_bytes = self.detail.order.payload.limits.memory_bytes;
         Some(match reason {
             NoResult::HostOutOfMemory if self.borrows() => {
-                Explanation::new("it needed more memory or processes than it may have there")
-                    .next("raise --memory, or ask for more than 'polity lend' lists")
+                Explanation::new("it needed more memory than it may have there")
+                    .next("raise --memory if you set it, or ask the lender for more memory")
             }
             NoResult::BadProgram | NoResult::HostFailure if self.borrows() => Explanation::new(
-                "the node could not start the command, or the files exceed the disk that it lends",
+                "it wrote more than the lent disk holds, started too many processes, or could not \
+                 start",
             )
-            .next("compare with 'polity lend'; its owner finds the cause in that node's log"),
+            .next("see the lent disk with 'polity lend'; the node's log has the exact cause"),
             NoResult::Refused if self.borrows() => {
                 Explanation::new("the node has stopped lending to you, or your hours are used up")
                     .next("see who lends to you with: polity lend")

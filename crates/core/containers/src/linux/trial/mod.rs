@@ -13,7 +13,7 @@ pub(crate) use calls::traced_calls;
 
 use super::{
     LinuxError, LinuxTasks, TaskEngine,
-    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT, Walls},
+    linux_box::{BoxUser, Confinement, LinuxBox, STDERR, STDOUT},
     on_thread, outputs,
     scratch_dir::ScratchDir,
     task::{add_private_dirs, task_box},
@@ -78,9 +78,14 @@ impl LinuxTasks {
         .await?;
         let running = task.create(bounds.memory_bytes).await?;
         let tracer = Tracer::attach(running.supervisor_id(), lookup).await?;
-        let ended =
-            LinuxBox::follow(running, Walls::default(), &dir.path, bounds, watcher.as_deref())
-                .await;
+        let ended = LinuxBox::follow(
+            running,
+            Confinement::default(),
+            &dir.path,
+            bounds,
+            watcher.as_deref(),
+        )
+        .await;
         on_thread(move || {
             // A tracer that fails ends the box, so its error is the cause.
             let lookup = tracer.join()?;

@@ -62,11 +62,17 @@ impl JobRecord {
             };
             let mut claims = self.prove_claims(task, contest.claims.clone());
             claims.retain(|claim| Some(claim.reveal.leaf.outcome) != result);
+            let is_native = self.order.payload.compares_native_results();
+            if is_native {
+                // A lender that ran the task twice can have revealed two results.
+                claims.dedup_by_key(|claim| claim.node());
+            }
             let claimed: BTreeSet<_> =
                 claims.iter().map(|claim| claim.reveal.leaf.outcome).collect();
             let mut outcomes = contest.outcomes.clone();
             outcomes.retain(|outcome| claimed.contains(&outcome.digest()));
-            if !claims.is_empty() {
+            let min_sides = if is_native && result.is_none() { 2 } else { 1 };
+            if claimed.len() >= min_sides {
                 contests.push(Contest { task, claims, outcomes });
             }
         }

@@ -2,7 +2,7 @@
 
 use super::{
     LinuxError,
-    linux_box::{BoxUser, LinuxBox, STDERR, STDOUT, Walls},
+    linux_box::{BoxUser, Confinement, LinuxBox, STDERR, STDOUT},
     on_thread,
     usage::Bounds,
 };
@@ -65,7 +65,7 @@ async fn run_probe() -> Result<(), LinuxError> {
     });
     let dir = dir.await?;
     let mut probe = LinuxBox::empty(vec![PROBE.into()]);
-    probe.walls = Walls { isolation: Isolation::Runsc, ..Walls::default() };
+    probe.confinement = Confinement { isolation: Isolation::Runsc, ..Confinement::default() };
     probe.root.files.insert(PROBE.into(), include_bytes!("../../init/probe").into());
     probe.root.executables.push(PROBE.into());
     probe.root.files.insert(KERNEL_VERSION.into(), TEXT.into());

@@ -1,6 +1,6 @@
 //! What an installation gets from its machine, and for a borrower from its share.
 
-use super::{LinuxError, LinuxState, linux_box::Walls};
+use super::{LinuxError, LinuxState, linux_box::Confinement};
 use crate::sandbox::DiskWatch;
 use concurrency::lock;
 use futures::future;
@@ -12,7 +12,7 @@ use std::{
 use tokio::{runtime::Handle, sync::watch};
 
 /// Its functions block.
-pub(super) struct BuildSite<'a> {
+pub(super) struct InstallContext<'a> {
     pub(super) state: &'a LinuxState,
     /// The installation ends when this has no receivers. Those of the node's owner go on.
     pub(super) waiting: Option<Arc<watch::Sender<()>>>,
@@ -37,7 +37,7 @@ impl WaitingTasks {
     }
 }
 
-impl BuildSite<'_> {
+impl InstallContext<'_> {
     /// Drops `work` when no task waits for the installation any more.
     pub(super) fn wait_for<T>(&self, work: impl Future<Output = T>) -> Result<T, LinuxError> {
         let abandoned = async {
@@ -56,8 +56,12 @@ impl BuildSite<'_> {
     }
 
     /// A borrower's installation waits for one core of the share.
-    pub(super) fn walls(&self, disk: Option<Arc<DiskWatch>>) -> Result<Walls, LinuxError> {
-        let lease = self.state.allowance.as_ref().map(|it| self.wait_for(it.lease_for_task(1)));
-        Ok(Walls { isolation: self.state.isolation, lease: lease.transpose()?, disk })
+    pub(super) fn confinement(
+        &self,
+        disk: Option<Arc<DiskWatch>>,
+    ) -> Result<Confinement, LinuxError> {
+        let lease =
+            self.state.allowance.as_ref().map(|share| self.wait_for(share.lease_for_task(1)));
+        Ok(Confinement { isolation: self.state.isolation, lease: lease.transpose()?, disk })
     }
 }
