@@ -118,7 +118,7 @@ def warn_if_nobody_can_run(node: Node, job: str) -> None:
     placing = node.request("GET", f"/v1/jobs/{job}")["placing"]
     reasons = [one.get("misfit") for one in placing.get("nodes", ())]
     # The first boot quotes arrive a moment after the order.
-    if reasons and all(reason and reason["why"] != "boot" for reason in reasons):
+    if reasons and all(reason and reason["why"] not in ("boot", "busy") for reason in reasons):
         lacking = ", ".join(sorted({str(reason["why"]) for reason in reasons}))
         message = f"no node can run this job now, because of: {lacking}. It waits for one that can"
         warnings.warn(f"{message}. See: polity job explain {job[-8:]}", stacklevel=3)

@@ -432,12 +432,15 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
         ),
         (ListBorrowers {}.into_any(), "GET /v1/borrowers", ""),
         (
-            SetOffer { owner, offer: OfferChange { cores: Some(2), ..Default::default() } }
-                .into_any(),
+            SetOffer {
+                owner: PublicKey([3; 32]),
+                offer: OfferChange { cores: Some(2), ..Default::default() },
+            }
+            .into_any(),
             "POST /v1/borrowers",
             r#"{"owner":"KEY","offer":{"cores":2}}"#,
         ),
-        (StopLending { owner }.into_any(), "DELETE /v1/borrowers/KEY", ""),
+        (StopLending { owner: PublicKey([3; 32]) }.into_any(), "DELETE /v1/borrowers/KEY", ""),
         (ListLenders {}.into_any(), "GET /v1/lenders", ""),
         (TestGvisor {}.into_any(), "GET /v1/gvisor", ""),
         (GetTiers {}.into_any(), "GET /v1/tiers", ""),

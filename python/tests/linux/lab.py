@@ -12,7 +12,7 @@ from pathlib import Path
 from linux_user import User
 from networks import reserve_port
 
-TOOLS = ["bash", "cat", "head", "ls", "sleep", "wc", "yes"]
+TOOLS = ["bash", "cat", "head", "ls", "nproc", "sleep", "wc", "yes"]
 
 
 class Owner(User):

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -107,6 +108,13 @@ def test_an_image_runs_at_a_friend_and_survives_a_collection(labs, out):
     assert "rests on one owner's word: lab-c" in said(author("verify", out.with_name("again")))
 
 
+def test_an_image_sees_the_same_at_home_and_at_a_lender(labs, out):
+    options = ["--verify=2of2", "--owner=lab-a", "--owner=lab-b", "--workdir=/bin", "-o", out]
+    assert in_image(labs[0], "nproc; pwd", *options).stdout == "1\n/bin\n"
+    lost = in_image(labs[0], "echo result > /lost", "-o", f"{out}2")
+    assert "Files elsewhere are not kept" in said(lost)
+
+
 def test_a_wrong_result_is_outvoted_and_a_random_one_does_not_repeat(labs, out):
     author, *_, liar = labs
     build = ["cc", "-static", "-mrdrnd", "-xc", "-", "-o", author.home / "draw"]
@@ -158,6 +166,7 @@ def test_stopping_ends_a_task_and_says_what_to_type(labs, out):
 
     refusal = said(in_image(author, ":", "--verify=3of3", *ALL_LENDERS, code=REFUSED))
     assert "only lab-c, lab-d can: lab-b does not lend to you" in refusal
+    assert "1.0 GiB of memory" in said(lender.lend(author))
     assert "does not lend to you" in said(in_image_of(lender, author, "--owner=lab-c"))
 
 
@@ -202,15 +211,20 @@ def test_a_lender_without_gvisor_runs_nothing(labs, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "script",
-    ["f() { f | f & }; f; sleep 1000", "x=x; while :; do x=$x$x; done", "yes > /tmp/file", "yes"],
+    ("script", "cause"),
+    [
+        ("f() { f | f & }; f; sleep 1000", "more memory|1,024 processes"),
+        ("x=x; while :; do x=$x$x; done", "more memory"),
+        ("yes > /tmp/file", "exceed the lent disk"),
+        ("yes", "exceed the lent disk"),
+    ],
     ids=["forks", "allocates", "writes", "prints"],
 )
-def test_a_task_without_end_is_stopped_and_others_go_on(labs, out, script):
+def test_a_task_without_end_is_stopped_and_others_go_on(labs, out, script, cause):
     author, lender, *_ = labs
     lender.lend(author, "--memory=128M", "--disk=128M")
-    done = in_image(author, script, "--owner=lab-b", "-o", out, code=None)
-    assert done.returncode != 0
+    done = in_image(author, script, "--owner=lab-b", "-o", out, code=NO_RESULT)
+    assert re.search(cause, said(done))
     assert in_image(author, "echo alive", "--owner=lab-b", "-o", f"{out}2").stdout == "alive\n"
 
 

@@ -32,8 +32,9 @@ They run under gVisor, inside a box that hides your files, and tasks have no
 network. Neither its guests nor the owners that it invited get anything. Lending
 is free, starts at once, and lasts until you stop it, also across restarts.
 
-Repeat the command to change a limit; the others stay. An hour is one core for
-one hour, installations count, and the count restarts at midnight UTC.
+Repeat the command to change a limit; the others stay, also after --stop. An
+hour is one core for one hour, installations count, and the count restarts at
+midnight UTC.
 
 Without OWNER, the command lists to whom you lend and who lends to you.
 
@@ -64,7 +65,7 @@ pub(super) struct Args {
     /// Lend without confirmation, even if memory and processes cannot be limited
     #[arg(long, requires = "owner")]
     yes: bool,
-    /// Stop lending to this owner: end its tasks and services, and remove its files
+    /// Stop lending to this owner: end its tasks and services, and uninstall its packages and images
     #[arg(long, requires = "owner", conflicts_with_all = ["cores", "memory", "disk", "hours"])]
     stop: bool,
 }
@@ -99,8 +100,8 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
                 out.print_message(
                     text::wrap_sentences(&format!(
                         "On this machine, {}. The node stops a task that takes too much memory or \
-                     starts too many processes, but a fast one can exhaust the machine first. Your \
-                     files, keys and network stay out of reach.",
+                         starts too many processes, but a fast one can exhaust the machine first. \
+                         Nothing bounds the memory of the borrower's services.",
                         error.message
                     ))
                     .trim_end(),
@@ -122,15 +123,24 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
 fn describe(borrower: &BorrowerInfo) -> String {
     let name = text::escape(&borrower.name);
     let Some(offer) = borrower.offer else {
-        return format!("This machine no longer lends to {name}. Its tasks and files are gone.");
+        return format!(
+            "This machine no longer lends to {name}. Its tasks have ended, and its packages and \
+             images are uninstalled. The node's store keeps what it fetched and computed until a \
+             garbage collection, such as: polity storage gc --grace 0s"
+        );
     };
     let hours = offer.daily_core_ms.map_or_else(
         || "with no limit on the hours".into(),
         |limit_ms| format!("for {} core-hours a day", hours(limit_ms)),
     );
     let [memory, disk] = [offer.memory_bytes, offer.disk_bytes].map(text::format_size);
+    let running = match borrower.busy_cores {
+        0 => "",
+        _ => " What runs already keeps its cores and memory, unless you stop lending first.",
+    };
     format!(
-        "This machine lends {name} (…{}) {}, {memory} of memory and {disk} of disk, {hours}.",
+        "This machine lends {name} (…{}) {}, {memory} of memory and {disk} of disk, {hours}. Its \
+         tasks have no network, but its services can reach the internet from here.{running}",
         borrower.owner.short(),
         text::plural(offer.cores.into(), "core"),
     )

@@ -416,7 +416,9 @@ fn word_after_program(args: &[OsString], error: &clap::Error) -> Option<String> 
             return format!("To give a text, write --prompt {word}. For files, use --each");
         }
         if args.iter().any(|arg| arg == "--image") {
-            return format!("Write the command last, after two dashes: -- {word} ...");
+            return "Name the image first, a script with --input, and the command after two dashes:\n  \
+                    polity run --image tools.tar --input count.sh -- sh count.sh"
+                .into();
         }
         format!("To run a task for this file, write --each {word}. To pass an argument, write --arg {word}")
     })

@@ -124,9 +124,12 @@ pub(super) fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failure> {
     let out = context.out;
     let job_path = Some(args.options.program.clone()).filter(|path| job_file::is_job_file(path));
     let mut options = args.options.resolved()?;
+    let needs_image = options.linux.entrypoint.is_some() || options.linux.workdir.is_some();
     match options.linux.first_given() {
-        _ if options.linux.entrypoint.is_some() && !options.linux.image => {
-            return Err(Failure::usage("--entrypoint needs an image").next("add --image"));
+        _ if needs_image && !options.linux.image => {
+            return Err(
+                Failure::usage("--entrypoint and --workdir need an image").next("add --image")
+            );
         }
         Some(_) if args.fleet.all_nodes => {
             let kind = if options.linux.image { Kind::Image } else { Kind::Linux };

@@ -42,5 +42,16 @@ pub(crate) fn prepare(
         pack_for_tasks(node, &options.program, entry, has_command).await
     })?;
     packed.notes.iter().for_each(|note| out.print_message(note));
+    let runs_own_command = options.tasks.args.0.is_empty() && options.linux.workdir.is_none();
+    if let Some(image) = packed.service.as_box()
+        && runs_own_command
+        && image.directory != "/"
+    {
+        out.print_message(format!(
+            "The image's command starts in /out, with the inputs. If it needs the files of its \
+             WORKDIR, add: --workdir {}",
+            text::shell_quote(&text::escape(&image.directory))
+        ));
+    }
     plan.in_image(&packed.service)
 }

@@ -4,7 +4,7 @@ use super::run_options::{ExecutionOptions, ResultOptions, RunOptions};
 use client::{data::DataDir, failure::Failure, job::script::ScriptKind, text};
 use protocol::{
     Kind, Placement, Verification,
-    linux::{ARCH, CPUS_VARIABLE, Day, LOGS_VARIABLE},
+    linux::{ARCH, CPUS_VARIABLE, Day, LOGS_VARIABLE, WORKDIR_VARIABLE},
 };
 use std::path::Path;
 
@@ -24,6 +24,10 @@ pub(crate) struct LinuxOptions {
     /// With --image: the program that replaces the image's entry point; '' removes it
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) entrypoint: Option<String>,
+    /// With --image: the directory in which the command starts. Only files in /out are results.
+    /// Default: /out, which has the inputs
+    #[arg(long, value_name = "DIR", value_parser = parse_workdir)]
+    pub(crate) workdir: Option<String>,
     /// Lock the packages that existed on this day, such as 2021-03-01. Stated versions win
     #[arg(long, value_name = "DAY")]
     pub(crate) as_of: Option<Day>,
@@ -54,7 +58,7 @@ impl RunOptions {
         self.linux.linux && command_name(&self.program).is_some()
     }
 
-    /// `--cpus` and `--log` as `NAME=VALUE`, which makes them part of the signed task.
+    /// `--cpus`, `--log` and `--workdir` as `NAME=VALUE`, which makes them part of the signed task.
     pub(super) fn linux_variables(&self) -> Vec<String> {
         let mut variables = Vec::new();
         if let Some(cpus @ 2..) = self.execution.needs.cpus {
@@ -62,6 +66,9 @@ impl RunOptions {
         }
         if !self.linux.log.is_empty() {
             variables.push(format!("{LOGS_VARIABLE}={}", self.linux.log.join(":")));
+        }
+        if let Some(directory) = &self.linux.workdir {
+            variables.push(format!("{WORKDIR_VARIABLE}={directory}"));
         }
         variables
     }
@@ -131,4 +138,11 @@ fn parse_log(typed: &str) -> Result<String, String> {
         return Err(format!("'{typed}' must be a path below the working directory, without ':'"));
     }
     Ok(path.into())
+}
+
+fn parse_workdir(typed: &str) -> Result<String, String> {
+    match typed.starts_with('/') {
+        true => Ok(typed.into()),
+        false => Err("give an absolute path in the image, such as /app".into()),
+    }
 }

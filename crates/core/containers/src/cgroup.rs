@@ -21,6 +21,8 @@ pub(crate) const V1_CONTROLLERS: [&str; 4] = ["memory", "cpu", "pids", "freezer"
 const V2_CONTROLLERS: [&str; 3] = ["memory", "cpu", "pids"];
 /// The group into which a node moves.
 const NODE_GROUP: &str = "polity-node";
+const MAX_MOVE_PASSES: usize = 8;
+const MAX_ANCESTORS: usize = 256;
 const PERIOD_US: u64 = 100_000;
 /// The kernel takes no higher limit of processes.
 const MAX_PROCESSES: u64 = 4 << 20;
@@ -71,9 +73,7 @@ impl OwnGroups {
         }
         let own = path_of("").filter(|_| Path::new(MOUNT).join("cgroup.controllers").exists());
         let own = own.ok_or_else(|| io::Error::other("this machine has no control groups"))?;
-        let groups = Self(vec![move_down_if_alone(own)?]);
-        groups.parents().try_for_each(enable_controllers)?;
-        Ok(groups)
+        Ok(Self(vec![move_down_if_alone(own)?]))
     }
 
     fn is_v2(&self) -> bool {
@@ -103,6 +103,10 @@ impl OwnGroups {
     }
 
     pub(crate) fn create(&self, limits: Resources) -> io::Result<Cgroup> {
+        // In a slice, systemd turns off the controllers that it does not need itself.
+        if self.is_v2() {
+            self.parents().try_for_each(enable_controllers)?;
+        }
         self.create_in(self.parents(), None, limits)
     }
 
@@ -230,11 +234,13 @@ impl Drop for Cgroup {
     }
 }
 
-/// Returns the group of version 2 in which this process is afterwards.
+/// Returns the group of version 2 in which this process is afterwards. Its descendants move with it.
 fn move_down_if_alone(own: PathBuf) -> io::Result<PathBuf> {
-    let is_alone =
-        fs::read_to_string(own.join("cgroup.procs"))?.trim() == std::process::id().to_string();
-    if !is_alone
+    let members = || {
+        let listed = fs::read_to_string(own.join("cgroup.procs"))?;
+        io::Result::Ok(listed.lines().map(String::from).collect::<Vec<_>>())
+    };
+    if members()?.iter().any(|pid| is_stranger(pid))
         || own.ends_with(NODE_GROUP)
         || !lists_controllers(&own.join("cgroup.controllers"))?
     {
@@ -243,7 +249,29 @@ fn move_down_if_alone(own: PathBuf) -> io::Result<PathBuf> {
     let below = own.join(NODE_GROUP);
     fs::create_dir_all(&below).context(own.display())?;
     write(&below.join("cgroup.procs"), "0")?;
+    // A process that has not moved yet can start further ones.
+    for _ in 0..MAX_MOVE_PASSES {
+        for pid in members()? {
+            match write(&below.join("cgroup.procs"), &pid) {
+                Err(error) if Path::new("/proc").join(&pid).exists() => return Err(error),
+                _ => {}
+            }
+        }
+    }
     Ok(below)
+}
+
+/// Whether a process exists, and is neither this one nor among its descendants.
+fn is_stranger(pid: &str) -> bool {
+    let parent_of = |pid: &String| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        Some(status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().to_string())
+    };
+    let ancestors = std::iter::successors(Some(pid.to_string()), parent_of);
+    let ancestors: Vec<_> = ancestors.take(MAX_ANCESTORS).collect();
+    // Each chain ends at 0, unless one of its processes has just ended.
+    ancestors.last().is_some_and(|last| last == "0")
+        && !ancestors.contains(&std::process::id().to_string())
 }
 
 /// Lets the groups below one of version 2 have limits.

@@ -19,6 +19,17 @@ pub(crate) struct Cores {
     pinned: Mutex<BTreeMap<usize, u32>>,
 }
 
+pub(crate) struct PinnedCores {
+    machine: Arc<Cores>,
+    pub(crate) list: Vec<usize>,
+}
+
+impl Drop for PinnedCores {
+    fn drop(&mut self) {
+        self.machine.unpin(&self.list);
+    }
+}
+
 impl Cores {
     pub(crate) fn new(count: usize) -> Arc<Self> {
         let free = Arc::new(Semaphore::new(count));
@@ -51,6 +62,12 @@ impl Cores {
             }
         }
         Ok(chosen)
+    }
+
+    /// Chooses the least used cores for a box of the machine's owner.
+    pub(crate) fn pin_own(self: &Arc<Self>, count: u32) -> io::Result<PinnedCores> {
+        let list = self.pin(count as usize, BTreeSet::new(), count as usize)?;
+        Ok(PinnedCores { machine: self.clone(), list })
     }
 
     pub(crate) fn unpin(&self, cores: &[usize]) {

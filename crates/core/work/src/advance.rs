@@ -39,6 +39,7 @@ impl Work {
         if self.is_poison(&job, task) {
             return self.unsettle(job, task, NotAgreed::Poison, step);
         }
+        self.watch_slow_lenders(job, task, step);
         self.place(job, task, step);
         loop {
             let Some(record) = self.jobs.get(&job) else { return };
@@ -66,7 +67,9 @@ impl Work {
                 matches!(replica.no_result, Some(NoResult::WallTime | NoResult::StackOverflow))
                     || (has_memory_limit && replica.no_result == Some(NoResult::HostOutOfMemory))
             });
-        let enough = would_repeat || attempts.failures() >= self.config.poison.max(1) as usize;
+        let failures =
+            if order.terms.borrows { record.failed_parties(task) } else { attempts.failures() };
+        let enough = would_repeat || failures >= self.config.poison.max(1) as usize;
         let k = usize::from(record.order.payload.verification.k);
         enough && !attempts.dissent && attempts.live().len() < k
     }
@@ -77,7 +80,7 @@ impl Work {
     fn show(&mut self, job: JobId, task: TaskIndex, step: &mut StepContext<'_>) {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         let Some(attempts) = record.attempts(task) else { return };
-        let live = attempts.live();
+        let live = record.deciding_replicas(attempts);
         let enough = live.len() >= usize::from(record.order.payload.verification.k);
         let shown = if enough { live.clone() } else { attempts.committed() };
         let members = record.members(task, &shown, &mut BTreeSet::new());
@@ -103,7 +106,7 @@ impl Work {
 
 fn next(record: &JobRecord, task: TaskIndex) -> NextStep {
     let Some(attempts) = record.attempts(task) else { return NextStep::Wait };
-    let live = attempts.live();
+    let live = record.deciding_replicas(attempts);
     if !attempts.waiting.is_empty() {
         return NextStep::Wait;
     }

@@ -9,8 +9,13 @@ use crate::{
     state::{Replica, TaskAttempts},
     step::StepContext,
 };
-use protocol::{JobId, NotAgreed, OutcomeDigest, TaskIndex};
-use std::collections::BTreeMap;
+use protocol::{Attempt, JobId, NotAgreed, OutcomeDigest, TaskIndex};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A replica is overdue after this many times the run time of one that has finished, but no sooner
+/// than [`MIN_OVERDUE_MS`].
+const OVERDUE_FACTOR: u64 = 3;
+const MIN_OVERDUE_MS: u64 = 60_000;
 
 impl TaskAttempts {
     /// The outcome that most of the replicas that count have revealed, and their number.
@@ -31,9 +36,45 @@ impl TaskAttempts {
         let equal = self.most_common_outcome().map_or(0, |(_, count)| count);
         usize::from(k) + self.live_outcomes().count() - equal
     }
+
+    /// For each of these, one more party runs the task.
+    pub(crate) fn overdue_count(&self) -> usize {
+        let running =
+            self.replicas.iter().filter(|replica| replica.live && replica.commit.is_none());
+        running.filter(|replica| replica.overdue).count()
+    }
+
+    /// Whether `k` replicas have revealed this outcome, once one more has.
+    pub(crate) fn is_completed_by(&self, outcome: OutcomeDigest, k: u16) -> bool {
+        let equal = self.replicas.iter().filter(|replica| replica.outcome() == Some(outcome));
+        equal.count() + 1 >= usize::from(k)
+    }
 }
 
 impl JobRecord {
+    /// The replicas for which a task waits. A native task needs no others once enough have committed.
+    pub(crate) fn deciding_replicas(&self, attempts: &TaskAttempts) -> Vec<Attempt> {
+        let (order, live) = (&self.order.payload, attempts.live());
+        if !order.compares_native_results() {
+            return live;
+        }
+        let mut committed = live.clone();
+        committed.retain(|attempt| attempts.replica(*attempt).commit.is_some());
+        if committed.len() >= attempts.parties_needed(order.verification.k) {
+            committed
+        } else {
+            live
+        }
+    }
+
+    /// The number of parties that lost a task or had no result.
+    pub(crate) fn failed_parties(&self, task: TaskIndex) -> usize {
+        let replicas = self.attempts(task).into_iter().flat_map(|attempts| &attempts.replicas);
+        let failed =
+            self.tasks.assigned(task).iter().zip(replicas).filter(|(_, replica)| replica.failed);
+        failed.map(|(candidate, _)| self.party(*candidate)).collect::<BTreeSet<_>>().len()
+    }
+
     /// Has the receipt keep the results of a native task that is about to end, if they differ.
     /// Returns whether they do.
     pub(crate) fn keep_differing_results(&mut self, task: TaskIndex) -> bool {
@@ -47,6 +88,44 @@ impl JobRecord {
 }
 
 impl Work {
+    /// Marks the replicas of a native task that are overdue, and sets a timer for the others. They
+    /// keep running, because a lender that answers at once may be lying.
+    pub(crate) fn watch_slow_lenders(
+        &mut self,
+        job: JobId,
+        task: TaskIndex,
+        step: &StepContext<'_>,
+    ) {
+        let record = self.jobs.get_mut(&job);
+        let Some(record) = record.filter(|record| record.order.payload.compares_native_results())
+        else {
+            return;
+        };
+        let is_placed = |attempts| TaskAttempts::chosen(attempts) >= record.goal(task, attempts);
+        if record.attempts(task).is_some_and(is_placed) {
+            // An overdue replica may have finished before another party was free.
+            record.tasks_to_reassign.remove(&task);
+        }
+        let Some((attempts, _)) = record.attempts_mut(task) else { return };
+        let finished = attempts.replicas.iter().filter(|replica| replica.commit.is_some());
+        let run_ms = |replica: &Replica| {
+            replica.took_ms.unwrap_or(replica.spent.working_ms + replica.spent.preparing_ms)
+        };
+        let Some(longest_ms) = finished.map(run_ms).max() else { return };
+        let patience_ms = longest_ms.saturating_mul(OVERDUE_FACTOR).max(MIN_OVERDUE_MS);
+        let mut checks = Vec::new();
+        for replica in attempts.replicas.iter_mut().filter(|replica| replica.commit.is_none()) {
+            let due = replica.started.after_ms(patience_ms);
+            replica.overdue = replica.live && due <= step.now;
+            if replica.live && !replica.overdue {
+                checks.push(due);
+            }
+        }
+        if let Some(due) = checks.into_iter().min() {
+            self.check_straggler_at(job, task, due);
+        }
+    }
+
     /// Ends a task if K results are equal, or can no longer be. Returns whether it has ended.
     pub(crate) fn conclude_native_task(
         &mut self,

@@ -99,7 +99,6 @@ impl Work {
         let Some(record) = self.jobs.get_mut(&job) else { return };
         if differ && let Some(contest) = record.contests.get_mut(&task) {
             contest.outcomes = attempts.outcomes.values().cloned().collect();
-            record.keep_contested(task, step);
         }
         let state = TaskState::Agreed { outcome: Box::new(outcome.clone()), executors };
         let Some(entry) = record.tasks.get_mut(task) else { return };

@@ -15,6 +15,8 @@ pub(super) type Loans = BTreeMap<PublicKey, Loan>;
 pub(super) struct Loan {
     /// `None` once lending has stopped. The counts stay, so that lending again resets no limit.
     pub(super) limits: Option<LoanLimits>,
+    /// The limits when lending last stopped, which a new offer starts from.
+    pub(super) former_limits: Option<LoanLimits>,
     /// The day of `used_core_ms`, counted from 1970 in UTC.
     day: u64,
     used_core_ms: u64,

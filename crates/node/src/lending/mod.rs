@@ -18,11 +18,12 @@ use node_core::{
     errors::{internal, refused},
     fetch::ObjectFetcher,
     measure,
+    worker::LentRuntime,
 };
 use protocol::{
     Job,
     lending::{Offer, OfferProblem},
-    port::{Clock, Runtime},
+    port::Clock,
 };
 use std::{
     collections::BTreeMap,
@@ -121,12 +122,12 @@ impl Lending {
     }
 
     /// The runtime for a job whose home belongs to a borrower.
-    pub(crate) fn runtime_for(&self, job: &Job) -> Result<Arc<dyn Runtime>, OfferProblem> {
+    pub(crate) fn runtime_for(&self, job: &Job) -> Result<LentRuntime, OfferProblem> {
         let owner = self.0.parts.objects.chain.ledger().roster().owner_of(&job.home);
         let (offer, sandbox) = self.sandbox_of(&owner.ok_or(OfferProblem::Missing)?)?;
         match offer.problem_for(job.terms.needs.cpus, job.limits.memory_bytes) {
             Some(problem) => Err(problem),
-            None => Ok(Arc::new(sandbox)),
+            None => Ok((offer, Arc::new(sandbox))),
         }
     }
 
@@ -194,7 +195,8 @@ impl Lending {
         let free_bytes = free_bytes.map_err(internal)?;
         self.change(|loans| {
             let before = loans.get(&owner).and_then(|loan| loan.limits);
-            let limits = self.limits_of(order, before, free_bytes)?;
+            let former = loans.get(&owner).and_then(|loan| loan.former_limits);
+            let limits = self.limits_of(order, before.or(former), free_bytes)?;
             if let Some(reason) = unbounded.filter(|_| !limits.without_control_groups) {
                 let message = format!("no control group can bound the memory and the processes of a borrower ({reason})");
                 return Err(refused(message).next(NO_CONTROL_GROUPS_ADVICE));
@@ -249,11 +251,13 @@ impl Lending {
     /// Ends the owner's tasks and services, and removes its files.
     pub(crate) async fn stop(&self, owner: PublicKey) -> Result<(), ApiError> {
         let stop = |loans: &mut Loans| {
-            let limits = loans.get_mut(&owner).and_then(|loan| loan.limits.take());
-            limits.map(drop).ok_or_else(|| {
+            let loan = loans.get_mut(&owner).filter(|loan| loan.limits.is_some());
+            let loan = loan.ok_or_else(|| {
                 ApiError::new(Code::NotFound, "this machine does not lend to that owner")
                     .next("see to whom it lends with: polity lend")
-            })
+            })?;
+            loan.former_limits = loan.limits.take();
+            Ok(())
         };
         self.change(stop).await?;
         let sandbox =
@@ -323,6 +327,7 @@ impl Lending {
             let new = Borrower { loan, sandbox: None, charged_core_ms: 0 };
             let borrower = state.borrowers.entry(owner).or_insert(new);
             borrower.loan.limits = loan.limits;
+            borrower.loan.former_limits = loan.former_limits;
             if let Some(share) = loan.limits.as_ref().map(LoanLimits::share) {
                 let create =
                     || self.0.parts.boxes.sandbox(&owner.to_string(), share, self.fetch(owner));

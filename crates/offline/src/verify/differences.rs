@@ -130,7 +130,7 @@ impl DifferingOutput {
                 contents.entry(&output.path).or_default()[side] = Some(output.cid);
             }
         }
-        contents.retain(|path, _| !outcomes.iter().any(|outcome| outcome.is_unsigned(path)));
+        contents.retain(|path, _| !outcomes.iter().all(|outcome| outcome.is_unsigned(path)));
         let files =
             contents.into_iter().map(|(path, cids)| Self { path: Some(path.clone()), cids });
         let stdout = Self { path: None, cids: outcomes.map(|outcome| Some(outcome.stdout)) };

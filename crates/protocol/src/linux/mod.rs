@@ -32,6 +32,9 @@ pub const WORKING_DIR: &str = "/out";
 /// The variable with the number of cores that a task sees. Without it, a task sees one.
 pub const CPUS_VARIABLE: &str = "POLITY_CPUS";
 
+/// The variable with the directory in which an image's command starts. Without it, that is `/out`.
+pub const WORKDIR_VARIABLE: &str = "POLITY_WORKDIR";
+
 /// The variable with the outputs that need not repeat: files or directories, separated by `:`.
 pub const LOGS_VARIABLE: &str = "POLITY_LOGS";
 

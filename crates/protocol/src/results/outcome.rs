@@ -103,6 +103,9 @@ pub enum NoResult {
     LowPrice,
     /// The submitter has used up its credit with the node's owner.
     NoCredit,
+    /// The files of a borrower exceed the disk that the node lends it. It occurs only from
+    /// [`crate::lending::LENDING_RULES`] on.
+    LentDiskFull,
 }
 
 impl fmt::Display for NoResult {
@@ -119,6 +122,7 @@ impl fmt::Display for NoResult {
             Self::Refused => "the order is not accepted",
             Self::LowPrice => "the order pays less than the node's price",
             Self::NoCredit => "the submitter's credit is used up",
+            Self::LentDiskFull => "the files exceed the disk that the node lends",
             Self::OtherEngine => "the order asks for a different engine",
         })
     }

@@ -17,9 +17,13 @@ const MAX_COMPARED_BYTES: u64 = 16 << 20;
 /// The node of a lender that was outvoted may be gone.
 const FETCH_TIME: Duration = Duration::from_secs(10);
 
+const IMAGE_CAUSE: &str = "the clock or random numbers, which nothing fixes in an image. Some tools \
+                           store the time unless told not to, as with gzip -n";
+
 pub(super) async fn lines(
     node: &impl NodeApi,
     tasks: &[DifferingTask],
+    is_image: bool,
     data: &DataDir,
 ) -> Vec<String> {
     let mut tasks: Vec<_> = tasks.iter().collect();
@@ -30,7 +34,13 @@ pub(super) async fn lines(
         first.others.iter().find_map(|side| Some((side, side.files.first()?)))
     {
         let owners = [&first.owners, &side.owners].map(|owners| first_name(owners));
-        lines.splice(1..1, compare(node, file, &owners, first.has_result, data).await);
+        let cause = if first.has_result {
+            // The others got equal bytes, so the program itself is hardly random.
+            Some(format!("the machine of {}: its processor, a fault, or a lie", owners[1]))
+        } else {
+            is_image.then(|| IMAGE_CAUSE.into())
+        };
+        lines.splice(1..1, compare(node, file, &owners, cause.as_deref(), data).await);
     }
     if tasks.len() > NAMED {
         let count = text::plural(tasks.len(), "task");
@@ -47,12 +57,12 @@ fn first_name(owners: &[NamedOwner]) -> String {
     owners.first().map(|owner| text::escape(&owner.name).into()).unwrap_or_default()
 }
 
-/// The first difference and its likely cause, or else the commands that fetch both contents.
+/// The first difference with its likely cause, and the commands that fetch both contents.
 async fn compare(
     node: &impl NodeApi,
     file: &DifferingOutput,
     owners: &[String; 2],
-    is_outvoted: bool,
+    cause: Option<&str>,
     data: &DataDir,
 ) -> Vec<String> {
     let name = file.path.as_deref().map_or("The printed output".into(), text::escape);
@@ -60,20 +70,21 @@ async fn compare(
         let writer = &owners[usize::from(file.cids[0].is_none())];
         return vec![format!("  Only {writer} wrote {name}.")];
     };
+    let mut lines = Vec::new();
     let read = |cid| fetch::to_memory(node, cid, MAX_COMPARED_BYTES);
+    // Without the contents, the commands below must do.
     if let Ok(Ok((first, second))) =
         tokio::time::timeout(FETCH_TIME, try_join(read(one), read(other))).await
     {
         let [first_label, second_label] = owners.each_ref().map(|owner| format!("{owner} got"));
-        // The others got equal bytes, so the program itself is hardly random.
-        let machine = format!("the machine of {}: its processor, a fault, or a lie", owners[1]);
-        let labels = [&*first_label, &second_label];
-        let difference =
-            explain_contents([&first, &second], labels, is_outvoted.then_some(&machine));
-        return vec![format!("  {name} {difference}")];
+        let difference = explain_contents([&first, &second], [&first_label, &second_label], cause);
+        lines.push(format!("  {name} {difference}"));
     }
-    let command = |(owner, cid)| {
-        format!("  {name} at {owner}: {}", command_line(data, &format!("get {cid}"), &[]))
-    };
-    owners.iter().zip([one, other]).map(command).collect()
+    for (owner, cid) in owners.iter().zip([one, other]) {
+        lines.push(format!(
+            "  {owner}'s version: {}",
+            command_line(data, &format!("get {cid}"), &[])
+        ));
+    }
+    lines
 }

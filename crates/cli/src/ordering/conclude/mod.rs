@@ -43,7 +43,7 @@ use client::{
 };
 use futures::{FutureExt, future::try_join};
 use identity::PublicKey;
-use protocol::{Distinct, Genesis, Report, TaskIndex};
+use protocol::{Distinct, Genesis, Kind, Report, TaskIndex};
 use serde_json::{Value, json};
 use std::{
     borrow::Cow,
@@ -84,6 +84,7 @@ struct Conclusion {
     /// The same tasks, if the job compares native results.
     differences: Vec<DifferingTask>,
     usage: Vec<cost::OwnerUsage>,
+    is_image: bool,
 }
 
 impl Conclusion {
@@ -194,7 +195,9 @@ pub(crate) async fn conclude<N: NodeApi>(
     print_refuted(&conclusion, out);
     let lines = match conclusion.differences.is_empty() {
         true => contests::lines(&conclusion.contests, &conclusion.followed_result.names, run.data),
-        false => differences::lines(node, &conclusion.differences, run.data).await,
+        false => {
+            differences::lines(node, &conclusion.differences, conclusion.is_image, run.data).await
+        }
     };
     lines.iter().for_each(|line| out.print_message(line));
     // Advice belongs below the error that it is about.
@@ -227,6 +230,9 @@ pub(crate) async fn conclude<N: NodeApi>(
     let joined = joined_outputs::join(&conclusion.followed_result, &run, out);
     if conclusion.is_complete() && !prints_output && run.collect.is_empty() {
         notes::locate_printed_results(&conclusion.followed_result, &run, out);
+    }
+    if conclusion.is_image && conclusion.exit == Exit::Success {
+        notes::warn_of_no_results(&conclusion.followed_result, out);
     }
     print_ending(&conclusion, &run, out);
     let (collected, all_there) = joined?;
@@ -295,6 +301,7 @@ async fn store_receipt<N: NodeApi>(
         contests: Vec::new(),
         differences: Vec::new(),
         usage: Vec::new(),
+        is_image: false,
     };
     match conclusion.followed_result.job {
         Some(job) if is_final => {
@@ -314,6 +321,7 @@ async fn store_receipt<N: NodeApi>(
                 // The verified receipt takes precedence over the events.
                 Ok((receipt, report)) => {
                     conclusion.usage = cost::usage(&receipt, &report);
+                    conclusion.is_image = receipt.body.order.payload.kind == Kind::Image;
                     conclusion.refuted = refuted_nodes(&report);
                     conclusion.contests = contests::of(&receipt, &report);
                     conclusion.differences = verify::differences(&receipt.body, &report);

@@ -109,3 +109,15 @@ pub(super) fn locate_printed_results(followed: &FollowResult, run: &RunContext<'
         out.print_message(format!("What the tasks printed is in {}", text::path(&dir)));
     }
 }
+
+/// Under Docker, a program writes its results wherever its user has mounted a directory.
+pub(super) fn warn_of_no_results(followed: &FollowResult, out: Out) {
+    let progress = &followed.job_progress;
+    let mut outcomes = progress.stages().filter_map(|(task, _)| progress.outcome(task));
+    let empty = Cid::of(Codec::Raw, b"");
+    if outcomes.all(|outcome| outcome.outputs.is_empty() && outcome.stdout == empty) {
+        out.print_message(
+            "No task printed anything or wrote a file into /out. Files elsewhere are not kept.",
+        );
+    }
+}

@@ -83,9 +83,14 @@ impl<'a> LenderNeeds<'a> {
             Some((Availability::Offline, node)) => {
                 format!("ask {} to start a node with: polity up", name(node))
             }
-            Some((state, node)) => {
+            Some((state, _)) => {
                 let problem = state.problem().unwrap_or(OfferProblem::Missing);
-                self.cure(problem, &name(node), borrower, nodes)
+                let alike = others
+                    .iter()
+                    .filter(|(other, node)| other == state && !parties.contains(&node.party));
+                let lacking = usize::from(wanted) - parties.len();
+                let lenders = alike.take(lacking).map(|(_, node)| name(node)).collect();
+                self.cure(problem, &text::join_with_and(lenders), borrower, nodes)
             }
             None => "see the owners with: polity node list".into(),
         };

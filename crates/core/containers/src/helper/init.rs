@@ -47,6 +47,7 @@ pub(super) fn run() -> io::Result<u8> {
         // this file, or refuse frequent writes.
         let _optional = fs::write("/proc/self/autogroup", TASK_NICENESS.to_string());
     }
+    runsc_limits::pin(&plan)?;
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
     if plan.limits.is_some() && plan.isolation != Isolation::Runsc {
         kernel_files::mount_control_group()?;

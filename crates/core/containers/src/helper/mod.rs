@@ -75,7 +75,7 @@ pub(crate) struct BoxPlan {
     pub(crate) linux: Option<LinuxRoot>,
     /// Those of the control group, if the box has one.
     pub(crate) limits: Option<Resources>,
-    /// The cores to which runsc is pinned, in a box without a control group.
+    /// The cores to which a box without a control group is pinned.
     pub(crate) cores: Vec<usize>,
     pub(crate) enter_group: Vec<PathBuf>,
     pub(crate) leave_group: Vec<PathBuf>,

@@ -27,14 +27,17 @@ const START_POLLS: u32 = 30_000;
 /// Passes over all threads, which may be starting further ones.
 const MAX_PASSES: u32 = 100;
 
+/// Keeps the caller and its children on the cores of the plan, if that names any.
+pub(super) fn pin(plan: &BoxPlan) -> io::Result<()> {
+    if !plan.cores.is_empty() {
+        sched_setaffinity(THIS_THREAD, &set_of(&plan.cores)?)?;
+    }
+    Ok(())
+}
+
 /// The caller is within the wall.
 pub(super) fn spawn(runsc: &mut Command, plan: &BoxPlan) -> io::Result<Child> {
-    let Some(limits) = plan.limits else {
-        if !plan.cores.is_empty() {
-            sched_setaffinity(THIS_THREAD, &set_of(&plan.cores)?)?;
-        }
-        return runsc.spawn();
-    };
+    let Some(limits) = plan.limits else { return runsc.spawn() };
     // A task sees the memory of the machine, as it does without gVisor.
     if plan.linux.is_none() {
         fs::write(MEMORY_FILE, format!("MemTotal: {} kB\n", limits.memory_bytes >> 10))?;

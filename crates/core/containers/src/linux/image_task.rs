@@ -14,6 +14,7 @@ use crate::{
 };
 use protocol::{
     NoResult,
+    linux::WORKDIR_VARIABLE,
     service::{BoxProgram, Service},
 };
 use std::{io, path::Path, sync::Arc};
@@ -80,6 +81,9 @@ impl ImageProgram {
         task: &mut LinuxBox,
     ) -> io::Result<()> {
         task.command[0] = entry_of_task(&task.command[0], &self.program.directory, inputs);
+        if let Some(directory) = task.variables.get(WORKDIR_VARIABLE) {
+            task.directory.clone_from(directory);
+        }
         let temporary = dir.join("tmp");
         user.create_dir(&temporary)?;
         user.give(&temporary, 0o1777)?;

@@ -62,6 +62,11 @@ impl InstallContext<'_> {
     ) -> Result<Confinement, LinuxError> {
         let lease =
             self.state.allowance.as_ref().map(|share| self.wait_for(share.lease_for_task(1)));
-        Ok(Confinement { isolation: self.state.isolation, lease: lease.transpose()?, disk })
+        Ok(Confinement {
+            isolation: self.state.isolation,
+            lease: lease.transpose()?,
+            disk,
+            cores: Vec::new(),
+        })
     }
 }

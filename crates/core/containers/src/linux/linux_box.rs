@@ -58,6 +58,8 @@ pub(super) struct Confinement {
     /// For a borrower, the box's part of the share.
     pub(super) lease: Option<Arc<CoreLease>>,
     pub(super) disk: Option<Arc<DiskWatch>>,
+    /// The only cores on which a box without a lease runs. Empty for all.
+    pub(super) cores: Vec<usize>,
 }
 
 /// The user of the machine who stands for the one user of a box. It is not root if that can be avoided.
@@ -131,6 +133,7 @@ impl LinuxBox {
             // With more room than the limit, the node sees that it was passed.
             scratch_bytes: 2 * memory_bytes,
             linux: Some(self.root),
+            cores: self.confinement.cores,
             ..BoxPlan::default()
         };
         blocking(move || {

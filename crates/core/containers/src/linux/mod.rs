@@ -474,8 +474,8 @@ fn no_result(error: LinuxError) -> NoResult {
             NoResult::BadProgram
         }
         LinuxError::Archive { .. } => NoResult::MissingObject,
+        LinuxError::ShareFull(_) => NoResult::LentDiskFull,
         LinuxError::DiskFull(_)
-        | LinuxError::ShareFull(_)
         | LinuxError::TooManyProcesses
         | LinuxError::Gvisor(_)
         | LinuxError::Io(_) => NoResult::HostFailure,

@@ -87,7 +87,11 @@ impl LinuxTasks {
             Some(allowance) => (Some(allowance.lease_for_task(cpus).await), None),
             None => (None, Some(state.cores.take(cpus).await)),
         };
-        let confinement = Confinement { isolation: state.isolation, lease, disk: None };
+        // No preloaded library tells an image its cores, and results can depend on their number.
+        let is_own_image = lease.is_none() && matches!(root, TaskRoot::Image(..));
+        let pinned = is_own_image.then(|| state.cores.pin_own(cpus)).transpose()?;
+        let cores = pinned.as_ref().map(|pinned| pinned.list.clone()).unwrap_or_default();
+        let confinement = Confinement { isolation: state.isolation, lease, disk: None, cores };
         let parent = self.scratch_parent().await?;
         let cached = request.stored.as_ref().map(|stored| state.inputs.claim(stored));
         let cached = cached.unwrap_or_default();

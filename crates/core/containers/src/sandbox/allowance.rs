@@ -36,7 +36,9 @@ pub(crate) struct ShareTracker {
     /// Tasks get their cores in the order in which they asked.
     turn: tokio::sync::Mutex<()>,
     /// Set after gVisor has passed the self-test.
-    groups: OnceCell<Result<OwnGroups, String>>,
+    has_gvisor: OnceCell<()>,
+    /// Empty until they are found. Each check looks again.
+    groups: OnceCell<OwnGroups>,
     /// The control group above those of the boxes that began under the present share.
     group: Mutex<Weak<Cgroup>>,
 }
@@ -96,7 +98,16 @@ impl ShareTracker {
             counted_until: Instant::now(),
         });
         let turn = tokio::sync::Mutex::default();
-        Self { cores, disk, fetch, state, turn, groups: OnceCell::new(), group: Mutex::default() }
+        Self {
+            cores,
+            disk,
+            fetch,
+            state,
+            turn,
+            has_gvisor: OnceCell::new(),
+            groups: OnceCell::new(),
+            group: Mutex::default(),
+        }
     }
 
     /// Whether control groups bound the borrower's boxes.
@@ -104,11 +115,8 @@ impl ShareTracker {
     /// # Errors
     /// Why it can run none.
     pub(crate) async fn check(&self) -> Result<bool, String> {
-        let probe = || async {
-            linux::test_gvisor().await?;
-            Ok::<_, String>(find_groups().await)
-        };
-        match self.groups.get_or_try_init(probe).await? {
+        self.has_gvisor.get_or_try_init(|| async { linux::test_gvisor().await.map(drop) }).await?;
+        match self.groups.get_or_try_init(find_groups).await {
             Ok(_) => Ok(true),
             Err(_) if self.state.borrow().share.without_limits => Ok(false),
             Err(error) => Err(format!(
@@ -288,7 +296,7 @@ impl CoreLease {
         let allowance = &self.allowance;
         let limits = limits.zip(self.task_limits(self.memory_bytes), u64::min);
         let mut group = None;
-        if let Some(Ok(own)) = allowance.groups.get() {
+        if let Some(own) = allowance.groups.get() {
             group = Some(allowance.share_group(own)?.create_below(limits)?);
             plan.limits = Some(limits);
         } else {

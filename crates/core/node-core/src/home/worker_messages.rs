@@ -91,6 +91,8 @@ impl Home {
         let network = self.chain.network();
         let check_signer =
             |by: PublicKey| if by == node { Ok(()) } else { Err(Offence::BadSignature) };
+        // Until then, a member of the cluster may be unable to read what lenders send.
+        let knows_lending = || self.chain.ledger().rules_of_next_block() >= LENDING_RULES;
         Ok(match message {
             ToHome::Committed(batch) => {
                 check_signer(batch.statement.by)?;
@@ -101,10 +103,8 @@ impl Home {
             }
             ToHome::Revealed { batch, outcomes } => {
                 check_signer(batch.statement.by)?;
-                // Until then, a member of the cluster may be unable to read the field.
-                let knows_logs = self.chain.ledger().rules_of_next_block() >= LENDING_RULES;
                 let has_logs = outcomes.iter().any(|outcome| outcome.logs.is_some());
-                if outcomes.len() != batch.leaves.len() || (has_logs && !knows_logs) {
+                if outcomes.len() != batch.leaves.len() || (has_logs && !knows_lending()) {
                     return Err(Offence::Malformed);
                 }
                 let job = batch.statement.payload.job;
@@ -113,7 +113,8 @@ impl Home {
                 CheckedMessage { job, replicas, input: Input::Revealed { node, batch, outcomes } }
             }
             ToHome::NoResult { job, replicas } => {
-                if replicas.len() > limits::BATCH_LEAVES {
+                let is_of_lender = replicas.iter().any(|(.., why)| *why == NoResult::LentDiskFull);
+                if replicas.len() > limits::BATCH_LEAVES || (is_of_lender && !knows_lending()) {
                     return Err(Offence::Malformed);
                 }
                 let named = replicas.iter().map(|(task, attempt, _)| (*task, *attempt)).collect();

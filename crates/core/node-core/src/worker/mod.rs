@@ -35,7 +35,7 @@ pub use box_outcomes::BoxOutcomes;
 pub use commitment_log::{CommitmentLog, CommitmentRecord};
 pub(crate) use compilations::Compilations;
 pub use control::WorkerControl;
-pub use executor::{Execution, Executor, LentRuntimes, LoadedTask, RerunPool};
+pub use executor::{Execution, Executor, LentRuntime, LentRuntimes, LoadedTask, RerunPool};
 pub use fault_injection::{FaultInjection, Honest};
 pub(crate) use preparing_jobs::PreparingJobs;
 pub(crate) use progress::PROGRESS;

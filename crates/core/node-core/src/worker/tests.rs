@@ -8,12 +8,13 @@ use crate::{
     messenger::{MessageKind, MessageLoss},
 };
 use bytes::Bytes;
+use concurrency::lock;
 use execution::Engine;
 use futures::{FutureExt, StreamExt};
 use identity::{Digest, NetworkId, canonical};
 use objects::{Cid, Codec};
 use protocol::{
-    Founder, Genesis, Input, Limits, Params, Placement, ProgressReply, ProgressRequest,
+    Founder, Genesis, Input, Kind, Limits, Params, Placement, ProgressReply, ProgressRequest,
     ReplicaProgress, TaskSpec, TaskTable, Time, Verification, limits,
     port::{
         Answer, Blobs, Events, Preparation, PreparedProgram, ProgramInfo, Protocol, RunRequest,

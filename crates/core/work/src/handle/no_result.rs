@@ -72,6 +72,7 @@ fn skip_reason(reason: NoResult) -> SkipReason {
         | NoResult::Cancelled
         | NoResult::MissingObject
         | NoResult::BadProgram
+        | NoResult::LentDiskFull
         | NoResult::HostFailure => SkipReason::NoResult,
     }
 }

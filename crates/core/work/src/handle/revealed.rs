@@ -13,10 +13,17 @@ use protocol::{
     draw::SkipReason,
 };
 
+/// Native outcomes that may be outvoted take at most one in this many of a job's bytes for outcomes.
+/// Nothing else keeps a lying lender from using them up.
+const UNCONFIRMED_SHARE: u64 = 8;
+
 /// The result of checking one leaf of a reveal batch.
 enum LeafCheck {
     /// The leaf opens its commitment; the new outcome adds this many bytes.
     Fresh(u64),
+    /// The same, but the home keeps only the digest. If enough lenders confirm the outcome, the last
+    /// of them brings it again.
+    FreshDigest,
     Repeated,
     Late,
     /// The leaf does not belong to a commitment, a shown set or its outcome.
@@ -44,19 +51,20 @@ impl Work {
         let Some((job, candidate)) = checked else { return };
         let Some(record) = self.jobs.get(&job) else { return };
         self.workers.note_message(&node, step.now);
-        let mut free_bytes = self.config.outcome_limit_bytes(record.task_count());
-        free_bytes = free_bytes.saturating_sub(record.outcome_bytes);
+        let limit_bytes = self.config.outcome_limit_bytes(record.task_count());
+        let mut free_bytes = limit_bytes.saturating_sub(record.outcome_bytes);
         let mut fresh = Vec::new();
         let mut refused = Vec::new();
         let mut first_contradiction = None;
         let leaves = batch.leaves.clone();
         for (leaf, outcome) in leaves.into_iter().zip(outcomes) {
             let Some(record) = self.jobs.get(&job) else { return };
-            match check_leaf(record, node, statement_id, &leaf, &outcome, free_bytes) {
+            match check_leaf(record, node, statement_id, &leaf, &outcome, free_bytes, limit_bytes) {
                 LeafCheck::Fresh(size) => {
                     free_bytes = free_bytes.saturating_sub(size);
-                    fresh.push((leaf, outcome, size));
+                    fresh.push((leaf, outcome, Some(size)));
                 }
+                LeafCheck::FreshDigest => fresh.push((leaf, outcome, None)),
                 LeafCheck::Repeated => self.counts.repeated += 1,
                 LeafCheck::Late => {
                     self.counts.late += 1;
@@ -96,7 +104,7 @@ impl Work {
         candidate: CandidateIndex,
         job: JobId,
         batch: RevealBatch,
-        fresh: Vec<(Reveal, Outcome, u64)>,
+        fresh: Vec<(Reveal, Outcome, Option<u64>)>,
         step: &mut StepContext<'_>,
     ) {
         let is_own =
@@ -119,13 +127,13 @@ impl Work {
             if let Some(due) = replica.due.take() {
                 self.timers.remove(due, Timer::Lease(job, task, attempt));
             }
-            let (first, end) = (attempts.outcomes.is_empty(), outcome.end);
+            let (first, end) = (attempts.outcomes.is_empty() && size_bytes.is_some(), outcome.end);
             let new = !attempts.outcomes.contains_key(&leaf.outcome);
             // Outcomes with one digest can have different logs. The submitter's own are the best.
-            if new || is_own {
+            if size_bytes.is_some() && (new || is_own) {
                 attempts.outcomes.insert(leaf.outcome, outcome);
             }
-            if new {
+            if let (true, Some(size_bytes)) = (new, size_bytes) {
                 attempts.outcome_bytes += size_bytes;
                 record.outcome_bytes += size_bytes;
             }
@@ -160,6 +168,7 @@ fn check_leaf(
     leaf: &Reveal,
     outcome: &Outcome,
     free_bytes: u64,
+    limit_bytes: u64,
 ) -> LeafCheck {
     let state = record.tasks.get(leaf.task).map(|entry| &entry.state);
     let Some(TaskState::Open(attempts)) = state else { return LeafCheck::Late };
@@ -191,7 +200,14 @@ fn check_leaf(
         && outcome.logs.is_some() == record.order.payload.compares_native_results()
         && outcome.check().is_ok();
     let size_bytes = if attempts.outcomes.contains_key(&digest) { 0 } else { bytes.len() as u64 };
-    if is_valid && size_bytes <= free_bytes {
+    let order = &record.order.payload;
+    let is_unconfirmed =
+        order.compares_native_results() && !attempts.is_completed_by(digest, order.verification.k);
+    let used_bytes = limit_bytes - free_bytes + size_bytes;
+    if is_valid && is_unconfirmed && size_bytes > 0 && used_bytes > limit_bytes / UNCONFIRMED_SHARE
+    {
+        LeafCheck::FreshDigest
+    } else if is_valid && size_bytes <= free_bytes {
         LeafCheck::Fresh(size_bytes)
     } else {
         LeafCheck::Useless

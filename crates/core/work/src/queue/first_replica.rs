@@ -128,9 +128,12 @@ impl Work {
             self.advance(job, task, step);
         }
         let Some(record) = self.jobs.get_mut(&job) else { return };
-        let paused = record.paused;
+        let (paused, is_native) = (record.paused, record.order.payload.compares_native_results());
         let Some((attempts, _)) = record.attempts_mut(task) else { return };
         attempts.straggler_check_at = None;
+        if is_native {
+            return self.advance(job, task, step);
+        }
         let live = attempts.live();
         let [attempt] = live[..] else { return };
         let waits = attempts.replica(attempt).commit.is_none() && attempts.copy.is_none();

@@ -414,7 +414,7 @@ impl Work {
             .collect();
         let order = &record.order.payload;
         let needed = match order.compares_native_results() {
-            true => record.goal(task, attempts),
+            true => record.minimum(task, attempts),
             false => order.verification.k.into(),
         };
         let hopeless = possible.len() < needed;

@@ -44,6 +44,9 @@ pub(crate) struct Replica {
     /// A critical job stopped the replica once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) preempted: bool,
+    /// Another lender has finished the native task long ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) overdue: bool,
     #[serde(default, skip_serializing_if = "TimeSpent::is_empty")]
     pub(crate) spent: TimeSpent,
 }

@@ -2,10 +2,10 @@
 
 use crate::{
     worker::{
-        Behaviour::{self, Honest, Liar, Silent, Unable, Withholding},
+        Behaviour::{self, Honest, Liar, Silent, Unable, Verbose, Withholding},
         outcome_of,
     },
-    world::{World, key},
+    world::{WALL_MS, World, key},
 };
 use identity::PublicKey;
 use protocol::{
@@ -51,9 +51,14 @@ fn start(lenders: &[Behaviour], owners: &[u8]) -> World {
 
 /// The job names all other owners, so the home runs none of its tasks.
 fn borrow(world: &mut World, tasks: u32, verification: &str) -> JobId {
+    borrow_for(world, tasks, verification, WALL_MS)
+}
+
+fn borrow_for(world: &mut World, tasks: u32, verification: &str, wall_ms: u64) -> JobId {
     let mut terms = Scheduling { borrows: true, ..Scheduling::default() };
     terms.needs.owners = (1..8).map(|owner| key(1, owner).public()).collect();
-    let job = world.order(tasks, verification.parse().unwrap()).payload;
+    let mut job = world.order(tasks, verification.parse().unwrap()).payload;
+    job.limits.wall_ms = wall_ms;
     let order = world.sign(Job { kind: Kind::Image, engine: image_engine(), terms, ..job });
     world.submit_order(order)
 }
@@ -148,4 +153,33 @@ fn a_lender_that_disappears_is_replaced() {
     world.disconnect(node(1));
     world.finish(job);
     assert!((0..9).all(|task| is_right(&world, job, task)));
+}
+
+#[test]
+fn a_lender_that_hangs_is_joined_by_another_and_may_still_finish() {
+    for has_spare in [true, false] {
+        let mut world = start(&[Silent, Honest, Honest], &[1, 2, 3]);
+        publish(&mut world, 3, None);
+        let job = borrow_for(&mut world, 1, "2of3", 500_000);
+        world.deliver_all();
+        if has_spare {
+            publish(&mut world, 3, Some(offer(2)));
+        }
+        world.tick_until(world.now.after_ms(59_000));
+        assert_eq!(world.started().len(), 2, "nobody is overdue yet");
+        world.tick_until(world.now.after_ms(60_000));
+        world.deliver_all();
+        assert_eq!((world.is_final(job, 0), world.why(job, 0)), (has_spare, None));
+    }
+}
+
+#[test]
+fn the_outcomes_of_a_liar_leave_room_for_the_right_ones() {
+    let config = Config { outcome_bytes: 0, ..Config::default() };
+    let mut world = World::scored(&[Honest, Verbose, Honest, Honest], &[0, 1, 2, 3], config);
+    world.connect_all();
+    (1..4).for_each(|number| publish(&mut world, number, Some(offer(2))));
+    let job = borrow(&mut world, 30, "2of3");
+    world.finish(job);
+    assert!((0..30).all(|task| is_right(&world, job, task)));
 }

@@ -18,6 +18,8 @@ pub(crate) enum Behaviour {
     Honest,
     /// Computes a wrong outcome; the number says which one.
     Liar(u8),
+    /// Claims a wrong outcome with many files.
+    Verbose,
     /// Its programs end with exit code 1.
     Failing,
     /// Tasks below this index end at a checkpoint of 10 bytes, which is new each time or not.
@@ -123,7 +125,15 @@ impl Worker {
         }
         let lie = if let Behaviour::Liar(lie) = self.behaviour { lie } else { 0 };
         let end = End::Exit(u32::from(self.behaviour == Behaviour::Failing));
-        let outcome = Outcome { end, ..outcome_of(job, task, lie) };
+        let mut outcome = Outcome { end, ..outcome_of(job, task, lie) };
+        if self.behaviour == Behaviour::Verbose {
+            let file = |number| Output {
+                path: format!("{number:0100}"),
+                cid: outcome.stdout,
+                size_bytes: 1,
+            };
+            outcome.outputs = (0..20).map(file).collect();
+        }
         let Some(&(fingerprint, compares)) = self.borrowers.get(&job) else { return outcome };
         let stderr = Cid::of(Codec::Raw, &self.public().0);
         Outcome { fingerprint, stderr, logs: compares.then(Vec::new), ..outcome }
@@ -144,7 +154,8 @@ impl Worker {
                 let replicas = replicas.iter().map(|(t, a)| (*t, *a, reason)).collect();
                 return vec![ToHome::NoResult { job, replicas }];
             }
-            Behaviour::Honest
+            Behaviour::Verbose
+            | Behaviour::Honest
             | Behaviour::Failing
             | Behaviour::Saving { .. }
             | Behaviour::Liar(_)

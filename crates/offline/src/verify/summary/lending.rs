@@ -27,15 +27,17 @@ impl Lending {
     /// `None` if no job could use lenders.
     pub(super) fn of(parts: &[RunPart<'_>]) -> Option<Self> {
         let jobs = parts.iter().map(|part| &part.valid.receipt.body.order.payload);
-        let mut lent = jobs.filter(|job| job.terms.borrows);
+        if !jobs.clone().any(|job| job.terms.borrows) {
+            return None;
+        }
         let mut differences = Vec::new();
         for part in parts {
             let all = part.valid.differences().into_iter();
             differences.extend(all.filter(|differing| part.tasks.contains(&differing.task)));
         }
         Some(Self {
-            min_replicas: lent.clone().map(|job| job.verification.k).min()?,
-            has_unsigned_logs: lent.any(|job| job.compares_native_results()),
+            min_replicas: jobs.clone().map(|job| job.verification.k).min()?,
+            has_unsigned_logs: jobs.clone().any(|job| job.compares_native_results()),
             differences,
         })
     }
@@ -81,6 +83,9 @@ impl Wording<'_> {
         let owners = self.owners(&signers.owners);
         match lending.min_replicas {
             _ if signers.owners.is_subset(&signers.authors) => String::new(),
+            1 if lending.has_unsigned_logs => {
+                format!("{owners} ran the tasks, but did not compare all of them.")
+            }
             1 => format!("A task that ran once rests on one owner's word: {owners}."),
             all if usize::from(all) >= signers.owners.len() => {
                 format!("{owners} got the same bytes.")

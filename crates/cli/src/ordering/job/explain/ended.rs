@@ -93,7 +93,7 @@ impl JobFacts<'_> {
             return Explanation::new("No result.").and(Some(cause));
         }
         if *why == NotAgreed::Dissent && self.borrows() {
-            return self.did_not_repeat();
+            return Self::did_not_repeat();
         }
         if matches!(why, NotAgreed::NoCandidates | NotAgreed::Poison)
             && let Some(explanation) = self.stopped_everywhere(task)

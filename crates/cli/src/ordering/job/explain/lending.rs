@@ -36,10 +36,10 @@ impl JobFacts<'_> {
         Some(wanted.cure(problem, &lender, &self.detail.summary.submitter, self.nodes))
     }
 
-    pub(super) fn did_not_repeat(&self) -> Explanation {
+    pub(super) fn did_not_repeat() -> Explanation {
         Explanation::new(
             "It did not repeat: too few owners got the same result. Nobody is sanctioned for that.",
         )
-        .next(format!("see the files that differ with: polity job get {}", self.id()))
+        .next("make the program repeat, or name the files that need not with --log")
     }
 }

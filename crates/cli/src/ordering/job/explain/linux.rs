@@ -20,11 +20,14 @@ impl JobFacts<'_> {
                 Explanation::new("it needed more memory than it may have there")
                     .next("raise --memory if you set it, or ask the lender for more memory")
             }
-            NoResult::BadProgram | NoResult::HostFailure if self.borrows() => Explanation::new(
-                "it wrote more than the lent disk holds, started too many processes, or could not \
-                 start",
-            )
-            .next("see the lent disk with 'polity lend'; the node's log has the exact cause"),
+            NoResult::LentDiskFull => {
+                Explanation::new("its packages or image, inputs and files exceed the lent disk")
+                    .next("ask the lender to type on their machine: polity lend OWNER --disk SIZE")
+            }
+            NoResult::HostFailure if self.borrows() => {
+                Explanation::new("it started more than 1,024 processes, or the machine failed")
+                    .next("ask the lender for the cause in that node's log")
+            }
             NoResult::Refused if self.borrows() => {
                 Explanation::new("the node has stopped lending to you, or your hours are used up")
                     .next("see who lends to you with: polity lend")

@@ -204,6 +204,7 @@ impl JobFacts<'_> {
             NoResult::MissingObject => "it could not fetch the program or an input".into(),
             NoResult::BadProgram => "it cannot run this kind of program".into(),
             NoResult::HostFailure => "it lacks disk space or memory, or its store failed".into(),
+            NoResult::LentDiskFull => reason.to_string(),
             NoResult::Busy => "it was too busy".into(),
             NoResult::LowPrice => "its price is higher than the job's".into(),
             NoResult::NoCredit => "your credit with its owner is used up".into(),
@@ -258,7 +259,7 @@ impl JobFacts<'_> {
             NoResult::NoCredit => {
                 "pay, or ask for more credit; see what you owe with: polity account list".into()
             }
-            NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy => return None,
+            NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy | NoResult::LentDiskFull => return None,
         })
     }
 

@@ -93,8 +93,13 @@ impl JobFacts<'_> {
         };
         let parties: Vec<_> =
             self.nodes.iter().filter(|node| known(&node.node)).map(|node| node.party).collect();
+        let (needs, submitter) =
+            (&self.detail.order.payload.terms.needs, &self.detail.summary.submitter);
         let late = self.nodes.iter().filter(|node| {
-            node.connected && node.barred_until.is_none() && !parties.contains(&node.party)
+            needs.excludes_owner(submitter, &node.owner).is_none()
+                && node.connected
+                && node.barred_until.is_none()
+                && !parties.contains(&node.party)
         });
         let is_wanted = |node: &_| !self.is_outsider(node) && self.offer_problem(node).is_none();
         let late: Vec<_> = late.map(|node| node.node).filter(is_wanted).collect();

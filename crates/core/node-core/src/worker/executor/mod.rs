@@ -33,7 +33,7 @@ use objects::Cid;
 use protocol::{
     Addition, Job, JobId, LARGE_FILE_RULES, NoResult, Outcome, SizeCaps, TaskIndex, TaskSource,
     TaskSpec, TaskTable,
-    lending::OfferProblem,
+    lending::{Offer, OfferProblem},
     limits,
     port::{PreparedProgram, RunOutput, RunRequest, RunResult, Runtime, SpillDir, StoredInputs},
 };
@@ -74,8 +74,9 @@ pub struct InputMemory<'a> {
     _shared: Arc<SharedFiles>,
 }
 
-/// The runtime in which this node runs a job for the owner of its home, if it lends to that owner.
-pub type LentRuntimes = Arc<dyn Fn(&Job) -> Result<Arc<dyn Runtime>, OfferProblem> + Send + Sync>;
+/// The offer under which this node runs a job for the owner of its home, and that owner's runtime.
+pub type LentRuntimes = Arc<dyn Fn(&Job) -> Result<LentRuntime, OfferProblem> + Send + Sync>;
+pub type LentRuntime = (Offer, Arc<dyn Runtime>);
 
 /// Where a task runs again.
 #[derive(Clone, Copy)]
@@ -179,7 +180,7 @@ impl Executor {
     }
 
     /// The runtime for a native job of another owner.
-    pub(super) fn lent_runtime(&self, job: &Job) -> Result<Arc<dyn Runtime>, OfferProblem> {
+    pub(super) fn lent_runtime(&self, job: &Job) -> Result<LentRuntime, OfferProblem> {
         self.lent.as_ref().filter(|_| job.terms.borrows).ok_or(OfferProblem::Missing)?(job)
     }
 
@@ -257,7 +258,7 @@ impl Executor {
             _ if !job.kind.runs_in_box() => &pool.runtime,
             Some((boxes, takes)) if takes(&job.home) => boxes,
             _ => {
-                let sandbox = self.lent_runtime(job).map_err(|_| NoResult::Refused)?;
+                let (_, sandbox) = self.lent_runtime(job).map_err(|_| NoResult::Refused)?;
                 return sandbox.other_engine(job.engine);
             }
         };
@@ -441,6 +442,11 @@ impl Executor {
         let table = self.table(id, job, from).await?;
         let row = table.row_of(index.0 as usize).ok_or(NoResult::MissingObject)?;
         let common = self.common_files.of(job, &table);
+        let sizes = row.inputs.iter().map(|input| input.size_bytes);
+        let input_bytes = sizes.fold(common.total_bytes, u64::saturating_add);
+        if self.lent_runtime(job).is_ok_and(|(offer, _)| input_bytes > offer.disk_bytes) {
+            return Err(NoResult::LentDiskFull);
+        }
         let borrower = job.terms.borrows.then_some(job.home);
         let program = || self.program_in(&*runtime, job.program_for(&table), borrower, from);
         let inputs = fetch_inputs(job, self.caps_of(job), &common, &row, from);

@@ -38,9 +38,13 @@ impl JobRecord {
         contest.claims.dedup_by_key(|claim| claim.attempt);
     }
 
-    /// Has the home fetch the outputs of every side of a contested task.
+    /// Has the home fetch the outputs of every side of a contested task. Those of lenders stay with
+    /// them until a user asks, because a liar could fill the home's disk without a penalty.
     pub(crate) fn keep_contested(&self, task: TaskIndex, step: &mut StepContext<'_>) {
-        let Some(contest) = self.contests.get(&task).filter(|_| !self.is_of_flow()) else { return };
+        if self.is_of_flow() || self.order.payload.terms.borrows {
+            return;
+        }
+        let Some(contest) = self.contests.get(&task) else { return };
         for outcome in &contest.outcomes {
             let signers = contest.claims.iter().map(|claim| self.reveals.get(claim.reveal));
             let from = signers.map(|batch| batch.statement.by).collect();

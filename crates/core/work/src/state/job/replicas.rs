@@ -96,7 +96,7 @@ impl JobRecord {
         }
         let verification = self.order.payload.verification;
         if self.order.payload.compares_native_results() {
-            return attempts.parties_needed(verification.k);
+            return attempts.parties_needed(verification.k) + attempts.overdue_count();
         }
         let wanted = (verification.k + u16::from(attempts.wants_further)).min(verification.n);
         usize::from(if attempts.dissent { verification.n } else { wanted })
@@ -105,7 +105,9 @@ impl JobRecord {
     /// As [`Self::goal`], but without a further replica that no candidate can run.
     pub(crate) fn minimum(&self, task: TaskIndex, attempts: &TaskAttempts) -> usize {
         let (goal, k) = (self.goal(task, attempts), self.order.payload.verification.k);
-        let may_do_without = !self.order.payload.compares_native_results();
-        if attempts.lacks_candidates && may_do_without { goal.min(k.into()) } else { goal }
+        if self.order.payload.compares_native_results() {
+            return attempts.parties_needed(k);
+        }
+        if attempts.lacks_candidates { goal.min(k.into()) } else { goal }
     }
 }
