@@ -8,6 +8,8 @@ mod fleet;
 mod flows;
 #[path = "forms/kv.rs"]
 mod kv;
+#[path = "forms/lending.rs"]
+mod lending;
 
 use api::request::{
     AnyRequest, Caller, HttpRequest, Request, RequestVisitor, Scope,
@@ -21,19 +23,19 @@ use api::request::{
         GetObject, GetOwnerKeys, GetOwnerTrust, GetPrivateBlocks, GetPrivateFile, GetReceipt,
         GetRights, GetService, GetServiceLog, GetServiceTrust, GetSimulation, GetStatement,
         GetStatus, GetStoreStats, GetTiers, GetTpm, GetTrust, GetTx, GetValidators, GrantReading,
-        HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBorrowers, ListBuckets,
-        ListCompilations, ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants,
-        ListInvitations, ListJobs, ListLenders, ListLosses, ListNodeTasks, ListNodes, ListObjects,
-        ListPins, ListPrograms, ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns,
-        ListSanctions, ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord,
-        NameProgram, OrderJob, PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName,
-        ProveValidators, RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm,
-        RepeatJob, ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
-        SetOffer, StopLending, StoreBucketDirectory, SyncCatalog, TestGvisor, WithdrawInvitation,
+        HasBlocks, Invite, ListAccounts, ListAllocators, ListBlocks, ListBuckets, ListCompilations,
+        ListDisputes, ListDownloads, ListEvidence, ListFailedTasks, ListGrants, ListInvitations,
+        ListJobs, ListLosses, ListNodeTasks, ListNodes, ListObjects, ListPins, ListPrograms,
+        ListProtected, ListRecords, ListRecoveries, ListResults, ListRuns, ListSanctions,
+        ListServices, LocateContent, LocateObject, MeasureLink, MergeRecord, NameProgram, OrderJob,
+        PauseJob, PinBoot, ProposeRecovery, ProveKey, ProveLog, ProveName, ProveValidators,
+        RemoveName, RemoveNode, RemovePin, RemoveService, RemoveSigner, RemoveTpm, RepeatJob,
+        ResumeJob, RunService, SearchNames, SetFaults, SetKeySchedule, SetName,
+        StoreBucketDirectory, SyncCatalog, WithdrawInvitation,
     },
     visit_requests,
 };
-use api::{ClusterChange, Code, JobOrder, TaskOrder, lending::OfferChange};
+use api::{ClusterChange, Code, JobOrder, TaskOrder};
 use identity::{Digest, PublicKey, Signed};
 use objects::{Cid, Codec};
 use protocol::{
@@ -199,6 +201,7 @@ fn forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
     ];
     forms.extend(flows::forms());
     forms.extend(kv::forms());
+    forms.extend(lending::forms());
     forms.extend(fleet::forms());
     forms.extend(catalog_forms());
     forms.extend(live_forms());
@@ -430,19 +433,6 @@ fn live_forms() -> Vec<(AnyRequest, &'static str, &'static str)> {
             "POST /v1/slurm",
             r#"{"change":{"resume":{"name":"a"}}}"#,
         ),
-        (ListBorrowers {}.into_any(), "GET /v1/borrowers", ""),
-        (
-            SetOffer {
-                owner: PublicKey([3; 32]),
-                offer: OfferChange { cores: Some(2), ..Default::default() },
-            }
-            .into_any(),
-            "POST /v1/borrowers",
-            r#"{"owner":"KEY","offer":{"cores":2}}"#,
-        ),
-        (StopLending { owner: PublicKey([3; 32]) }.into_any(), "DELETE /v1/borrowers/KEY", ""),
-        (ListLenders {}.into_any(), "GET /v1/lenders", ""),
-        (TestGvisor {}.into_any(), "GET /v1/gvisor", ""),
         (GetTiers {}.into_any(), "GET /v1/tiers", ""),
         (
             ChangeTiers { change: api::tiers::TierChange::Recall { content: "a".into() } }

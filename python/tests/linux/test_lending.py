@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -14,7 +15,7 @@ from test_cluster import keep_only_shell
 
 import polity
 
-NO_RESULT, REFUSED = 120, 121
+NO_RESULT, REFUSED, USAGE = 120, 121, 125
 ALL_LENDERS = ["--owner=lab-b", "--owner=lab-c", "--owner=lab-d"]
 RDRAND = """
 #include <immintrin.h>
@@ -250,3 +251,36 @@ def test_a_task_sees_nothing_of_the_lender_or_of_another_borrower(labs, out):
     finally:
         other("job", "cancel", job)
         lender("lend", other.name, "--stop")
+
+
+def test_a_boxed_service_runs_under_gvisor_until_lending_stops(labs):
+    author, lender, *_ = labs
+    (author.home / "where").mkdir()
+    (author.home / "where/service.toml").write_text(
+        'image = "../tools.tar"\nentry = ["bash", "-c", "echo; cat /proc/self/mounts"]\n'
+    )
+    author("service", "run", "where", "--owner=lab-b")
+    try:
+        assert " 9p " in author("service", "call", "where", "/").stdout
+        lender("lend", author.name, "--stop")
+        wait_for(lambda: "lend" in said(author("service", "explain", "where", code=None)))
+    finally:
+        author("service", "remove", "where", "--yes")
+
+
+@pytest.mark.parametrize(
+    ("typed", "printed"),
+    [
+        ("tools.tar --each=reads/3.txt -- wc -l {}", "3 3.txt\n"),
+        ("--image say.sh", "said\n"),
+        ("say --each=reads/1.txt", "said 1.txt\n"),
+    ],
+)
+def test_the_command_for_a_program_in_the_wrong_form_works(network, out, typed, printed):
+    author = network[0]
+    for name in ("say", "say.sh"):
+        (author.home / name).write_text("#!/usr/bin/env bash\necho said $@\n")
+    refusal = author("run", "-o", out, *typed.split(), code=USAGE).stderr
+    command = shlex.split(refusal.splitlines()[-1])
+    assert command[0] == "polity"
+    assert author(*command[1:]).stdout == printed

@@ -250,6 +250,13 @@ enum JobCommand {
 }
 
 impl Cli {
+    fn parse_words(
+        words: impl IntoIterator<Item = impl Into<OsString>>,
+    ) -> Result<Self, clap::Error> {
+        let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+        Self::try_parse_from(&words).or_else(|error| respelled_run(&words).ok_or(error))
+    }
+
     /// The directory of `--network`, which has all that a guest needs, or else that of `--data`.
     fn named_directory(&self) -> Result<Option<PathBuf>, Failure> {
         let Some(name) = &self.network else { return Ok(self.data.clone()) };
@@ -478,8 +485,7 @@ fn respelled_run(args: &[OsString]) -> Option<Cli> {
 /// Executes the command line.
 pub(crate) fn run(args: Vec<OsString>, launch: &dyn Launch) -> Exit {
     let json = args.iter().take_while(|arg| *arg != "--").any(|arg| arg == "--json");
-    let parsed = Cli::try_parse_from(&args).or_else(|error| respelled_run(&args).ok_or(error));
-    let cli = match parsed {
+    let cli = match Cli::parse_words(&args) {
         Ok(cli) => cli,
         Err(error) => {
             let advice = file_like_option(&args, &error)

@@ -34,7 +34,8 @@ fn runs_tasks_and_services(isolation: &str) {
     );
     node.polity(&["service", "pack", "count", "--name", "count"]).ok();
     let run = ["run", "box:count", "--each", "in/*.txt", "--arg", "{}", "-o", "out"];
-    assert!(node.polity(&[&run[..], &["--verify", "2of2"]].concat()).err.contains("not compared"));
+    let compared = node.polity(&[&run[..], &["--verify", "2of2"]].concat());
+    assert!(compared.err.contains("does not lend to you"), "{}", compared.err);
     assert!(node.polity(&run).ok().err.contains("one machine's word"));
     assert_eq!(shell(&dir, "cat out/*.txt/lines"), "1\n2\n3\n");
     node.polity(&["verify", "out"]).ok();

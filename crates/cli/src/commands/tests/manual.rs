@@ -23,7 +23,7 @@ fn every_command_in_the_manual_parses() {
         for line in shell_lines(&fs::read_to_string(&page).unwrap()) {
             for words in polity_commands(&line) {
                 count += 1;
-                if let Some(error) = Cli::try_parse_from(&words).err().filter(is_mistake) {
+                if let Some(error) = Cli::parse_words(&words).err().filter(is_mistake) {
                     invalid.push(format!("{}: {line}\n{error}", page.display()));
                 }
             }

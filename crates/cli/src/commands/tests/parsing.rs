@@ -302,7 +302,7 @@ fn check_example(words: &str, line: &str) {
         let plain = plain.replace('"', "").replace("bafy…", cid);
         let plain =
             plain.replace("z6Mk…", &identity::SecretKey::from_seed([1; 32]).public().to_string());
-        if let Err(error) = Cli::try_parse_from(plain.split_whitespace()) {
+        if let Err(error) = Cli::parse_words(plain.split_whitespace()) {
             panic!("{words}: {plain}: {error}");
         }
     }

@@ -51,7 +51,7 @@ impl Worker {
         if self.parts.control.serves_only_owner() {
             return Err("this node runs jobs only for its owner");
         }
-        if job.kind.runs_in_box() {
+        if job.kind.is_linux_or_image() {
             // An offer bounds the time, in place of `max_task_ms`.
             let is_from_borrower = roster.owner_of(&job.home) == Some(Job::submitter(order));
             let is_lent = is_from_borrower && self.parts.executor.lent_runtime(job).is_ok();
