@@ -24,6 +24,7 @@ impl Body {
             || !self.verdicts.is_empty();
         let claims_draw = agreed().any(|task| !task.skipped.is_empty())
             || settled.values().any(|task| task.first.is_some());
+        let claims_difference = !self.contests.is_empty() || !self.dissent.is_empty();
         let is_compared = job.compares_native_results();
         let reason = if claims_dispute {
             "it claims a dispute about a native task"
@@ -31,7 +32,7 @@ impl Body {
             "it does not prove that the ledger admitted the lenders"
         } else if is_compared && claims_draw {
             "it claims that lenders were drawn"
-        } else if !is_compared && !(self.contests.is_empty() && self.dissent.is_empty()) {
+        } else if !is_compared && claims_difference {
             "it claims a difference, but each task ran once"
         } else {
             return match contests.iter().find(|(_, sides)| sides.len() < 2) {

@@ -1,10 +1,7 @@
 //! Every `polity` command in a code block of the manual parses, even if no test can run it.
 
 use crate::commands::Cli;
-use clap::{
-    Parser,
-    error::{ContextKind, ErrorKind},
-};
+use clap::error::{ContextKind, ErrorKind};
 use std::{env, fs, mem, path::PathBuf};
 
 #[test]
