@@ -80,11 +80,11 @@ pub(crate) async fn a_task_without_end_is_stopped_and_its_neighbour_goes_on() {
     for (script, reason) in [
         ("dd if=/dev/zero of=/dev/null bs=1024M count=1", NoResult::HostOutOfMemory),
         ("dd if=/dev/zero of=/dev/shm/file bs=1M count=1024", NoResult::HostOutOfMemory),
-        ("head -c 32000000 /dev/zero > /tmp/file", NoResult::HostFailure),
-        ("head -c 32000000 /dev/zero > /app/file", NoResult::HostFailure),
-        ("exec > file; rm file; head -c 32000000 /dev/zero", NoResult::HostFailure),
-        ("seq 6000 | while read name; do echo -n > $name; done", NoResult::HostFailure),
-        ("yes | head -c 32000000", NoResult::HostFailure),
+        ("head -c 32000000 /dev/zero > /tmp/file", NoResult::LentDiskFull),
+        ("head -c 32000000 /dev/zero > /app/file", NoResult::LentDiskFull),
+        ("exec > file; rm file; head -c 32000000 /dev/zero", NoResult::LentDiskFull),
+        ("seq 6000 | while read name; do echo -n > $name; done", NoResult::LentDiskFull),
+        ("yes | head -c 32000000", NoResult::LentDiskFull),
     ] {
         let task = machine.shell(&format!("{script}; sleep 60"));
         assert_eq!(runtime.run(task).await, no_result(reason), "{script}");
@@ -140,11 +140,11 @@ pub(crate) async fn sizes_are_checked_first_and_old_images_make_room() {
     let sandbox = machine.boxes.sandbox("borrower", Share { disk_bytes, ..SHARE }, fetch);
     let runtime = images_of(&sandbox);
     let large = with_stored_input(&machine, disk_bytes + 1, machine.shell(":"));
-    assert_eq!(runtime.run(large).await, no_result(NoResult::HostFailure));
+    assert_eq!(runtime.run(large).await, no_result(NoResult::LentDiskFull));
     let large = request(lock_of(disk_bytes).to_string().into());
     assert_eq!(
         sandbox.run(RunRequest { args: vec!["true".into()], ..large }).await,
-        no_result(NoResult::HostFailure)
+        no_result(NoResult::LentDiskFull)
     );
     assert!(fetched.is_empty());
     let [second, third] = [machine.add_image("second").await, machine.add_image("third").await];
@@ -163,7 +163,7 @@ pub(crate) async fn sizes_are_checked_first_and_old_images_make_room() {
     }
     sandbox.set_share(Share { disk_bytes: MIB, ..SHARE });
     let task = request(bytes_of(shell(third, ":")));
-    assert_eq!(runtime.run(task).await, no_result(NoResult::HostFailure));
+    assert_eq!(runtime.run(task).await, no_result(NoResult::LentDiskFull));
 }
 
 fn lock_of(size_bytes: u64) -> Lock {

@@ -43,6 +43,7 @@ use node_core::{
 use objects::Cid;
 use protocol::{
     fleet::Labels,
+    lending::OfferProblem,
     port::Blobs,
     service::{Features, Service},
 };
@@ -246,8 +247,9 @@ impl Services {
         let boxes = match self.accepted_boxes(self.is_own(owner)) {
             Some(boxes) => boxes.clone(),
             None if self.is_own(owner) => return Err(NOT_ACCEPTED.into()),
-            None => (self.lent.of)(&owner).map_err(|problem| {
-                format!("its owner {problem} (see 'polity lend --help' on that machine)")
+            None => (self.lent.of)(&owner).map_err(|problem| match problem {
+                OfferProblem::Missing => format!("{NOT_ACCEPTED}; 'polity lend' would admit you"),
+                problem => format!("its owner {problem}"),
             })?,
         };
         boxes.support().await.map(|_| boxes)
