@@ -67,7 +67,9 @@ def said(done):
 
 def test_a_script_is_agreed_by_lenders_who_had_no_packages(labs, out):
     author, *lenders = labs
-    (author.home / "count.sh").write_text("wc -l < $1 > n; echo $SRANDOM >> n; cat /proc/uptime >&2")
+    (author.home / "count.sh").write_text(
+        "wc -l < $1 > n; echo $SRANDOM >> n; cat /proc/uptime >&2"
+    )
     command = ["run", "count.sh", "--each=reads/*", "--verify=2of3", *ALL_LENDERS]
     author(*command, "-o", out)
     author("run", "count.sh", "--each=reads/*", "-o", out.with_name("home"))

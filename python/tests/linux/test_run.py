@@ -130,9 +130,7 @@ def test_steps_of_both_kinds_read_each_other(user, project):
 def test_bad_options_and_inputs_are_refused_before_any_download(new_user, tmp_path):
     user = new_user(tmp_path / "environments")
     write(tmp_path, {"a.R": "1", "a.py": "1", "a.jl": "1"})
-    refused = (
-        "--private --witness --verify=1of3 --segments=2 --fuel=1T --gpus=1 --price=1"
-    )
+    refused = "--private --witness --verify=1of3 --segments=2 --fuel=1T --gpus=1 --price=1"
     cases = [(f"a.R {word}", f"{word.split('=')[0]} does not work") for word in refused.split()]
     for line, expected in [
         *cases,
