@@ -37,14 +37,14 @@ impl TaskAttempts {
         usize::from(k) + self.live_outcomes().count() - equal
     }
 
-    /// For each of these, one more party runs the task.
+    /// The number of overdue replicas that still run. The home asks one more party for each.
     pub(crate) fn overdue_count(&self) -> usize {
         let running =
             self.replicas.iter().filter(|replica| replica.live && replica.commit.is_none());
         running.filter(|replica| replica.overdue).count()
     }
 
-    /// Whether `k` replicas have revealed this outcome, once one more has.
+    /// Whether one more reveal of this outcome would give it `k` replicas.
     pub(crate) fn is_completed_by(&self, outcome: OutcomeDigest, k: u16) -> bool {
         let equal = self.replicas.iter().filter(|replica| replica.outcome() == Some(outcome));
         equal.count() + 1 >= usize::from(k)
@@ -75,7 +75,7 @@ impl JobRecord {
         failed.map(|(candidate, _)| self.party(*candidate)).collect::<BTreeSet<_>>().len()
     }
 
-    /// Has the receipt keep the results of a native task that is about to end, if they differ.
+    /// Keeps the results of a native task that is about to end for the receipt, if they differ.
     /// Returns whether they do.
     pub(crate) fn keep_differing_results(&mut self, task: TaskIndex) -> bool {
         let differ = self.order.payload.compares_native_results()
@@ -88,8 +88,8 @@ impl JobRecord {
 }
 
 impl Work {
-    /// Marks the replicas of a native task that are overdue, and sets a timer for the others. They
-    /// keep running, because a lender that answers at once may be lying.
+    /// Marks the replicas of a native task that are overdue, and sets a timer for the others. An
+    /// overdue replica keeps running, because a lender that answers at once may be lying.
     pub(crate) fn watch_slow_lenders(
         &mut self,
         job: JobId,
