@@ -27,6 +27,7 @@ mod models;
 mod notices;
 mod npm;
 mod package;
+mod packaged_examples;
 mod planted;
 mod preload;
 pub mod project;

@@ -2,7 +2,7 @@
 //! the binary prints, the Python wheel, and the packages of the interpreters.
 
 use crate::{
-    interpreter_package, models, notices,
+    interpreter_package, models, notices, packaged_examples,
     project::{Project, cargo},
     python_package,
     steps::{Steps, succeeds},
@@ -38,6 +38,7 @@ pub(crate) fn run(project: &Project, steps: &mut Steps, args: &[String]) -> anyh
     let release = project.target.join("release");
     write_assets(&release.join("polity"), &release.join("assets"))?;
     models::copy_installed(project, &release.join("assets/models"))?;
+    packaged_examples::copy(project, steps, &release.join("assets"))?;
     let notices = release.join("assets/NOTICES");
     notices::write(project, steps, &notices)?;
     let wheel = python_package::wheel(project, steps, &release.join("polity"), &notices)?;
@@ -133,7 +134,7 @@ mod tests {
         let mut built: Vec<_> =
             SHELLS.iter().map(|s| format!("assets/completions/polity.{s}")).collect();
         built.extend(["polity".into(), "assets/man/*.1".into(), "assets/models/*".into()]);
-        built.push("assets/NOTICES".into());
+        built.extend(["assets/NOTICES".into(), "assets/examples/**/*".into()]);
         for source in sources {
             match source.strip_prefix("target/release/") {
                 Some(packed) => built.retain(|name| name != packed),

@@ -3,7 +3,7 @@
 use crate::{
     debian,
     installation::install_once,
-    models,
+    models, packaged_examples,
     project::Project,
     steps::{Steps, succeeds},
 };
@@ -120,6 +120,7 @@ pub(crate) fn wheel(
     fs::create_dir_all(&scripts)?;
     fs::copy(binary, scripts.join("polity")).with_context(|| binary.display().to_string())?;
     models::copy_installed(project, &scripts.with_file_name("data/share/polity"))?;
+    packaged_examples::copy(project, steps, &scripts.with_file_name("data/share/doc/polity"))?;
     let about = built.join(&name).join(format!("{name}.dist-info/WHEEL"));
     let text = fs::read_to_string(&about).with_context(|| about.display().to_string())?;
     let tag = format!("py3-none-{platform}");
