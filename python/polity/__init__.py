@@ -39,4 +39,4 @@ __all__ = [
     "verify",
 ]
 # That of the program: `cargo xtask package` puts both into one wheel.
-__version__ = "0.4.0"
+__version__ = "0.5.0"
