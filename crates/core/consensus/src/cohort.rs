@@ -7,11 +7,11 @@ use crate::mempool::Mempool;
 use commonware_macros::select;
 use commonware_runtime::Clock;
 use identity::Digest;
-use protocol::Cohort;
+use protocol::{Cohort, TxPool};
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
-/// However the transactions trickle in, none waits longer than this many times their patience.
-const MAX_PATIENCES: u32 = 4;
+/// A cohort waits at most this many times its patience, even if transactions keep arriving.
+const MAX_WAIT_FACTOR: u32 = 4;
 
 /// The transactions of the mempool that wait for others. All commands share this set, and the latest
 /// transaction sets its size and patience.
@@ -22,21 +22,21 @@ pub(crate) struct WaitingCohort {
 }
 
 impl WaitingCohort {
-    /// Ends the wait if the cohort is complete.
+    /// Releases the cohort if that completes it.
     pub(crate) fn add(&mut self, tx: Digest, cohort: Cohort) {
         self.txs.insert(tx);
         self.patience_ms = cohort.patience_ms;
         if self.txs.len() >= cohort.size as usize {
-            self.end();
+            self.release();
         }
     }
 
-    pub(crate) fn end(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.txs.clear();
     }
 
-    pub(crate) fn retain(&mut self, is_waiting: impl Fn(&Digest) -> bool) {
-        self.txs.retain(is_waiting);
+    pub(crate) fn keep_pooled(&mut self, pool: &TxPool) {
+        self.txs.retain(|tx| pool.contains(tx));
     }
 
     pub(crate) fn contains(&self, tx: &Digest) -> bool {
@@ -54,7 +54,7 @@ impl WaitingCohort {
 }
 
 /// Releases each cohort that stays incomplete, because a sender is dead or slow.
-pub(crate) async fn end_incomplete(clock: impl Clock, mempool: Arc<Mempool>) -> &'static str {
+pub(crate) async fn release_incomplete(clock: impl Clock, mempool: Arc<Mempool>) -> &'static str {
     let arrivals = mempool.cohort_arrivals();
     let mut deadline = None;
     loop {
@@ -65,7 +65,7 @@ pub(crate) async fn end_incomplete(clock: impl Clock, mempool: Arc<Mempool>) -> 
             continue;
         };
         let now = clock.current();
-        let latest = *deadline.get_or_insert(now + patience * MAX_PATIENCES);
+        let latest = *deadline.get_or_insert(now + patience * MAX_WAIT_FACTOR);
         let left = latest.duration_since(now).unwrap_or_default();
         select! {
             _ = clock.sleep(patience.min(left)) => {

@@ -483,7 +483,7 @@ impl<E: Runtime> EngineBuilder<E> {
             context.spawn(move |clock| control_time_scale(clock, time_scale, mempool, connections)),
         );
         let (context, mempool) = (self.context.child("cohorts"), self.setup.mempool.clone());
-        let task = context.spawn(move |clock| crate::cohort::end_incomplete(clock, mempool));
+        let task = context.spawn(move |clock| crate::cohort::release_incomplete(clock, mempool));
         self.add_task("releasing cohorts", task);
     }
 

@@ -90,7 +90,7 @@ impl Mempool {
         if let Some(peer) = from.filter(|_| !ticket.is_parked) {
             self.gossip_budgets.lock().refund(&peer, cost);
         }
-        if let Some(cohort) = ticket.cohort.filter(|_| is_new) {
+        if is_new && let Some(cohort) = ticket.cohort {
             state.cohort.add(digest, cohort);
             self.cohort_arrivals.raise();
         }
@@ -159,7 +159,7 @@ impl Mempool {
     }
 
     pub(crate) fn release_cohort(&self) {
-        self.state.lock().cohort.end();
+        self.state.lock().cohort.release();
         self.changes.raise();
     }
 
@@ -171,7 +171,7 @@ impl Mempool {
         for digest in digests {
             has_changed |= pool.park(digest);
         }
-        cohort.retain(|digest| pool.contains(digest));
+        cohort.keep_pooled(pool);
         drop(state);
         if has_changed {
             self.changes.raise();
@@ -183,7 +183,7 @@ impl Mempool {
         let mut state = self.state.lock();
         let State { pool, cohort, .. } = &mut *state;
         digests.into_iter().for_each(|digest| pool.remove(&digest));
-        cohort.retain(|digest| pool.contains(digest));
+        cohort.keep_pooled(pool);
         drop(state);
         self.changes.raise();
     }
@@ -195,7 +195,7 @@ impl Mempool {
         let State { pool, holdback, cohort, .. } = &mut *state;
         let foreign_txs = digests.iter().filter(|digest| !pool.is_local(digest)).count();
         pool.finalize(Height(height), digests);
-        cohort.retain(|digest| pool.contains(digest));
+        cohort.keep_pooled(pool);
         let is_due = holdback.count_block(foreign_txs, |digest| pool.contains(digest));
         drop(state);
         if is_due {

@@ -11,7 +11,7 @@ use protocol::{
 /// The extra cost of a transaction that is not refundable: every node applies and stores it. A peer
 /// can send a validator about 80 at once, and then four a second.
 const ADMINISTRATIVE_COST: u64 = 400;
-/// Every device of a command pays for each block, so a wider command waits longer to fill one.
+/// Every device must process every block, so a command for more devices waits longer to fill one.
 const PATIENCE_MS_PER_DEVICE: u32 = 2;
 const MAX_PATIENCE_MS: u32 = 500;
 /// Validators that cannot follow these rules would time out a leader that waits for a cohort.
@@ -68,7 +68,7 @@ impl Ledger {
             party: signer(tx.tx(), self.rules_of_next_block())
                 .and_then(|key| self.party_of_signer(&key)),
             is_parked,
-            cohort: self.cohort_of(tx.tx()).filter(|_| !is_parked),
+            cohort: if is_parked { None } else { self.cohort_of(tx.tx()) },
         })
     }
 
