@@ -102,7 +102,7 @@ fn the_signers_of_another_network_have_no_seats_among_the_labs() {
 fn a_file_of_labs_must_be_valid_and_have_only_linux_jobs() {
     let project = repeated_by(&[]);
     project.write(LABS, witnessed::confirmed_by(&[102]).encode());
-    project.expect(123, &["labs.polity", "no Linux tasks"]);
+    project.expect(123, &["labs.polity", "not a Linux job"]);
     project.write(LABS, "damaged");
     project.expect(123, &["labs.polity"]);
 }

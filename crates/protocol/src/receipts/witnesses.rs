@@ -191,7 +191,7 @@ impl CheckedWitnesses {
         let body = &receipt.body;
         let kind = body.order.payload.kind;
         if self.labs_genesis.is_some() && kind != Kind::Linux {
-            return Err(invalid("one of the jobs has no Linux tasks"));
+            return Err(invalid("one of the jobs is not a Linux job"));
         }
         if self.labs_genesis.is_none() && !kind.is_compared() {
             return Err(invalid("one of the jobs is not deterministic"));

@@ -66,8 +66,10 @@ impl Witnessing {
         let body = &receipt.body;
         let mut history = witnesses.history.clone();
         let kind = body.order.payload.kind;
-        let genesis = witnesses.labs_genesis().filter(|_| kind == Kind::Linux);
-        let genesis = genesis.unwrap_or(&body.genesis);
+        let genesis = match witnesses.labs_genesis() {
+            Some(labs) if kind == Kind::Linux => labs,
+            _ => &body.genesis,
+        };
         // The founder of that network could give its node any owner's key.
         let is_foreign = genesis.network() != report.network;
         if !is_foreign {
@@ -90,7 +92,7 @@ impl Witnessing {
         let mut tasks = BTreeMap::new();
         for outcome in body.all_outcomes().filter(|outcome| is_selected(outcome.task)) {
             let Outcome { job, task, fingerprint, .. } = *outcome;
-            let settled = report.settled.get(&task).filter(|_| !is_foreign);
+            let settled = if is_foreign { None } else { report.settled.get(&task) };
             let executors = settled.into_iter().flat_map(|task| &task.executors);
             let key = if witnesses.results.is_empty() { None } else { key_of(task) };
             let repeated = key.and_then(|key| witnesses.results.get(&key)).into_iter().flatten();
@@ -144,9 +146,8 @@ impl Witnessing {
     /// Whether so many owners dissent from a result that it cannot get a majority.
     pub fn is_refuted(&self) -> bool {
         self.refutable().any(|task| {
-            let may_confirm =
-                |owner: &PublicKey| task.is_confirmed_by(owner) || !task.is_computed_by(owner);
-            !task.dissent.is_empty() && !self.validators.is_majority(may_confirm)
+            !task.dissent.is_empty()
+                && !self.validators.is_majority(|owner| task.may_confirm(owner))
         })
     }
 
@@ -164,7 +165,8 @@ impl Witnessing {
     }
 
     fn refutable(&self) -> impl Iterator<Item = &TaskWitnesses> {
-        self.short_of_majority().filter(|_| !self.is_native).map(|(_, task)| task)
+        let tasks = if self.is_native { None } else { Some(self.short_of_majority()) };
+        tasks.into_iter().flatten().map(|(_, task)| task)
     }
 
     /// The number of tasks that an owner has confirmed.
@@ -185,6 +187,11 @@ impl TaskWitnesses {
 
     pub fn is_computed_by(&self, owner: &PublicKey) -> bool {
         self.is_confirmed_by(owner) || self.dissent.iter().any(|(other, _)| other == owner)
+    }
+
+    /// Whether the owner has confirmed the task, or has not answered yet.
+    pub fn may_confirm(&self, owner: &PublicKey) -> bool {
+        self.is_confirmed_by(owner) || !self.is_computed_by(owner)
     }
 }
 
