@@ -76,6 +76,11 @@ pub fn labs_file(dir: &Path) -> PathBuf {
     own_file(dir, Witnesses::LABS_FILE_NAME)
 }
 
+/// The files of witnesses and of labs.
+pub fn witness_files(dir: &Path) -> [PathBuf; 2] {
+    [dir.join(Witnesses::FILE_NAME), labs_file(dir)]
+}
+
 fn own_file(dir: &Path, name: &str) -> PathBuf {
     match crate::recorded::root_of(dir) {
         Some(_) => dir.join(name),

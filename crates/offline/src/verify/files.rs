@@ -12,7 +12,7 @@ use crate::{
     thread_pool::ThreadPool,
 };
 use objects::Cid;
-use protocol::{Body, Kind, Output, Witnesses, port::Parallel};
+use protocol::{Body, Kind, Output, port::Parallel};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -232,11 +232,9 @@ pub(super) fn line_ends(path: &Path, signed: &Cid) -> Option<&'static str> {
 /// Files below `dir` that are neither signed nor written by `run` for itself. A directory that is
 /// unreadable, or beyond the limit, is listed in place of its files.
 pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
-    let own = [
+    let mut own = vec![
         dir.join(RECEIPT),
         dir.join(EVIDENCE),
-        dir.join(Witnesses::FILE_NAME),
-        layout::labs_file(dir),
         dir.join(OWN_DIR).join("job"),
         dir.join(OWN_DIR).join(LOCK),
         dir.join(OWN_DIR).join(WRITTEN),
@@ -244,6 +242,7 @@ pub(super) fn unknown_files(dir: &Path, receipt: &Path, known: &BTreeSet<PathBuf
         CollectRecord::path_in(dir),
         receipt.to_path_buf(),
     ];
+    own.extend(layout::witness_files(dir));
     let page = dir.join(PAGE);
     let receipts = dir.join(OWN_DIR).join(RECEIPTS);
     let mut found = Vec::new();

@@ -36,26 +36,29 @@ impl LabsFile {
         })
     }
 
-    /// Runs `check` for the results in `dir`, and adds their labs. Linux tasks may have been signed in
-    /// any network, if the labs belong to the reader's or `takes_any_network` is set.
+    /// Runs `check` for the results in `dir`, and attaches the labs' receipts to Linux results.
+    /// A Linux receipt may be from any network if the reader named the labs' network, or if it is a
+    /// step of a study.
     pub(super) fn check_with(
         dir: &Path,
         pins: &NetworkPins,
-        takes_any_network: bool,
+        is_in_study: bool,
         check: impl Fn(&NetworkPins) -> Result<Checked, Failure>,
     ) -> Result<Checked, Failure> {
         let labs = Self::read(dir, pins).map(Arc::new);
-        let is_lenient = takes_any_network
-            || matches!(labs.as_deref(), Some(Self::Valid { is_pinned: true, .. }));
+        let is_lenient =
+            is_in_study || matches!(labs.as_deref(), Some(Self::Valid { is_pinned: true, .. }));
         let refuse_others = pins.refuse_others && !is_lenient;
         let mut checked = check(&NetworkPins { refuse_others, ..pins.clone() })?;
         let mut receipts = checked.valid_receipts_mut();
         let is_linux = !receipts.is_empty()
             && receipts.iter().all(|valid| valid.receipt.body.order.payload.kind == Kind::Linux);
-        let is_pinned = !receipts.is_empty() && receipts.iter().all(|it| it.pinned_by.is_some());
+        let are_receipts_pinned =
+            !receipts.is_empty() && receipts.iter().all(|valid| valid.pinned_by.is_some());
         if is_linux {
             receipts.iter_mut().for_each(|valid| valid.labs.clone_from(&labs));
-        } else if refuse_others != pins.refuse_others && !is_pinned {
+        } else if refuse_others != pins.refuse_others && !are_receipts_pinned {
+            // Only Linux receipts may be from another network, so check this one strictly.
             return check(pins);
         }
         Ok(checked)

@@ -181,11 +181,12 @@ fn check_place(
     place: &Path,
     outputs: Option<&Path>,
     pins: &NetworkPins,
-    takes_any_network: bool,
+    is_in_study: bool,
     verify: Verify,
 ) -> Result<Checked, Failure> {
-    let dir = outputs.or(place.parent().filter(|_| !place.is_dir())).unwrap_or(place);
-    LabsFile::check_with(dir, pins, takes_any_network, |pins| {
+    let own_dir = if place.is_dir() { place } else { place.parent().unwrap_or(place) };
+    let dir = outputs.unwrap_or(own_dir);
+    LabsFile::check_with(dir, pins, is_in_study, |pins| {
         check_receipts(place, outputs, pins, verify)
     })
 }

@@ -168,7 +168,9 @@ impl Summary {
                     true => "the owners whose keys you gave",
                     false => TRUSTED_LABS,
                 };
-                format!("the author for the data and the choice of packages, and {labs}.")
+                format!(
+                    "the author for the data and the choice of packages. You also trust {labs}."
+                )
             }
             Verdict::Confirmed => "that the signers really repeated this, and the author for the \
                 data. Their keys must not come from the author."

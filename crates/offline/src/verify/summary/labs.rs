@@ -84,7 +84,8 @@ impl LabFindings {
     pub(super) fn add(&mut self, part: &RunPart<'_>, task: TaskIndex, witnessing: &Witnessing) {
         let (found, validators) = (&witnessing.tasks[&task], &witnessing.validators);
         self.owners.extend(found.confirmed.iter().map(|(_, owner)| *owner));
-        let seats = (validators.seats_of(|it| found.is_confirmed_by(it)), validators.validators);
+        let seats =
+            (validators.seats_of(|owner| found.is_confirmed_by(owner)), validators.validators);
         self.min_seats = Some(seats.min(self.min_seats.unwrap_or(seats)));
         let body = &part.valid.receipt.body;
         let Some(signed) = part.valid.report.result_of(body, task) else { return };
@@ -104,13 +105,17 @@ impl LabFindings {
 
     /// Whether the step has receipts of labs that may count for this reader.
     pub(super) fn has_receipts(&self) -> bool {
-        self.is_pinned().is_some()
+        matches!(self.network, Some((_, Standing::Pinned | Standing::Unpinned)))
     }
 
-    /// Whether the reader trusts the network of those receipts.
-    pub(super) fn is_pinned(&self) -> Option<bool> {
-        let (_, standing) = self.network?;
-        (standing != Standing::Foreign).then_some(standing == Standing::Pinned)
+    /// Whether the reader has named the step's network: that of its labs, or else that of its
+    /// receipt.
+    pub(super) fn is_network_pinned(&self, is_receipt_pinned: bool) -> bool {
+        match self.network {
+            Some((_, Standing::Pinned)) => true,
+            Some((_, Standing::Unpinned)) => false,
+            Some((_, Standing::Foreign)) | None => is_receipt_pinned,
+        }
     }
 
     fn has_majority(&self) -> bool {
@@ -166,11 +171,14 @@ impl Wording<'_> {
                  not count.",
                 text::short_id(network)
             ));
-        } else if labs.is_pinned() == Some(false) && signers.needs_no_network && labs.has_majority()
+        } else if matches!(labs.network, Some((_, Standing::Unpinned)))
+            && signers.needs_no_network
+            && labs.has_majority()
         {
             doubts.push(format!(
-                "Labs have repeated this, but anybody may have founded their network. Ask a member \
-                 whom you know, not the author, for its hash, and {how}."
+                "Labs have repeated this, but anyone could have created their network, including \
+                 the author. Get its hash from a member whom you know, not from the author, and \
+                 {how}."
             ));
         } else if labs.has_majority() && labs.has_altered_packages {
             doubts.push(
@@ -193,7 +201,7 @@ impl Wording<'_> {
         let labs = &signers.labs;
         let is_shown = labs.has_receipts() && !signers.has_untrusted_network;
         let mut sentences = Vec::new();
-        if let Some((seats, validators)) = labs.min_seats.filter(|_| is_shown) {
+        if is_shown && let Some((seats, validators)) = labs.min_seats {
             let validators = plural(validators, "validator");
             sentences.push(match self.owners(&labs.owners) {
                 owners if owners.is_empty() => "No lab got these bytes.".into(),
@@ -209,7 +217,7 @@ impl Wording<'_> {
                 ),
             });
             if signers.is_network_unpinned && !signers.is_vouched_for() {
-                sentences.push("Anybody may have founded their network, under any names.".into());
+                sentences.push("Anyone could have created their network, under any names.".into());
             }
         }
         sentences.extend(self.lab_differences(true));

@@ -288,7 +288,7 @@ impl Summary {
         let exit = match checked.exit() {
             _ if !failures.is_empty() => Exit::Unverified,
             exit @ (Exit::Success | Exit::Unpinned) => {
-                let is_pinned = signers.labs.is_pinned().unwrap_or(exit == Exit::Success);
+                let is_pinned = signers.labs.is_network_pinned(exit == Exit::Success);
                 match is_pinned || signers.is_vouched_for() || signers.needs_no_network {
                     true => Exit::Success,
                     false => Exit::Unpinned,

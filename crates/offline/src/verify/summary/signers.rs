@@ -34,11 +34,11 @@ pub(super) struct Signers {
     pub(super) authors: BTreeSet<PublicKey>,
     /// The owners that got the receipt's result for some task.
     pub(super) owners: BTreeSet<PublicKey>,
-    /// Those among them that signed the receipt itself.
+    /// The `owners` that signed the receipt itself.
     pub(super) executors: BTreeSet<PublicKey>,
-    /// Node and owner of each.
+    /// The nodes of `owners`, each with its owner.
     pub(super) nodes: BTreeSet<(PublicKey, PublicKey)>,
-    /// Those among them that own validators.
+    /// The `owners` that own validators.
     pub(super) witnesses: BTreeSet<PublicKey>,
     /// The smallest number of owners, without the author, that computed a task.
     pub(super) min_others: Option<usize>,
@@ -199,7 +199,7 @@ impl Signers {
         let report = &part.valid.report;
         self.names.extend(part.valid.owners().0);
         self.names.extend(witnessing.names.clone());
-        let is_pinned = self.labs.is_pinned().unwrap_or(part.valid.pinned_by.is_some());
+        let is_pinned = self.labs.is_network_pinned(part.valid.pinned_by.is_some());
         self.is_network_unpinned |= !is_pinned || review.has_genesis_file;
         self.is_beyond_audits |= report.warnings.contains(&Warning::BeyondVerdicts);
         self.doubt = self.doubt.or(witnessing.doubt);
@@ -252,7 +252,7 @@ impl Signers {
         // for its node in the file.
         let trusts_ledger = !self.is_network_unpinned && witnessing.doubt.is_none();
         let genesis = part.valid.labs_genesis().unwrap_or(&body.genesis);
-        let membership = body.membership.as_ref().filter(|_| !witnessing.is_foreign);
+        let membership = if witnessing.is_foreign { None } else { body.membership.as_ref() };
         let pin_of = |(node, owner): &(PublicKey, PublicKey)| {
             let mut founders = genesis.founders.iter();
             let speaks_for_owner = match trusts_ledger {
@@ -335,9 +335,11 @@ impl Signers {
             self.owners.extend(owners);
             self.executors.extend(executors().map(|(_, owner)| *owner));
             self.witnesses.extend(counted.iter().map(|(_, owner)| *owner));
-            for (owner, _) in witnesses.dissent.iter().filter(|_| !is_linux) {
-                self.dissenters.insert(*owner);
-                self.has_open_dissent |= verdict < Verdict::Witnessed || pins.contains(owner);
+            if !is_linux {
+                for (owner, _) in &witnesses.dissent {
+                    self.dissenters.insert(*owner);
+                    self.has_open_dissent |= verdict < Verdict::Witnessed || pins.contains(owner);
+                }
             }
             if let Some(unvouched) = &mut self.unvouched_tasks {
                 *unvouched += usize::from(!has_most_pins(&nodes));
@@ -346,7 +348,7 @@ impl Signers {
         }
     }
 
-    /// Notes the nodes and owners that have most validators for a task, and returns its verdict.
+    /// Records that `signers` own most validators for a task, and returns the task's verdict.
     fn add_majority(
         &mut self,
         witnessing: &Witnessing,
