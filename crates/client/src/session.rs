@@ -53,8 +53,7 @@ pub struct FinishedJob {
 /// Where the job of a run comes from.
 enum Start {
     Order(Box<Job>),
-    /// The same job if it is running, or else a new one.
-    Running,
+    RunningOrNew,
     Earlier(JobId),
 }
 
@@ -198,14 +197,8 @@ impl<N: NodeApi> Session<N> {
         dir: &Path,
         observer: &mut dyn Observer,
     ) -> Result<FinishedJob, Failure> {
-        self.run_from(
-            order.map_or(Start::Running, |job| Start::Order(job.into())),
-            plan,
-            options,
-            dir,
-            observer,
-        )
-        .await
+        let start = order.map_or(Start::RunningOrNew, |job| Start::Order(job.into()));
+        self.run_from(start, plan, options, dir, observer).await
     }
 
     /// The job that was submitted from this data directory and asks for the same as `job`, if it is
@@ -297,22 +290,18 @@ impl<N: NodeApi> Session<N> {
         options: &JobOptions,
         observer: &mut dyn Observer,
     ) -> Result<FollowedJob, Failure> {
-        let given = match start {
-            Start::Order(job) => {
-                let missing = upload::missing(&plan, &self.node).await?;
-                return self.submit(*job, plan, &[], missing, observer).await;
-            }
-            Start::Earlier(job) => Some(job),
-            Start::Running => None,
-        };
+        if let Start::Order(job) = start {
+            let missing = upload::missing(&plan, &self.node).await?;
+            return self.submit(*job, plan, &[], missing, observer).await;
+        }
         let plan = match options.scheduling.checkpoints {
             Some(_) => plan.with_checkpoints_for(&self.home.status)?,
             None => plan.with_places_for(&self.home.status)?,
         };
         let job = plan.job(&self.home, options)?;
-        let earlier = match given {
-            None => self.find_running(&unsalted(&job, &plan.table), &[]).await?,
-            given => given,
+        let earlier = match start {
+            Start::Earlier(job) => Some(job),
+            _ => self.find_running(&unsalted(&job, &plan.table), &[]).await?,
         };
         if let Some(earlier) = earlier {
             let events = self.node.events(earlier).await?;

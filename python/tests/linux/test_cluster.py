@@ -103,7 +103,7 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
         assert (project / "all.txt").read_text() == "a\nb\n"
         (project / "join.sh").write_text("cat title.txt rows/*.txt > all.txt")
         printed = record(*there, "join.sh")
-        assert "what join.sh reads after your edit" in printed
+        assert "You edited join.sh, and Polity has not checked" in printed
         assert "did not get the contents of title.txt" in printed
         record("--force", "--input=title.txt", "--input=rows", *there, "join.sh")
         assert (project / "all.txt").read_text() == "title\na\nb\n"

@@ -156,7 +156,7 @@ def test_publish_warns_of_withheld_data_that_members_can_fetch(network, study, a
     (study / "data/patients/ann.csv").write_text("another diagnosis\n")
     ann("record", "--yes", "--", "bash", "count.sh")
     warning = said(ann(*publish))
-    assert "used the withheld data/patients/ann.csv. Any member" in warning
+    assert "used these withheld files: data/patients/ann.csv. Any member" in warning
     cid = json.loads(ann(*publish, "--json").stdout)["files"]["data/patients/ann.csv"]["cid"]
     assert "another diagnosis" in ann("get", cid, "-o-").stdout
     for command in re.search(r"collect garbage: (.*? 0s)", warning)[1].split("; "):

@@ -10,6 +10,7 @@ mod disclosure;
 mod native_notes;
 mod packages;
 mod plan;
+mod privacy_notes;
 mod readme;
 mod ro_crate;
 mod selection;

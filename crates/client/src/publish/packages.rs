@@ -39,7 +39,9 @@ fn perishable_packages(lock: &Lock) -> impl Iterator<Item = &Package> {
 pub fn private_packages<'a>(locks: impl Iterator<Item = &'a Lock>) -> BTreeSet<&'a str> {
     let of_lock = |lock: &'a Lock| {
         let public = BTreeSet::from_iter(perishable_packages(lock));
-        lock.packages.iter().filter(move |it| it.format.is_added_code() && !public.contains(it))
+        lock.packages
+            .iter()
+            .filter(move |package| package.format.is_added_code() && !public.contains(package))
     };
     locks.flat_map(of_lock).map(|package| package.name_and_version().0).collect()
 }

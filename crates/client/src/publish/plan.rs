@@ -230,7 +230,7 @@ impl PublishPlan {
 
     /// Adds the receipts that witnesses or labs have signed since the plan was made.
     pub fn add_witnesses(&mut self, step_dir: &Path) -> Result<(), Failure> {
-        let files = [step_dir.join(Witnesses::FILE_NAME), layout::labs_file(step_dir)];
+        let files = layout::witness_files(step_dir);
         for source in files.into_iter().filter(|file| file.is_file() && !file.is_symlink()) {
             let file = PlannedFile::new(FileRole::Receipt, None, Some(&source))?;
             self.files.insert(self.path_of(&source)?, file);
@@ -273,9 +273,11 @@ impl PublishPlan {
         self.add_lock(step)?;
         self.note_native(step);
         self.add_dirs(step)?;
-        let short_of = |verdict, applies: bool| {
+        // The traced tasks that lack the verdict. If there are any, also the step's tasks that have
+        // it: see `PlannedStep::unwitnessed`.
+        let tasks_to_repeat = |verdict| {
             let mut tasks = Vec::from_iter(traced.into_iter().flatten().map(|at| &step.tasks[*at]));
-            tasks.retain(|task| task.verdict < verdict && applies);
+            tasks.retain(|task| task.verdict < verdict);
             if !tasks.is_empty() {
                 tasks.extend(step.tasks.iter().filter(|task| task.verdict >= verdict));
             }
@@ -299,12 +301,20 @@ impl PublishPlan {
             path,
             commands: commands_of(step),
             dir: dir.clone(),
-            unwitnessed: short_of(Verdict::Witnessed, !step.is_native()),
-            unconfirmed: short_of(Verdict::Confirmed, step.environment().is_some()),
+            unwitnessed: if step.is_native() {
+                BTreeSet::new()
+            } else {
+                tasks_to_repeat(Verdict::Witnessed)
+            },
+            unconfirmed: if step.environment().is_some() {
+                tasks_to_repeat(Verdict::Confirmed)
+            } else {
+                BTreeSet::new()
+            },
             local_inputs: step
                 .inputs
                 .iter()
-                .filter_map(|it| study.local_path(it))
+                .filter_map(|input| study.local_path(input))
                 .cloned()
                 .collect(),
             lock: step.environment().and_then(|environment| environment.lock().cloned()),

@@ -204,7 +204,8 @@ fn checking(description: &Description<'_>) -> String {
     };
     let packages = match description.plan.has_linux_steps() {
         true => {
-            "\n\nWith a connection, `--check-packages` also looks the packages up in your own channels."
+            "\n\nIf you are online, `--check-packages` also checks the packages against your own \
+             channels."
         }
         false => "",
     };
@@ -348,7 +349,7 @@ fn other_owners<'a>(description: &Description<'a>) -> Vec<&'a Signer> {
     let signers = description.study.steps.iter().flat_map(|step| &step.signers);
     let authors: BTreeSet<_> = signers
         .clone()
-        .filter(|it| it.is_author || it.has_asked_labs)
+        .filter(|signer| signer.is_author || signer.has_asked_labs)
         .map(|signer| signer.key)
         .collect();
     signers.filter(|signer| signer.has_computed && !authors.contains(&signer.key)).collect()

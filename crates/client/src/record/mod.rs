@@ -9,16 +9,18 @@
 
 pub mod advice;
 pub mod build_tools;
-mod causes;
 mod consents;
 mod downloads;
 mod draft;
 mod faults;
+mod figure_advice;
 mod hashes;
 mod notes;
 mod old_copies;
+mod path_advice;
 mod presumed_inputs;
 mod project;
+mod r_advice;
 pub mod recorder;
 mod remote_jobs;
 mod saved_trial;

@@ -41,7 +41,7 @@ pub struct StepNotes {
     /// The hashes of the hidden paths that the command never named.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     hidden: BTreeSet<u64>,
-    /// How long the trial took, if no second run followed. The receipt then does not show it.
+    /// How long the trial took under `--once`. The receipt does not show that time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) trial_ms: Option<u64>,
 }

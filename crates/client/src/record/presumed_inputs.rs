@@ -37,7 +37,8 @@ impl Steps {
         let mut trace = Trace { recording: step.signed.recording.clone(), ..Trace::default() };
         let mut paths = Vec::from_iter(step.inputs.keys().cloned());
         paths.retain(|path| view.source(path).exists());
-        // Other contents would leave the machine, and be published, although nothing reads them.
+        // Send only new files that the step looked for, or that resemble its inputs. Any others
+        // would be sent and published unread.
         let is_like_input = like_inputs_of(step);
         let is_wanted = |path: &String| step.notes.missing.contains(path) || is_like_input(path);
         paths.extend(self.new_files(step, view)?.into_iter().filter(is_wanted));
@@ -76,7 +77,9 @@ impl Steps {
         view: &ProjectView,
     ) -> Result<Option<Advice>, Failure> {
         let mut edited = Vec::new();
-        for (path, cid) in step.inputs.iter().filter(|(it, _)| has_extension(it, CODE_EXTENSIONS)) {
+        for (path, cid) in
+            step.inputs.iter().filter(|(path, _)| has_extension(path, CODE_EXTENSIONS))
+        {
             if self.hashes.of(&view.source(path))? != Some(*cid) {
                 edited.push(path);
             }
@@ -87,7 +90,7 @@ impl Steps {
             let is_like_input = like_inputs_of(step);
             for dir in BTreeSet::from_iter(step.inputs.keys().map(|path| split(path).0)) {
                 let paths = names_in(&view.source(dir))?.into_iter().map(|name| join(dir, &name));
-                unsent.extend(paths.filter(|it| is_like_input(it) && !view.is_hidden(it)));
+                unsent.extend(paths.filter(|path| is_like_input(path) && !view.is_hidden(path)));
             }
             unsent.retain(|path| !has_extension(path, CODE_EXTENSIONS));
         }
@@ -95,8 +98,10 @@ impl Steps {
             .retain(|path| !trace.read.contains_key(path) && !trace.recording.dirs.contains(path));
         let mut sentences = Vec::new();
         if !edited.is_empty() {
-            sentences
-                .push(format!("No trial showed what {} reads after your edit.", named(edited)));
+            sentences.push(format!(
+                "You edited {}, and Polity has not checked which files the step reads now.",
+                named(edited)
+            ));
         }
         if !unsent.is_empty() {
             sentences.push(format!("The step did not get the contents of {}.", named(&unsent)));
@@ -186,10 +191,10 @@ fn with_files(
         }
         if trace.read.len().max(trace.listed.len()) > limits::LINUX_FILES {
             return Err(Failure::usage(format!(
-                "--input names over {} files",
+                "the step's inputs have more than {} files",
                 limits::LINUX_FILES
             ))
-            .next("leave it out, and Polity finds the files that the command reads"));
+            .next("name fewer with --input, or add --here and leave --input out"));
         }
     }
     trace.recording.dirs.remove("");

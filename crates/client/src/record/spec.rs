@@ -62,17 +62,24 @@ pub struct StepOptions {
     pub reuses_inputs: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ms: Option<u64>,
-    /// `None` unless the user has chosen.
+    /// `None` keeps the choice of the last recording. An empty value is `--here`, which drops that
+    /// choice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machines: Option<Machines>,
 }
 
-/// Where the signed run takes place, in the user's words. The default names no machine.
+/// Where the signed run takes place, in the user's words.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machines {
     pub nodes: Vec<String>,
     pub labels: Vec<(String, String)>,
     pub owners: Vec<String>,
+}
+
+impl Machines {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl StepSpec {
@@ -161,7 +168,7 @@ impl StepOptions {
         self.reuses_inputs |= earlier.reuses_inputs;
         self.time_ms = self.time_ms.or(earlier.time_ms);
         self.machines =
-            self.machines.take().or(earlier.machines).filter(|it| *it != Machines::default());
+            self.machines.take().or(earlier.machines).filter(|machines| !machines.is_empty());
         self.cpus = self.cpus.or(earlier.cpus);
         self.memory_bytes = self.memory_bytes.or(earlier.memory_bytes);
     }
@@ -178,7 +185,7 @@ impl StepOptions {
 
     /// The machines that the user has named for the signed run.
     pub fn elsewhere(&self) -> Option<&Machines> {
-        self.machines.as_ref().filter(|machines| **machines != Machines::default())
+        self.machines.as_ref().filter(|machines| !machines.is_empty())
     }
 
     /// Whether this machine runs the command, or installs its packages.

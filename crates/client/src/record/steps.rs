@@ -3,12 +3,12 @@
 use super::{
     Project, ProjectView, StepNotes, StepOptions, StepSpec,
     advice::{MAX_SCRIPT_BYTES, has_extension},
-    causes::folded,
     consents::Consent,
     failed_at,
     hashes::Hashes,
     is_protected, is_within, join, named, names_in,
     notes::{hash, read_direct},
+    path_advice::folded,
     spec::may_open_outside,
     split,
 };

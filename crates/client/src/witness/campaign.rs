@@ -8,6 +8,7 @@ use super::{
     files::TaskFiles,
     original::{OriginalJob, tables_for},
     preconditions,
+    receipts_file::{self, prove_validators, read_if_present, unusable, unverified},
     wall_time::WallTime,
 };
 use crate::{
@@ -17,10 +18,7 @@ use crate::{
 };
 use api::{
     ApiError, Code, JobEvents, NodeApi, NodeInfo,
-    request::{
-        call, call_if_supported,
-        list::{ForgetJob, ProveValidators},
-    },
+    request::{call, list::ForgetJob},
 };
 use futures::{StreamExt, future::select_all, stream::BoxStream};
 use identity::{Digest, PublicKey, canonical};
@@ -111,8 +109,8 @@ pub async fn witness_with_wall<N: NodeApi>(
     let main = if place.is_dir() { place.join(layout::RECEIPT) } else { place.to_path_buf() };
     let dir = disk::parent_dir(&main);
     let originals = OriginalJob::read_all(dir, &main, session.home.status.network, &options)?;
-    let is_linux = originals.iter().any(OriginalJob::is_linux);
-    let witnesses_path = OriginalJob::witnesses_path(&originals, dir);
+    let is_linux = OriginalJob::are_for_labs(&originals);
+    let witnesses_path = receipts_file::path_for(&originals, dir);
     let jobs: Vec<_> = originals.iter().map(|original| original.report.job).collect();
     let name = Digest::of("polity witnessed jobs", &[&canonical::encode(&jobs)]);
     let timeout = options.timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -151,7 +149,8 @@ pub async fn witness_with_wall<N: NodeApi>(
         }
     }
     let mut summary = WitnessSummary::of(&campaign.originals, &campaign.states, stopped);
-    let differs = |owner| is_linux && summary.dissent.iter().any(|it| it.witness.1 == owner);
+    let differs =
+        |owner| is_linux && summary.dissent.iter().any(|dissent| dissent.witness.1 == owner);
     for row in summary.owners.iter_mut().filter(|row| row.missing > 0 || differs(row.owner)) {
         let Some(owner) = campaign.owners.get(&row.owner) else { continue };
         row.trouble = owner.trouble;
@@ -257,7 +256,7 @@ impl<N: NodeApi> Campaign<'_, N> {
     /// Lists the owners, with the jobs that an earlier call left running.
     async fn find_owners(&mut self) -> Result<(), Failure> {
         let me = self.session.home.owner();
-        let is_linux = self.originals.iter().any(OriginalJob::is_linux);
+        let is_linux = OriginalJob::are_for_labs(&self.originals);
         for node in self.session.node.nodes().await? {
             let owner = self.owners.entry(node.owner).or_default();
             owner.name = text::escape(&node.owner_name).into_owned();
@@ -521,7 +520,9 @@ impl<N: NodeApi> Campaign<'_, N> {
             chosen_ms: self.wall.map(text::as_ms),
             ceiling_ms: max_ms.unwrap_or(limits::TASK_WALL_MS).min(home.status.job_lifetime_ms),
         };
-        if let Some(warning) = wall.warning(&owner.name).filter(|_| !original.is_linux()) {
+        if !original.is_linux()
+            && let Some(warning) = wall.warning(&owner.name)
+        {
             self.observer.message(&warning);
         }
         plan.limits.wall_ms = match original.is_linux() {
@@ -552,36 +553,12 @@ impl WitnessOwner<'_> {
     }
 }
 
-/// The proof of who the validators are now, without receipts.
-pub(super) async fn prove_validators(node: &impl NodeApi) -> Result<Witnesses, Failure> {
-    let proof = call_if_supported(node, ProveValidators {}).await?;
-    let proof = proof.ok_or_else(|| {
-        Failure::new(Exit::Refused, "your node is too old for witnesses")
-            .next("stop it with 'polity down', and start it with this version")
-    })?;
-    Witnesses::decode(&proof).map_err(unverified)
-}
-
 fn limit_deadline(due: Time, now: Time, last_due: Time) -> Time {
     due.min(last_due).max(now.after_ms(PATIENCE_MS))
 }
 
 fn cost<'a>(price: Option<Amount>, fuel: impl Iterator<Item = &'a u64>) -> Amount {
     fuel.filter_map(|fuel| Some(price?.for_fuel(*fuel))).fold(Amount::ZERO, Amount::saturating_add)
-}
-
-pub(super) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
-    let read = whole_file::read_bounded(path, limits::RECEIPT_BYTES as u64);
-    disk::if_present(read).map_err(|error| Failure::file(path, &error))
-}
-
-pub(super) fn unusable(path: &Path, error: &ReceiptError) -> Failure {
-    unverified(format!("{}: {error}", text::path(path)))
-        .next("move that file away, or name a copy of the results in another place")
-}
-
-fn unverified(error: impl ToString) -> Failure {
-    Failure::new(Exit::Unverified, error.to_string())
 }
 
 #[cfg(test)]

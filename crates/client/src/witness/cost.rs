@@ -2,9 +2,9 @@
 
 use super::{
     WitnessOptions,
-    campaign::{prove_validators, read_if_present, unusable},
     original::OriginalJob,
     preconditions,
+    receipts_file::{self, prove_validators, read_if_present, unusable},
 };
 use crate::{
     DataDir, Exit, Failure, Session,
@@ -50,7 +50,7 @@ impl WitnessCost {
         let network = session.home.status.network;
         let originals = OriginalJob::read_all(dir, &dir.join(layout::RECEIPT), network, options)?;
         let mut witnesses = prove_validators(&session.node).await?;
-        let path = OriginalJob::witnesses_path(&originals, dir);
+        let path = receipts_file::path_for(&originals, dir);
         if let Some(bytes) = read_if_present(&path)? {
             witnesses.receipts =
                 Witnesses::decode(&bytes).map_err(|error| unusable(&path, &error))?.receipts;
@@ -59,7 +59,7 @@ impl WitnessCost {
         let states = states.map_err(|error| unusable(&path, &error))?;
         let me = session.home.owner();
         let mut cost = Self::of(&originals, &states, me, options.price)?;
-        if cost.tasks == 0 || !originals.iter().any(OriginalJob::is_linux) {
+        if cost.tasks == 0 || !OriginalJob::are_for_labs(&originals) {
             return Ok(cost);
         }
         linux::check_lending_versions(&session.node).await?;

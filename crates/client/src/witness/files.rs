@@ -63,7 +63,9 @@ impl TaskFiles {
         for root in roots {
             let content = if root == Cid::of(Codec::Raw, b"") {
                 Content::Bytes(bytes::Bytes::new())
-            } else if let Some(lock) = plan.lock.as_ref().filter(|_| root == plan.program) {
+            } else if root == plan.program
+                && let Some(lock) = &plan.lock
+            {
                 Content::Bytes(lock.to_string().into())
             } else if let Some(path) = self.local.get(&root) {
                 Content::File(path.clone())

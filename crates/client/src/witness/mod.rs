@@ -6,6 +6,7 @@ mod cost;
 mod files;
 mod original;
 mod preconditions;
+mod receipts_file;
 mod summary;
 mod wall_time;
 

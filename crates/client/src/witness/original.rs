@@ -18,7 +18,7 @@ use protocol::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// The time that a slow core needs to start a task.
@@ -102,12 +102,9 @@ impl OriginalJob {
         Ok(Self { receipt, report, fuel, lock, took_ms })
     }
 
-    /// The file with the receipts of those who repeat these jobs.
-    pub(super) fn witnesses_path(all: &[Self], dir: &Path) -> PathBuf {
-        match all.iter().any(Self::is_linux) {
-            true => layout::labs_file(dir),
-            false => dir.join(Witnesses::FILE_NAME),
-        }
+    /// Whether labs repeat these jobs, instead of witnesses.
+    pub(super) fn are_for_labs(all: &[Self]) -> bool {
+        all.iter().any(Self::is_linux)
     }
 
     pub(super) fn is_linux(&self) -> bool {
@@ -120,7 +117,7 @@ impl OriginalJob {
         witnesses: &Witnesses,
         network: NetworkId,
     ) -> Result<Vec<Witnessing>, ReceiptError> {
-        let checked = match all.iter().any(Self::is_linux) {
+        let checked = match Self::are_for_labs(all) {
             true => witnesses.verify_labs(network)?,
             false => witnesses.verify(network)?,
         };
@@ -138,9 +135,11 @@ impl OriginalJob {
     /// data that is not public.
     pub(super) fn needs(&self) -> NodeRequirements {
         let needs = &self.job().terms.needs;
-        let mut variables = self.receipt.body.table.common().env.iter().filter(|_| self.is_linux());
-        let cpus = variables.find(|(name, _)| name == CPUS_VARIABLE);
-        let cpus = cpus.and_then(|(_, cpus)| cpus.parse().ok()).unwrap_or(0);
+        let mut variables = self.receipt.body.table.common().env.iter();
+        let cpus = match variables.find(|(name, _)| name == CPUS_VARIABLE) {
+            Some((_, cpus)) if self.is_linux() => cpus.parse().unwrap_or(0),
+            _ => 0,
+        };
         match needs.class {
             Class::Public => NodeRequirements { cpus, ..NodeRequirements::default() },
             _ => NodeRequirements { cpus, gpus: 0, disk_bytes: 0, ..needs.clone() },

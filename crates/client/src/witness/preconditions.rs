@@ -25,7 +25,7 @@ pub async fn check_before_job(
     if job.kind == Kind::Linux {
         return Err(Failure::new(
             Exit::Refused,
-            "Linux tasks go only to labs that you have agreed to",
+            "Linux tasks cannot be sent to labs before the job has run",
         )
         .next("when the job has ended, run: polity witness DIR"));
     }
@@ -55,14 +55,14 @@ pub(super) fn ready_labs(
             Err(_) => {}
         }
     }
-    let may_reach_majority = |task: &TaskWitnesses| {
+    let has_enough_labs = |task: &TaskWitnesses| {
         state.validators.is_majority(|owner| ready.contains(owner) || task.is_computed_by(owner))
     };
-    if state.short_of_majority().all(|(_, task)| may_reach_majority(task)) {
+    if state.short_of_majority().all(|(_, task)| has_enough_labs(task)) {
         return Ok(ready);
     }
     obstacles.sort_by(|one, other| one.causes.cmp(&other.causes));
-    let causes = obstacles.iter().map(|it| it.causes.as_str());
+    let causes = obstacles.iter().map(|obstacle| obstacle.causes.as_str());
     let message = format!(
         "the owners of more than half of the validators must run the tasks, but {}",
         Vec::from_iter(causes).join("; ")
@@ -93,7 +93,7 @@ pub(super) fn check(
         )
     } else if is_linux && validators.sole_majority() == Some(me) {
         (
-            "there are no independent labs, because you have joined no network, or own most of its validators",
+            "there are no independent labs: either you have not joined a network, or you own most of its validators",
             "join a network of several founders, or let a colleague run: polity verify DIR --rerun --allow-linux",
         )
     } else if !is_linux && validators.sole_majority() == Some(author) {

@@ -84,9 +84,9 @@ pub struct Dissent {
 
 /// Whether the owners that have not answered yet could complete the majority of each task.
 fn may_reach_majority(state: &Witnessing) -> bool {
-    state.short_of_majority().all(|(_, task)| {
-        state.validators.is_majority(|it| task.is_confirmed_by(it) || !task.is_computed_by(it))
-    })
+    state
+        .short_of_majority()
+        .all(|(_, task)| state.validators.is_majority(|owner| task.may_confirm(owner)))
 }
 
 impl WitnessSummary {
@@ -116,10 +116,14 @@ impl WitnessSummary {
             }
             let tables = original.receipt.body.tables();
             for (index, task) in &state.tasks {
-                let settled = original.report.settled.get(index).filter(|_| !state.is_foreign);
+                let settled =
+                    if state.is_foreign { None } else { original.report.settled.get(index) };
                 let body = &original.receipt.body;
-                let signed =
-                    original.report.result_of(body, *index).filter(|_| original.is_linux());
+                let signed = if original.is_linux() {
+                    original.report.result_of(body, *index)
+                } else {
+                    None
+                };
                 let signers = settled
                     .into_iter()
                     .flat_map(|settled| &settled.executors)
@@ -139,7 +143,7 @@ impl WitnessSummary {
         }
         dissent.sort_by_key(|dissent| dissent.outvoted);
         let missing: usize = states.iter().map(|state| state.short_of_majority().count()).sum();
-        let is_linux = originals.iter().any(OriginalJob::is_linux);
+        let is_linux = OriginalJob::are_for_labs(originals);
         let doubt = states.iter().find_map(|state| state.doubt);
         let exit = match stopped {
             _ if missing == 0 => Exit::Success,

@@ -8,7 +8,7 @@ use crate::{
     failure::Failure,
     job::{
         content::Content,
-        layout::{self, OWN_DIR, RECEIPT, RECEIPTS, WRITTEN},
+        layout::{self, OWN_DIR, RECEIPT, RECEIPTS, WRITTEN, witness_files},
     },
     thread_pool::ThreadPool,
     verify::{self, NetworkPins},
@@ -187,11 +187,6 @@ pub(super) fn has_foreign_witnesses(dir: &Path, network: NetworkId) -> bool {
         .is_some_and(|theirs| theirs.members.genesis.network() != network)
 }
 
-/// The files of witnesses and of labs.
-fn witness_files(dir: &Path) -> [PathBuf; 2] {
-    [dir.join(Witnesses::FILE_NAME), layout::labs_file(dir)]
-}
-
 /// Whether `dir` has all witnesses that `earlier` has.
 pub(super) fn has_witnesses_of(dir: &Path, earlier: &Path) -> bool {
     let read = |path: &Path| Some(read_witnesses(path)?.encode());
@@ -202,8 +197,10 @@ pub(super) fn has_witnesses_of(dir: &Path, earlier: &Path) -> bool {
 /// Copies the witnesses of an earlier run that also computed tasks of the new one.
 pub(super) fn keep_witnesses(earlier: &Path, new: &Path) -> Result<(), Failure> {
     for (theirs, path) in witness_files(earlier).into_iter().zip(witness_files(new)) {
-        let found = read_witnesses(&theirs).filter(|_| has_receipt(new) && !path.exists());
-        let Some(found) = found else { continue };
+        if !has_receipt(new) || path.exists() {
+            continue;
+        }
+        let Some(found) = read_witnesses(&theirs) else { continue };
         let checked = verify::check_abridged(new, None, &NetworkPins::default())?;
         let Some(kept) = checked.relevant_witnesses(found) else { continue };
         let written = whole_file::write_over(&path, &kept.encode());

@@ -90,7 +90,8 @@ pub(crate) async fn find_usable(
     let Some(found) = orders.find(&order_digest(job, &[])) else { return Ok(None) };
     let jobs = node.jobs().await?;
     let summary = jobs.iter().find(|other| other.job == found);
-    Ok(summary.filter(|it| it.unsettled == 0 && it.failed == 0).map(|it| it.job))
+    let usable = summary.filter(|summary| summary.unsettled == 0 && summary.failed == 0);
+    Ok(usable.map(|summary| summary.job))
 }
 
 /// The running job of an earlier order that asks for the same as `job`.

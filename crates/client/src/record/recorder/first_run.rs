@@ -93,12 +93,11 @@ impl Recorder<'_> {
             self.hide_targets(BuildTool::of_command(&self.spec.command), lock)?;
         }
         if !self.spec.options.has_trial() {
-            let earlier = self.steps.find(&self.spec).filter(|_| self.spec.options.reuses_inputs);
-            let (trace, inputs) = match earlier {
-                Some(step) => {
+            let (trace, inputs) = match self.steps.find(&self.spec) {
+                Some(step) if self.spec.options.reuses_inputs => {
                     (self.steps.earlier_trace(step, &self.view)?, "of its last recording")
                 }
-                None => (task::declared_trace(&self.spec, &self.view)?, "that you named"),
+                _ => (task::declared_trace(&self.spec, &self.view)?, "that you named"),
             };
             self.announce(&format!("Running the command with the inputs {inputs}."));
             let signed = self.sign(trace.clone(), &trace.recording, lock, None)?;

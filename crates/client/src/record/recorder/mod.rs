@@ -13,8 +13,8 @@ pub use write_back::Recorded;
 use super::{
     Draft, Project, ProjectView, StepSpec, Steps,
     advice::{Advice, Advisor, CODE_EXTENSIONS, has_extension},
-    causes::is_default_plot,
     faults,
+    figure_advice::is_default_plot,
     saved_trial::SavedTrial,
     task::FinishedRun,
 };
@@ -163,8 +163,8 @@ impl<'a> Recorder<'a> {
         self.check(&first.trace, &first.run, &lock)?;
         let has_printed = first.run.streams[0].metadata().is_ok_and(|file| file.len() > 0);
         let has_printed = has_printed && first.plan.is_none();
-        let trial =
-            Some(first.took).filter(|_| first.plan.is_none() && self.spec.options.runs_once);
+        let is_only_run = first.plan.is_none() && self.spec.options.runs_once;
+        let trial = is_only_run.then_some(first.took);
         let signed = match first.plan {
             Some(plan) if logs == self.spec.options.logs.len() => {
                 SignedRun { trace: first.trace, plan, run: first.run }

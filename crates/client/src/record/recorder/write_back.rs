@@ -52,7 +52,9 @@ impl Recorder<'_> {
 
         let advisor = self.advisor(trace, run);
         let mut advice = advisor.on_success(&run.printed()?);
-        if let Some(earlier) = self.steps.find(spec).filter(|_| spec.options.reuses_inputs) {
+        if spec.options.reuses_inputs
+            && let Some(earlier) = self.steps.find(spec)
+        {
             advice.extend(self.steps.advice_on_unsent(earlier, trace, &self.view)?);
         }
         advice.extend(advisor.on_skipped_dirs(&self.target_dirs));

@@ -1,9 +1,7 @@
-//! Names the file, directory or script that has stopped a command, or puts its results in doubt.
+//! Names the path that a command did not find.
 
 use super::{
-    advice::{
-        Advice, Advisor, CODE_EXTENSIONS, FIGURE_EXTENSIONS, MAX_SCRIPT_BYTES, has_extension,
-    },
+    advice::{Advice, Advisor, CODE_EXTENSIONS, MAX_SCRIPT_BYTES, has_extension},
     join, names_in, split,
 };
 use crate::{spelling, text, whole_file};
@@ -14,62 +12,7 @@ pub(super) fn folded(name: &str) -> String {
     spelling::composed(name).to_lowercase()
 }
 
-/// R draws into `Rplots.pdf` or a numbered file beside it, if a script names none.
-pub(super) fn is_default_plot(path: &str) -> bool {
-    let stem = path.strip_suffix(".pdf").unwrap_or_default();
-    stem.trim_end_matches(|c: char| c.is_ascii_digit()).ends_with("Rplots")
-}
-
 impl Advisor<'_> {
-    /// Advises a script whose plots go into the file of another step.
-    pub fn on_shared_plot(&self) -> Option<Advice> {
-        let is_shared = |path: &&String| {
-            is_default_plot(path) && self.steps.other_producer(self.spec, path).is_some()
-        };
-        let path = self.run.files.keys().filter(is_shared).find(|path| self.spec.is_log(path))?;
-        let fact = format!(
-            "Its plots in {} are not kept, because another step writes that file.",
-            text::escape(path)
-        );
-        Some(Advice::plain(match &self.spec.command[..] {
-            [program, script] if program == "Rscript" => {
-                let own = Path::new(split(script).1).with_extension("pdf");
-                let code = format!("pdf({own:?}); {}", source_call(script));
-                format!("{fact} To give them their own:\n  {}", record_in_r(&code))
-            }
-            _ => format!("{fact} To keep them, let it open a file with pdf()."),
-        }))
-    }
-
-    /// Asks the author to look at the figures that a first recording replaces, or that were
-    /// meant for a window.
-    pub fn on_redrawn_figures(&self) -> Option<Advice> {
-        let mut figures = self.run.results(self.spec);
-        figures.retain(|path| {
-            has_extension(path, FIGURE_EXTENSIONS)
-                && (self.project.root.join(path).exists() || is_default_plot(path))
-                && !self.steps.all.iter().any(|step| step.results.contains_key(*path))
-        });
-        (!figures.is_empty()).then(|| {
-            Advice::plain(format!(
-                "Look at {}. The box has no display, and its fonts and packages may differ from \
-                 yours, so labels can move or be cut off.",
-                super::named(figures)
-            ))
-        })
-    }
-
-    /// Explains a failed call of `setwd` whose path cannot be mapped.
-    pub(super) fn failed_setwd(&self, printed: &str) -> Option<Advice> {
-        let place = self
-            .line_with("setwd(")
-            .filter(|_| printed.contains("cannot change working directory"))?;
-        Some(Advice::plain(format!(
-            "{place} changes to a directory that does not exist. Remove that call, and record from \
-             the directory that it means."
-        )))
-    }
-
     /// A path that the command sought, and the one file whose name differs only as macOS and Windows
     /// allow: by the case of its letters, or the encoding of its accents.
     pub(super) fn other_spelling(&self) -> Option<(String, String)> {
@@ -191,54 +134,4 @@ impl Advisor<'_> {
             )))
         })
     }
-
-    /// For an R script that needs the objects of an earlier one.
-    pub(super) fn shared_session(&self, printed: &str) -> Option<Advice> {
-        let [program, script] = &self.spec.command[..] else { return None };
-        let name = [("object '", "' not found"), ("could not find function \"", "\"")]
-            .iter()
-            .find_map(|(before, after)| Some(printed.rsplit_once(before)?.1.split_once(after)?.0))
-            .filter(|_| program == "Rscript")?;
-        let (dir, own) = split(script);
-        let folder = self.project.root.join(&self.spec.working_dir).join(dir);
-        let mut siblings = names_in(&folder).ok()?;
-        siblings.retain(|other| other != own && has_extension(other, "r"));
-        siblings.sort();
-        let code_of = |other: &String| {
-            let code = whole_file::read_bounded(&folder.join(other), MAX_SCRIPT_BYTES);
-            String::from_utf8_lossy(&code.unwrap_or_default()).into_owned()
-        };
-        let mut with_pipe =
-            ["dplyr", "tidyverse", "magrittr"].map(|it| format!("library({it})")).into_iter();
-        let is_in_sibling =
-            |call: &String| siblings.iter().any(|other| code_of(other).contains(call));
-        if let Some(call) = with_pipe.find(|call| name == "%>%" && is_in_sibling(call)) {
-            return Some(Advice::plain(format!(
-                "The script uses %>%, but only its neighbours call {call}. Load that first:\n  {}",
-                record_in_r(&format!("{call}; {}", source_call(script)))
-            )));
-        }
-        let defines = |other: &&String| {
-            code_of(other).lines().any(|line| {
-                let rest = line.strip_prefix(name).unwrap_or_default().trim_start();
-                rest.starts_with("<-") || rest.starts_with('=')
-            })
-        };
-        let other = join(dir, siblings.iter().find(defines)?);
-        Some(Advice::plain(format!(
-            "{} defines {}. Record both scripts in one session of R:\n  {}",
-            text::escape(&other),
-            text::escape(name),
-            record_in_r(&[&other, script].map(|path| source_call(path)).join("; "))
-        )))
-    }
-}
-
-/// Without `print.eval`, R would draw no plot of ggplot2.
-fn source_call(script: &str) -> String {
-    format!("source({script:?}, print.eval = TRUE)")
-}
-
-fn record_in_r(code: &str) -> String {
-    format!("polity record -- Rscript -e {}", text::shell_quote(code))
 }
