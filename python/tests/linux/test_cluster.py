@@ -121,7 +121,7 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
             job = next(line for line in waiting.stderr if "Waiting for job" in line).split()[3][:-1]
             waiting.send_signal(signal.SIGINT)
         assert f"Job {job} went to another machine" in record("--list")
-        assert f"Gave up job {job}" in record("--time=1s", *endless, code=120)
+        assert f"Cancelled job {job}" in record("--time=1s", *endless, code=120)
         assert "another machine" not in record("--list")
 
         report = json.loads(laptop.polity("verify", ".", "--json", cwd=project, code=None).stdout)

@@ -90,8 +90,8 @@ def verdicts(done):
 
 def test_labs_confirm_a_laptops_study_only_under_their_networks_hash(network, study, ann, reader):
     listing = said(ann("witness", ".", code=USAGE))
-    assert re.search(r"bash clean.sh took .* reads clean.sh, data/raw.csv", listing)
-    assert "only as many of these labs as it needs: lab-a, lab-b, lab-c, lab-d" in listing
+    assert re.search(r"bash clean.sh reads clean.sh, data/raw.csv .* took at most", listing)
+    assert "as few as it needs of these labs: lab-a, lab-b, lab-c, lab-d" in listing
     assert not list(study.rglob("labs.polity"))
     assert said(ann("witness", ".", "--yes")).count("Confirmed: ") == 3
     assert "No step is left" in said(ann("witness", "."))

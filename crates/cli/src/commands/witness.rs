@@ -12,7 +12,7 @@ use crate::{
 use client::{
     Exit, Failure,
     job::{layout, script::notebook},
-    publish::{PlannedStep, PublishOptions, PublishPlan},
+    publish::{PublishOptions, PublishPlan},
     record::root_of_step,
     text,
     verify::study::{Study, project_of},
@@ -21,7 +21,6 @@ use client::{
 use protocol::accounts::Amount;
 use serde_json::json;
 use std::{
-    ops::ControlFlow,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -41,11 +40,11 @@ laptop without a network. If most labs get the same bytes, readers who know the
 network's hash see CONFIRMED. A difference refutes nobody.
 
 For a study or a Linux step, the command first lists what other owners would
-get, and asks you. Steps that have their majority are not repeated.
+get, and asks you. Steps that already have a majority are not repeated.
 
 Exit codes:
   0    every result has its majority, or is withheld
-  2    labs got other results for a Linux step
+  2    labs got different results for a Linux step
   120  too few owners computed the tasks
   121  this job cannot be witnessed in this network, or too few labs lend to you
   123  witnesses got different results, or a receipt does not verify
@@ -147,7 +146,7 @@ async fn run_steps(
     let plans = [&witnesses, &labs];
     let refusal = plans.iter().find_map(|plan| plan.refusal.clone());
     let has_work = plans.iter().any(|plan| plan.cost.tasks > 0);
-    if let Some(refusal) = refusal.clone().filter(|_| !has_work) {
+    if !has_work && let Some(refusal) = refusal {
         return Err(refusal);
     }
     let texts = plans.iter().filter(|plan| !plan.is_empty()).map(|plan| plan.text(&study));
@@ -162,10 +161,16 @@ async fn run_steps(
     out.print_lines(&listing);
     let sends_files = plans.iter().any(|plan| !plan.cost.owners.is_empty());
     if sends_files && !confirmed(args.yes, "Send these files?", out)? {
-        return Err(Failure::usage("nobody was asked"));
+        return Err(Failure::usage("nothing was sent"));
     }
-    let summaries = ask_all(plans, &study, context).await?;
-    let named = summaries.iter().map(|(step, summary)| json!({ "step": step, "summary": summary }));
+    let is_cut_short = |exit: Exit| matches!(exit, Exit::Interrupted | Exit::Timeout);
+    let started = Instant::now();
+    let mut summaries = witnesses.ask(&study, started, is_cut_short, context).await?;
+    if !summaries.last().is_some_and(|(_, last)| is_cut_short(last.exit)) {
+        summaries.extend(labs.ask(&study, started, is_cut_short, context).await?);
+    }
+    let named =
+        summaries.iter().map(|(step, summary)| json!({ "step": step.name, "summary": summary }));
     report["steps"] = named.collect();
     out.data(&report, String::new)?;
     let failed = summaries.iter().rfind(|(_, summary)| summary.exit != Exit::Success);
@@ -177,31 +182,6 @@ async fn run_steps(
         (None, Some(refusal)) => Err(refusal),
         (None, None) => Ok(Exit::Success),
     }
-}
-
-/// Returns the name and the outcome of each step, up to an interruption or the timeout.
-async fn ask_all(
-    plans: [&WitnessPlan; 2],
-    study: &PublishPlan,
-    context: &Context<'_>,
-) -> Result<Vec<(String, WitnessSummary)>, Failure> {
-    let mut summaries = Vec::new();
-    let started = Instant::now();
-    for plan in plans {
-        let mut flow = ControlFlow::Continue(());
-        let on_step = |step: &PlannedStep, summary: WitnessSummary| {
-            if matches!(summary.exit, Exit::Interrupted | Exit::Timeout) {
-                flow = ControlFlow::Break(());
-            }
-            summaries.push((step.name.clone(), summary));
-            Ok(flow)
-        };
-        plan.ask(study, started, context, on_step).await?;
-        if flow.is_break() {
-            break;
-        }
-    }
-    Ok(summaries)
 }
 
 fn table(summary: &WitnessSummary) -> String {

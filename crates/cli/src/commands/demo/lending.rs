@@ -27,7 +27,7 @@ const SCRIPT: &str = r#"cut -d, -f1,2 "$1" | sort -t, -k2nr | head -3 > warmest"
 const WEEKS: &str = "JFK-2013-W2[89].csv";
 
 impl Demo<'_> {
-    /// `owners` begins with the author. Returns what to type if this machine cannot lend.
+    /// `owners` begins with the author. Returns the reason if this machine cannot lend.
     pub(super) async fn run_at_lenders(
         &self,
         owners: &[&DataDir],
@@ -36,8 +36,8 @@ impl Demo<'_> {
         let [author, lenders @ ..] = owners else { return Ok(None) };
         let home = connect::node(author)?;
         if let Err(error) = call(&home, TestGvisor {}).await {
-            let cure = error.next.map(|next| format!("{next}\n")).unwrap_or_default();
-            return Ok(Some(format!("{}.\n{cure}Then run: polity demo", error.message)));
+            let advice = error.next.map(|next| format!("{next}\n")).unwrap_or_default();
+            return Ok(Some(format!("{}.\n{advice}Then run: polity demo", error.message)));
         }
         let image = self.dir.join("image");
         if let Err(failure) = copy_tools(&image).await {
@@ -79,7 +79,8 @@ async fn copy_tools(root: &Path) -> Result<(), Failure> {
         let listed = Command::new("ldd").arg(&path).output().await;
         let listed = listed.map_err(|error| Failure::file("ldd".as_ref(), &error))?;
         let words = String::from_utf8_lossy(&listed.stdout);
-        files.extend(words.split_whitespace().filter(|it| it.starts_with('/')).map(PathBuf::from));
+        let libraries = words.split_whitespace().filter(|word| word.starts_with('/'));
+        files.extend(libraries.map(PathBuf::from));
         files.push(path);
     }
     for file in files {

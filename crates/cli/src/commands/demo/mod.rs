@@ -359,7 +359,7 @@ impl Demo<'_> {
             self.print_indented(check.text().trim_end());
             return Ok(check.exit());
         }
-        self.step("All results match. One bit of them changes, and the receipt notices");
+        self.step("All results match. The demo flips one bit, and verification fails");
         let forged = tamper::flip(&check, self.dir)?;
         let again = verify::check(&receipt, None, pins)?;
         forged.restore()?;

@@ -41,7 +41,7 @@ that has not changed since.
 
 Exit codes:
   0    the publication is complete and verifies; otherwise nothing is written
-  2    labs got other results for a Linux step
+  2    labs got different results for a Linux step
   120  too few witnesses or labs computed the tasks
   121  too few labs lend to you for --labs
   123  a step is stale or does not verify, or witnesses got different results
@@ -143,7 +143,9 @@ pub(super) async fn run(args: Args, context: &Context<'_>) -> Result<Exit, Failu
     let mut plan = PublishPlan::new(&options)?;
     if !options.withhold.is_empty() {
         let data = context.data()?;
-        if let Some(genesis) = data.genesis()?.filter(|_| data.origin() != DirOrigin::Embedded) {
+        if let Some(genesis) = data.genesis()?
+            && data.origin() != DirOrigin::Embedded
+        {
             plan.note_exposure(genesis.network());
         }
     }

@@ -12,7 +12,6 @@ use client::{Exit, Failure, data::DirOrigin, publish::PublishPlan, text};
 use protocol::accounts::Amount;
 use std::{
     io::{self, IsTerminal},
-    ops::ControlFlow,
     time::{Duration, Instant},
 };
 
@@ -95,7 +94,7 @@ impl WitnessArgs {
             }
             Ok(_) => Ok(None),
             Err(failure) => {
-                out.print_message(format!("No labs can be asked: {}.", failure.message));
+                out.print_message(format!("Polity cannot ask any labs: {}.", failure.message));
                 Ok(None)
             }
         }
@@ -111,30 +110,29 @@ pub(super) async fn ask(
     started: Instant,
     context: &Context<'_>,
 ) -> Result<(), Failure> {
-    let mut dirs = Vec::new();
-    let asking = repeaters.ask(plan, started, context, |step, summary| {
-        dirs.push(step.dir.clone());
+    let summaries = repeaters.ask(plan, started, |exit| exit != Exit::Success, context).await?;
+    if let Some((step, summary)) = summaries.last()
+        && summary.exit != Exit::Success
+    {
         let done = if summary.confirmed.is_some() { "confirmed" } else { "witnessed" };
         let name = text::escape(&step.name);
         let failure = Failure::new(
             summary.exit,
             format!("nothing was published, because {name} is not {done}"),
         );
-        match summary.exit {
-            Exit::Success => Ok(ControlFlow::Continue(())),
-            Exit::Unverified | Exit::NotComparable => {
-                witnesses::print_advice(&summary, None, context.out);
-                Err(failure)
-            }
-            _ => Err(failure.next(format!("run the same command again later, or {fallback}"))),
+        if matches!(summary.exit, Exit::Unverified | Exit::NotComparable) {
+            witnesses::print_advice(summary, None, context.out);
+            return Err(failure);
         }
-    });
-    asking.await?;
+        return Err(failure.next(format!("run the same command again later, or {fallback}")));
+    }
+    let dirs: Vec<_> = summaries.iter().map(|(step, _)| step.dir.clone()).collect();
     // Readers need the network of the labs, and not that of the author's laptop.
-    if let Some(genesis) = repeaters.genesis.clone().filter(|_| !dirs.is_empty())
+    if !dirs.is_empty()
         && plan.steps.iter().all(|step| step.lock.is_some())
+        && let Some(genesis) = &repeaters.genesis
     {
-        plan.genesis = genesis;
+        plan.genesis = genesis.clone();
     }
     dirs.iter().try_for_each(|dir| plan.add_witnesses(dir))
 }

@@ -49,7 +49,7 @@ impl MachineArgs {
             labels.push(slurm_label());
         }
         let machines = Machines { nodes: self.node.clone(), labels, owners: self.owner.clone() };
-        (self.here || machines != Machines::default()).then_some(machines)
+        (self.here || !machines.is_empty()).then_some(machines)
     }
 }
 
@@ -60,7 +60,7 @@ pub(super) fn needs_worker(spec: &StepSpec) -> bool {
 
 pub(super) struct StepScheduling {
     pub(super) scheduling: Scheduling,
-    /// Why no lender takes a new job. One that is running or has ended needs no offer.
+    /// Why no lender would accept a new job. It does not matter if an earlier job can be resumed.
     pub(super) refusal: Option<Failure>,
 }
 

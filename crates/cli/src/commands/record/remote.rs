@@ -15,8 +15,8 @@ use client::{
 use protocol::JobId;
 use std::env;
 
-/// The job that an earlier command left at another machine. Without one, a machine must be able to
-/// take a new job.
+/// The job that an earlier command left on another machine. If there is none, fails unless a
+/// machine can take a new one.
 pub(super) async fn earlier_job(
     plan: &Plan,
     spec: &StepSpec,
@@ -25,7 +25,11 @@ pub(super) async fn earlier_job(
     session: &Session<impl NodeApi>,
 ) -> Result<Option<JobId>, Failure> {
     let job = plan.job(&session.home, options)?;
-    let recorded = host.steps.find(spec).filter(|_| host.study.args.force).map(|it| it.signed.job);
+    let recorded = if host.study.args.force {
+        host.steps.find(spec).map(|step| step.signed.job)
+    } else {
+        None
+    };
     let earlier = session.find_earlier(&job).await?.filter(|job| Some(*job) != recorded);
     if earlier.is_none() {
         if let Some(refusal) = &host.machines.refusal {
@@ -47,12 +51,13 @@ pub(super) async fn cancel_outdated(
     out: Out,
 ) -> Result<(), Failure> {
     let jobs = RemoteJobs(project);
-    let Some(RemoteJob { job, .. }) = jobs.of(spec)?.filter(|it| Some(it.job) != wanted) else {
+    let Some(RemoteJob { job, .. }) = jobs.of(spec)?.filter(|remote| Some(remote.job) != wanted)
+    else {
         return Ok(());
     };
     match node.cancel(job).await {
         Ok(()) => out.print_message(format!(
-            "Gave up job {}, which was for an earlier version of this step.",
+            "Cancelled job {}, which was for an earlier version of this step.",
             text::short_id(job)
         )),
         Err(error) if error.code == Code::NotFound => {}

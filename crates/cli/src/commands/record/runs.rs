@@ -194,7 +194,7 @@ impl Observer for JobObserver<'_> {
             }
             self.message(&format!(
                 "Waiting for job {0}. You may press Ctrl-C, and fetch its results later with the \
-                 same command. See where it is with: polity job explain {0}",
+                 same command. Check its progress with: polity job explain {0}",
                 text::short_id(job)
             ));
         }

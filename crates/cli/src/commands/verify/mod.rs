@@ -79,7 +79,8 @@ pub(super) struct Args {
     /// Print the whole report, with all tasks, names, keys and checks
     #[arg(long)]
     details: bool,
-    /// Look the packages of Linux tasks up in your own channels, without running or downloading them
+    /// Check the packages of Linux tasks against your own channels, without running or downloading
+    /// them
     #[arg(long)]
     check_packages: bool,
     /// Also run the tasks on this machine, and compare the results

@@ -20,7 +20,7 @@ impl WitnessPlan {
             ));
         }
         for (reason, steps) in &self.impossible {
-            sentences.push(format!("No {who} for {}: {reason}.", steps.join(", ")));
+            sentences.push(format!("No {who} can repeat {}: {reason}.", steps.join(", ")));
         }
         let mut listing = String::new();
         match self.audience {
@@ -55,8 +55,8 @@ impl WitnessPlan {
         let even = if self.gets_withheld() { ", even withheld ones" } else { "" };
         [
             format!(
-                "Witnesses will repeat {tasks}, for up to {fuel} units of fuel per owner. As few as \
-                 needed of these owners get the inputs{even}: {}.",
+                "Witnesses will repeat {tasks}, for up to {fuel} units of fuel per owner. Polity \
+                 picks as few as it needs of these owners, and sends them the inputs{even}: {}.",
                 self.owners().join(", ")
             ),
             match self.terms.price {
@@ -81,10 +81,10 @@ impl WitnessPlan {
         for (step, cost) in self.asked_steps(plan) {
             let sizes = step.inputs.keys().filter_map(|path| plan.files[path].size_bytes);
             let files = format!(
-                "took at most {}, and reads {} ({})",
-                text::format_duration(cost.took),
+                "reads {} ({}); the original run took at most {}",
                 named_by_dir(step.inputs.keys(), usize::MAX),
-                text::format_size(sizes.sum())
+                text::format_size(sizes.sum()),
+                text::format_duration(cost.took)
             );
             for command in &step.commands {
                 let is_recorded = command.starts_with(&step.name);
@@ -116,17 +116,22 @@ impl WitnessPlan {
                 named(private)
             ));
         }
-        sentences.push(match self.owners() {
-            owners if owners.is_empty() => "All labs that lend to you have answered.".into(),
-            owners => format!(
-                "Polity asks only as many of these labs as it needs: {}. They also get the packages, \
-                 and see the results. Any member that learns a file's CID can read it. The steps \
-                 took at most {}. Labs may take three times as long, and a few minutes more to install \
-                 packages. Readers will see the labs' names and yours in the receipts.",
-                owners.join(", "),
-                text::format_duration(self.cost.took)
-            ),
-        });
+        let owners = self.owners();
+        if owners.is_empty() {
+            sentences.push("All labs that lend to you have answered.".into());
+            return sentences;
+        }
+        sentences.push(format!(
+            "Polity picks as few as it needs of these labs: {}. They also get the packages, and \
+             see the results. Any member who learns a file's hash can read the file. Readers will \
+             see your name and theirs in the receipts.",
+            owners.join(", ")
+        ));
+        sentences.push(format!(
+            "The original runs took at most {}. Labs may need three times as long, plus a few \
+             minutes to install packages.",
+            text::format_duration(self.cost.took)
+        ));
         sentences
     }
 

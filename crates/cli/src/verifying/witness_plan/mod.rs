@@ -19,7 +19,6 @@ use protocol::{Genesis, accounts::Amount};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::ControlFlow,
     time::{Duration, Instant},
 };
 
@@ -76,7 +75,9 @@ impl WitnessPlan {
         context: &Context<'_>,
     ) -> Result<Self, Failure> {
         // Lending is free.
-        terms.price = terms.price.filter(|_| audience != Audience::Labs);
+        if audience == Audience::Labs {
+            terms.price = None;
+        }
         let mut this = Self { audience, terms, ..Self::default() };
         let mut session = None;
         for (at, step) in plan.steps.iter().enumerate() {
@@ -153,15 +154,16 @@ impl WitnessPlan {
         Ok(())
     }
 
-    /// Asks for one step after the other.
-    pub(crate) async fn ask(
+    /// Has the steps repeated one at a time. Stops after a step whose exit satisfies `stops_at`.
+    pub(crate) async fn ask<'a>(
         &self,
-        plan: &PublishPlan,
+        plan: &'a PublishPlan,
         started: Instant,
+        stops_at: fn(Exit) -> bool,
         context: &Context<'_>,
-        mut on_step: impl FnMut(&PlannedStep, WitnessSummary) -> Result<ControlFlow<()>, Failure>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<(&'a PlannedStep, WitnessSummary)>, Failure> {
         let data = context.data()?;
+        let mut summaries = Vec::new();
         for (at, cost) in &self.steps {
             let step = &plan.steps[*at];
             context.out.print_message(format!("Step {}:", text::escape(&step.name)));
@@ -180,11 +182,14 @@ impl WitnessPlan {
                 None => scripts = notebook::scripts_below(&options.inputs)?,
             }
             options.inputs.extend(scripts.iter().map(|dir| dir.path().to_path_buf()));
-            let summary = witnesses::ask(&step.dir, options, self.terms.wall, &data, context.out);
-            if on_step(step, summary.await?)?.is_break() {
+            let summary =
+                witnesses::ask(&step.dir, options, self.terms.wall, &data, context.out).await?;
+            let exit = summary.exit;
+            summaries.push((step, summary));
+            if stops_at(exit) {
                 break;
             }
         }
-        Ok(())
+        Ok(summaries)
     }
 }
