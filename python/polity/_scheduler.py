@@ -153,7 +153,7 @@ class Scheduler:
         self._wake()
 
     def _review(self, key: Hashable) -> None:
-        """Files a backlog after a change."""
+        """Updates `_held` after a backlog changes, and keeps only the timings of an empty one."""
         backlog = self._backlogs[key]
         if backlog.waiting:
             self._held[key] = backlog

@@ -22,8 +22,8 @@ pub fn limit_arenas() {
     }
 }
 
-/// Makes the allocator keep freed memory. By default it returns a few mebibytes to the kernel at once,
-/// and then pays a page fault for every page of the next large buffer.
+/// Makes the allocator keep freed memory. By default it returns large buffers to the kernel
+/// immediately, so every page of the next one faults.
 pub fn keep_freed_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     for (setting, bytes) in [(libc::M_MMAP_THRESHOLD, 16 << 20), (libc::M_TRIM_THRESHOLD, 32 << 20)]
