@@ -93,6 +93,7 @@ impl LoginNode {
             let mut shell = self.prefix.command("sh");
             shell.args(["-c", script.as_str(), POLITY]).current_dir(&self.dir);
             let printed = CommandOutput::from(shell.output().unwrap()).ok().out;
+            eprint!("$ {command}\n{printed}");
             let lines: Vec<_> = printed.lines().collect();
             assert!(matches(&expected, &lines), "{command}\n{printed}");
         }

@@ -89,6 +89,7 @@ impl Newcomer {
         shell.env("PATH", search_path(self.at("bin"))).env("VARIABLES", self.at("variables"));
         let output = shell.output().unwrap();
         let result = String::from_utf8(output.stdout).unwrap();
+        eprint!("$ {command}\n{result}");
         assert!(output.status.success(), "{page}: {command}: {}\n{result}", output.status);
         let lines: Vec<_> = result.lines().filter(|line| !line.starts_with("npm warn")).collect();
         let expected_text = expected.join("\n");

@@ -184,6 +184,7 @@ impl Machines {
             );
             fits.then_some(printed)
         });
+        eprint!("{machine}$ {command}\n{printed}");
         for line in expected {
             let Some(sample) = SAMPLE_IDS.into_iter().find(|id| line.contains(*id)) else {
                 continue;

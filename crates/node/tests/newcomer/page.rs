@@ -3,7 +3,7 @@
 //! A fenced block ` ```LANGUAGE NAME ` is a file of that name. A block ` ```console ` is a terminal
 //! session: lines after `$ ` are typed, `\` at the end continues a line, and the other lines are
 //! the expected output. There `…` stands for any text, and for any lines where it is alone. All
-//! other blocks are ignored.
+//! other blocks are ignored. With `--nocapture`, the tests print the whole real session.
 
 /// A step that a reader follows.
 #[derive(Debug, PartialEq, Eq)]
