@@ -23,5 +23,8 @@ pub(crate) fn confirmed(yes: bool, question: &str, out: Out) -> Result<bool, Fai
     let mut answer = String::new();
     let read = io::stdin().lock().take(ANSWER_BYTES).read_line(&mut answer);
     read.map_err(|error| Failure::file("stdin".as_ref(), &error))?;
+    if !matches!(answer.trim(), "yes" | "no" | "n" | "") {
+        out.print_message("That counts as no. Only the whole word 'yes' agrees.");
+    }
     Ok(answer.trim() == "yes")
 }

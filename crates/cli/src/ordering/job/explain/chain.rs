@@ -37,7 +37,7 @@ impl JobFacts<'_> {
                 "Enough nodes agree ({how}), but the job expired at {expired}, before the ledger \
                  recorded the result."
             ))
-            .next("repeat your 'polity run' command with a longer --timeout");
+            .next("repeat your command with a longer --timeout");
         }
         let offered = self.detail.offered.map(|at| self.ago(at));
         let offered = match offered {

@@ -137,7 +137,7 @@ impl JobFacts<'_> {
                 let has_other_machines = self.status.distinct != protocol::Distinct::Nodes;
                 let replicas = self.replicas_at_end(task).filter(|_| has_other_machines);
                 let explanation = explanation.and(Some(expired)).and(replicas);
-                explanation.or_next("repeat your 'polity run' command with a longer --timeout")
+                explanation.or_next("repeat your command with a longer --timeout")
             }
             NotAgreed::Cancelled => explanation,
             NotAgreed::Unfinished => explanation.and(Some(self.unfinished(task, ended >= expires))),

@@ -37,7 +37,7 @@ impl JobFacts<'_> {
                 Explanation::new(format!(
                     "it needed more than --memory {limit}, or more than the machine has"
                 ))
-                .next("repeat your 'polity run' command with a higher --memory, or without it")
+                .next("repeat your command with a higher --memory, or without it")
             }
             NoResult::HostOutOfMemory => {
                 Explanation::new("it needed more memory than the machine has")
@@ -45,7 +45,7 @@ impl JobFacts<'_> {
             }
             NoResult::MissingObject => {
                 Explanation::new("the node could not get a package or an input").next(
-                    "repeat your 'polity run' command; if you have changed POLITY_ENVIRONMENTS, \
+                    "repeat your command; if you have changed POLITY_ENVIRONMENTS, \
                      first stop the background node with: polity down",
                 )
             }

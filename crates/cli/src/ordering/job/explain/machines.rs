@@ -28,7 +28,7 @@ impl JobFacts<'_> {
                 text::short_id(own),
                 text::plural(others.len(), "other node"),
             ))
-            .next("submit it again with this version: repeat your 'polity run' command"),
+            .next("submit it again with this version: repeat your command"),
         )
     }
 

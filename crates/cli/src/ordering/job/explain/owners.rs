@@ -235,8 +235,10 @@ impl JobFacts<'_> {
             NoResult::WallTime => {
                 let option = limit_options::raised_wall(&self.detail.order.payload.limits)?;
                 let command = match self.is_over() && !self.detail.order.payload.kind.is_private() {
+                    // The job may be a recorded step, which only 'polity record' can repeat.
+                    _ if self.is_linux() => "repeat your command with a higher --time".into(),
                     true => format!("polity rerun {} --failed {option}", self.id()),
-                    false => format!("repeat your 'polity run' command with {option}"),
+                    false => format!("repeat your command with {option}"),
                 };
                 format!("{ENDLESS_LOOP_ADVICE}; then allow more time: {command}")
             }
@@ -244,10 +246,10 @@ impl JobFacts<'_> {
                 "make the program use less memory, or run it on a larger machine".into()
             }
             NoResult::MissingObject if !self.detail.missing.is_empty() => {
-                "submit it again with all its files: repeat your 'polity run' command".into()
+                "submit it again with all its files: repeat your command".into()
             }
             NoResult::BadProgram => {
-                "compile it for wasm32-wasip1 or wasm32-wasip2, then repeat your 'polity run' command".into()
+                "compile it for wasm32-wasip1 or wasm32-wasip2, then repeat your command".into()
             }
             NoResult::DiskFull => {
                 "free some space on that machine; see where with: polity doctor".into()
@@ -277,7 +279,10 @@ impl JobFacts<'_> {
             NoResult::NoCredit => {
                 "pay, or ask for more credit; see what you owe with: polity account list".into()
             }
-            NoResult::MissingObject | NoResult::Cancelled | NoResult::Busy | NoResult::LentDiskFull => return None,
+            NoResult::MissingObject
+            | NoResult::Cancelled
+            | NoResult::Busy
+            | NoResult::LentDiskFull => return None,
         })
     }
 
@@ -295,7 +300,7 @@ impl JobFacts<'_> {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         Some(
             Explanation::new(format!("This node no longer has {}{more}.", what(*first)))
-                .next("submit it again with all its files: repeat your 'polity run' command"),
+                .next("submit it again with all its files: repeat your command"),
         )
     }
 

@@ -317,17 +317,22 @@ pub(super) fn suggestion(misfit: &Ineligible, nodes: &[PublicKey]) -> Option<Str
         | Ineligible::Gpus
         | Ineligible::Disk
         | Ineligible::Far => {
-            "lower the requirements: polity job cancel, then repeat your 'polity run' command".into()
+            "lower the requirements: polity job cancel, then repeat your command".into()
         }
         Ineligible::Owner | Ineligible::Class => {
-            "allow more owners: polity job cancel, then repeat your 'polity run' command with --owner NAME".into()
+            "allow more owners: polity job cancel, then repeat your command with --owner NAME"
+                .into()
         }
-        Ineligible::NotDrawn => "submit it again: repeat your 'polity run' command".into(),
+        Ineligible::NotDrawn => "submit it again: repeat your command".into(),
         Ineligible::Silent => "look for the problem on their machines with: polity doctor".into(),
         Ineligible::Skipped { .. } => {
             "see what they answered with: polity job describe --tasks".into()
         }
-        Ineligible::Busy | Ineligible::Node | Ineligible::Window | Ineligible::Accused | Ineligible::Returning => {
+        Ineligible::Busy
+        | Ineligible::Node
+        | Ineligible::Window
+        | Ineligible::Accused
+        | Ineligible::Returning => {
             return None;
         }
     })

@@ -42,7 +42,7 @@ impl JobFacts<'_> {
             false => format!("polity job cancel {}, then ", self.id()),
         };
         format!(
-            "ask whether the owner has blocked you; once that is fixed: {cancel}repeat your 'polity run' command"
+            "ask whether the owner has blocked you; once that is fixed: {cancel}repeat your command"
         )
     }
 }

@@ -106,7 +106,7 @@ impl JobFacts<'_> {
         (!late.is_empty() && !parties.is_empty()).then(|| {
             let list = self.list(&late);
             Explanation::new(format!("These nodes joined too late to be chosen for it: {list}."))
-                .next("submit it again: repeat your 'polity run' command")
+                .next("submit it again: repeat your command")
         })
     }
 
@@ -237,7 +237,7 @@ impl JobFacts<'_> {
             Some(option) => {
                 let command = match self.detail.order.payload.kind.is_private() {
                     true => {
-                        format!("raise the limit: repeat your 'polity run' command with {option}")
+                        format!("raise the limit: repeat your command with {option}")
                     }
                     false => format!("raise the limit: polity rerun {id} --failed {option}"),
                 };

@@ -360,7 +360,7 @@ fn nodes_admitted_after_the_draw_are_listed() {
     let facts = ["These nodes joined too late to be chosen for it: "];
     let mut waiting = waiting();
     waiting.tasks[0].replicas = (1..=3).map(|n| replica(n, ReplicaState::Committed)).collect();
-    check(&explain_task(&waiting, &nodes), &facts, Some("polity run"));
+    check(&explain_task(&waiting, &nodes), &facts, Some("repeat your command"));
 }
 
 #[test]
@@ -563,7 +563,7 @@ fn wrong_clocks_and_other_engines_are_reported() {
     detail.order = Signed::new(order, NetworkId(Digest([2; 32])), &SecretKey::from_seed([1; 32]));
     let engine =
         ["a different version of Polity's engine", "Of 3 other nodes whose version is known, 0"];
-    check(&job(&detail, &nodes), &engine, Some("polity run"));
+    check(&job(&detail, &nodes), &engine, Some("repeat your command"));
 }
 
 #[test]
