@@ -201,12 +201,21 @@ impl<N: NodeApi> Session<N> {
         self.run_from(start, plan, options, dir, observer).await
     }
 
-    /// The job that was submitted from this data directory and asks for the same as `job`, if it is
-    /// running or has succeeded.
+    /// A job that asks for the same as `job`. That is `unfetched`, however it has ended, or else one
+    /// from this data directory that is running or has succeeded.
     ///
     /// # Errors
     /// If the node does not answer.
-    pub async fn find_earlier(&self, job: &Job) -> Result<Option<JobId>, Failure> {
+    pub async fn find_earlier(
+        &self,
+        job: &Job,
+        unfetched: Option<JobId>,
+    ) -> Result<Option<JobId>, Failure> {
+        if let Some(earlier) = unfetched
+            && duplicate_order::is_repeat_of(&self.node, job, earlier).await?
+        {
+            return Ok(unfetched);
+        }
         duplicate_order::find_usable(&self.node, &self.orders, job).await
     }
 

@@ -86,6 +86,14 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
         done = laptop.polity("record", "--yes", *words, cwd=project, code=code)
         return " ".join(done.stderr.split())
 
+    def leave_running(*words):
+        command = [laptop.env["POLITY"], "record", "--yes", *words]
+        options = {"cwd": project, "env": laptop.env, "stdin": subprocess.DEVNULL, "text": True}
+        with subprocess.Popen(command, stderr=subprocess.PIPE, **options) as waiting:
+            job = next(line for line in waiting.stderr if "Waiting for job" in line).split()[3][:-1]
+            waiting.send_signal(signal.SIGINT)
+        return job
+
     assert "have not joined a cluster" in record("--node=server", "--", "bash", "join.sh", code=125)
     with contextlib.ExitStack() as stack:
         found(stack, laptop)
@@ -96,15 +104,19 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
 
         # The last recording has listed `rows`, and only looked at `title.txt`.
         (project / "rows/b.txt").write_text("b\n")
+        refusal = record(*there, "join.sh", code=125)
+        assert "rows/b.txt changed, so the step may now read title.txt" in refusal
+        (project / "join.sh").write_text("cat rows/*.txt > all.txt")
+        record("--", "bash", "join.sh")
+        (project / "rows/b.txt").rename(project / "rows/b2.txt")
         (project / "rows/interview.doc").write_text("secret")
         printed = record(*there, "join.sh")
         assert "with the inputs of its last recording" in printed
         assert "did not get the contents of rows/interview.doc." in printed
         assert (project / "all.txt").read_text() == "a\nb\n"
-        (project / "join.sh").write_text("cat title.txt rows/*.txt > all.txt")
-        printed = record(*there, "join.sh")
+        (project / "join.sh").write_text("cat title.txt rows/*.txt > all.txt || true")
+        printed = record("--allow-errors", *there, "join.sh")
         assert "You edited join.sh, and Polity has not checked" in printed
-        assert "did not get the contents of title.txt" in printed
         record("--force", "--input=title.txt", "--input=rows", *there, "join.sh")
         assert (project / "all.txt").read_text() == "title\na\nb\n"
         record("--once", "--input=all.txt", *there, "count.sh")
@@ -115,13 +127,22 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
         assert (project / "count.txt").read_text() == "4\n"
         endless = ["--input=all.txt", *there, "-c", "while :; do :; done"]
         assert "with a higher --time" in record("--time=1s", *endless, code=120)
-        command = [laptop.env["POLITY"], "record", "--yes", *endless]
-        options = {"cwd": project, "env": laptop.env, "stdin": subprocess.DEVNULL, "text": True}
-        with subprocess.Popen(command, stderr=subprocess.PIPE, **options) as waiting:
-            job = next(line for line in waiting.stderr if "Waiting for job" in line).split()[3][:-1]
-            waiting.send_signal(signal.SIGINT)
+        job = leave_running(*endless)
         assert f"Job {job} went to another machine" in record("--list")
+        unasked = laptop.polity("record", "--time=1s", *endless, cwd=project, code=125)
+        assert f"Job {job} is still running this step" in unasked.stderr
         assert f"Cancelled job {job}" in record("--time=1s", *endless, code=120)
+
+        # A new directory does not start a step again, and neither does its failure.
+        failing = ["--input=all.txt", *there, "-c", "echo no convergence >&2; exit 3"]
+        server.polity("node", "cordon", cwd=server.home)
+        job = leave_running(*failing)
+        server.polity("node", "uncordon", cwd=server.home)
+        laptop.polity("job", "get", job, "-o", laptop.home / "ended", cwd=project, code=None)
+        (project / "notes").mkdir()
+        printed = record(*failing, code=3)
+        assert f"Waiting for job {job}" in printed
+        assert "no convergence" in printed
         assert "another machine" not in record("--list")
 
         report = json.loads(laptop.polity("verify", ".", "--json", cwd=project, code=None).stdout)

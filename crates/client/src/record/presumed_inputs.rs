@@ -12,6 +12,9 @@ use crate::Failure;
 use protocol::{limits, linux::Trace};
 use std::{collections::BTreeSet, path::Path};
 
+pub(super) const NAME_INPUTS: &str =
+    "name all its inputs with --input, or let a run on this machine find them with --here";
+
 /// What a trial would find if the command read its declared inputs and the scripts that it names.
 pub fn declared_trace(spec: &StepSpec, view: &ProjectView) -> Result<Trace, Failure> {
     let mut trace = Trace { recording: spec.recording(), ..Trace::default() };
@@ -66,7 +69,46 @@ impl Steps {
         trace
             .missing
             .extend(step.notes.missing.iter().filter(|path| !paths.contains(path)).cloned());
-        with_files(trace, paths, view)
+        let trace = with_files(trace, paths, view)?;
+        self.refuse_zeros(step, &trace, view)?;
+        Ok(trace)
+    }
+
+    /// A step with changed inputs may open a placeholder, and would compute with its zeros.
+    fn refuse_zeros(&self, step: &Step, trace: &Trace, view: &ProjectView) -> Result<(), Failure> {
+        let has_content = |path: &&String| {
+            !view.is_hidden(path) && view.source(path).metadata().is_ok_and(|file| file.len() > 0)
+        };
+        let unread = Vec::from_iter(trace.recording.placeholders.keys().filter(has_content));
+        if unread.is_empty() {
+            return Ok(());
+        }
+        let mut changed = self.edited_inputs(step, view)?;
+        changed.extend(trace.read.keys().filter(|path| !step.inputs.contains_key(*path)));
+        if changed.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::usage(format!(
+            "{} changed, so the step may now read {}, of which its last recording has only the \
+             name and size",
+            named(changed),
+            named(unread)
+        ))
+        .next(NAME_INPUTS))
+    }
+
+    fn edited_inputs<'a>(
+        &self,
+        step: &'a Step,
+        view: &ProjectView,
+    ) -> Result<Vec<&'a String>, Failure> {
+        let mut edited = Vec::new();
+        for (path, cid) in &step.inputs {
+            if self.hashes.of(&view.source(path))? != Some(*cid) {
+                edited.push(path);
+            }
+        }
+        Ok(edited)
     }
 
     /// Warns of what a run with the inputs of [`Self::earlier_trace`] may have lacked.
@@ -76,17 +118,10 @@ impl Steps {
         trace: &Trace,
         view: &ProjectView,
     ) -> Result<Option<Advice>, Failure> {
-        let mut edited = Vec::new();
-        for (path, cid) in
-            step.inputs.iter().filter(|(path, _)| has_extension(path, CODE_EXTENSIONS))
-        {
-            if self.hashes.of(&view.source(path))? != Some(*cid) {
-                edited.push(path);
-            }
-        }
+        let mut edited = self.edited_inputs(step, view)?;
+        edited.retain(|path| has_extension(path, CODE_EXTENSIONS));
         let mut unsent = BTreeSet::from_iter(self.new_files(step, view)?);
         if !edited.is_empty() {
-            unsent.extend(trace.recording.placeholders.keys().cloned());
             let is_like_input = like_inputs_of(step);
             for dir in BTreeSet::from_iter(step.inputs.keys().map(|path| split(path).0)) {
                 let paths = names_in(&view.source(dir))?.into_iter().map(|name| join(dir, &name));

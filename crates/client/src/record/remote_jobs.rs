@@ -3,20 +3,53 @@
 use super::{
     Project, StepSpec,
     draft::{LOCAL_DIR, refuse_link},
-    failed_at, names_in,
+    failed_at, names_in, task,
 };
-use crate::{Failure, whole_file};
-use protocol::JobId;
+use crate::{Failure, job::order::Plan, whole_file};
+use identity::Digest;
+use protocol::{
+    JobId,
+    linux::{Lock, Recording, Trace},
+};
 use serde::{Deserialize, Serialize};
-use std::{fs, path::PathBuf};
+use std::{collections::BTreeSet, fs, path::PathBuf};
 
-const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RemoteJob {
     pub job: JobId,
     /// The command line that fetches its results.
     pub command: String,
+    /// See [`Plan::run`].
+    run: Digest,
+    /// The directories that its order names.
+    dirs: BTreeSet<String>,
+}
+
+impl RemoteJob {
+    pub fn new(job: JobId, command: String, plan: &Plan) -> Result<Self, Failure> {
+        let recording = Recording::from_variables(&plan.table.common().env);
+        let dirs = recording.map_err(Failure::internal)?.unwrap_or_default().dirs;
+        Ok(Self { job, command, run: plan.run(), dirs })
+    }
+
+    /// The trace that this job was ordered with, if `trace` differs from it only in directories.
+    /// Otherwise a directory that the author creates meanwhile would start the step again.
+    pub(super) fn restore_dirs(
+        self,
+        trace: Trace,
+        spec: &StepSpec,
+        lock: &Lock,
+    ) -> Result<Trace, Failure> {
+        if self.dirs == trace.recording.dirs {
+            return Ok(trace);
+        }
+        let mut ordered = trace.clone();
+        ordered.recording.dirs = self.dirs;
+        let plan = task::plan(spec, &ordered, &ordered.recording, lock, None)?;
+        Ok(if plan.run() == self.run { ordered } else { trace })
+    }
 }
 
 /// One file for each step.

@@ -1,8 +1,8 @@
 //! Finds, replaces and lists the jobs that earlier commands have left on other machines.
 
-use super::{host::Host, machines};
-use crate::terminal::out::Out;
-use api::{Code, NodeApi};
+use super::{host::Host, machines, study::OpenProject};
+use crate::terminal::{confirm::confirmed, out::Out};
+use api::{JobState, JobSummary, NodeApi};
 use client::{
     Failure, Session,
     job::{
@@ -30,7 +30,8 @@ pub(super) async fn earlier_job(
     } else {
         None
     };
-    let earlier = session.find_earlier(&job).await?.filter(|job| Some(*job) != recorded);
+    let unfetched = RemoteJobs(&host.study.project).of(spec)?.map(|remote| remote.job);
+    let earlier = session.find_earlier(&job, unfetched).await?.filter(|job| Some(*job) != recorded);
     if earlier.is_none() {
         if let Some(refusal) = &host.machines.refusal {
             return Err(refusal.clone());
@@ -42,42 +43,58 @@ pub(super) async fn earlier_job(
     Ok(earlier)
 }
 
-/// Cancels the job that an earlier command left for this step, unless it is `wanted`.
-pub(super) async fn cancel_outdated(
-    project: &Project,
+/// Gives up the job that an earlier command left for this step, unless it is `wanted`. Asks first,
+/// because that job may have run for days.
+pub(super) async fn give_up_outdated(
+    study: &OpenProject<'_>,
     spec: &StepSpec,
     wanted: Option<JobId>,
     node: &impl NodeApi,
-    out: Out,
 ) -> Result<(), Failure> {
-    let jobs = RemoteJobs(project);
-    let Some(RemoteJob { job, .. }) = jobs.of(spec)?.filter(|remote| Some(remote.job) != wanted)
-    else {
+    let (jobs, out) = (RemoteJobs(&study.project), study.context.out);
+    let Some(RemoteJob { job, command, .. }) = jobs.of(spec)? else { return Ok(()) };
+    if Some(job) == wanted {
         return Ok(());
-    };
-    match node.cancel(job).await {
-        Ok(()) => out.print_message(format!(
-            "Cancelled job {}, which was for an earlier version of this step.",
-            text::short_id(job)
-        )),
-        Err(error) if error.code == Code::NotFound => {}
-        Err(error) => return Err(error.into()),
+    }
+    let all = node.jobs().await?;
+    let is_usable =
+        |summary: &&JobSummary| summary.job == job && summary.unsettled == 0 && summary.failed == 0;
+    let Some(summary) = all.iter().find(is_usable) else { return jobs.forget(spec) };
+    let is_running = summary.state == JobState::Running;
+    let state = if is_running { "is still running" } else { "has finished" };
+    let id = text::short_id(job);
+    out.print_message(format!(
+        "Job {id} {state} this step with different inputs, packages or options."
+    ));
+    if !confirmed(study.args.yes, "Give up its results, and start again?", out)? {
+        let command = text::escape(&command);
+        return Err(Failure::usage("nothing was recorded")
+            .next(format!("to fetch those results, undo your changes and run: {command}")));
+    }
+    if is_running {
+        node.cancel(job).await?;
+        out.print_message(format!("Cancelled job {id}."));
     }
     jobs.forget(spec)
 }
 
 /// Remembers the job together with the command that is running.
-pub(super) fn note(project: &Project, spec: &StepSpec, job: JobId) -> Result<(), Failure> {
+pub(super) fn note(
+    project: &Project,
+    spec: &StepSpec,
+    plan: &Plan,
+    job: JobId,
+) -> Result<(), Failure> {
     let dir = env::current_dir().map_err(Failure::internal)?;
     let mut command = format!("cd {} && polity", text::shell_quote(&dir.to_string_lossy()));
     for word in env::args_os().skip(1) {
         command += &format!(" {}", text::shell_quote(&word.to_string_lossy()));
     }
-    RemoteJobs(project).note(spec, &RemoteJob { job, command })
+    RemoteJobs(project).note(spec, &RemoteJob::new(job, command, plan)?)
 }
 
 pub(super) fn print_unfetched(project: &Project, out: Out) -> Result<(), Failure> {
-    for RemoteJob { job, command } in RemoteJobs(project).all()? {
+    for RemoteJob { job, command, .. } in RemoteJobs(project).all()? {
         out.print_message(format!(
             "Job {} went to another machine. Fetch its results with:\n  {}",
             text::short_id(job),

@@ -8,7 +8,7 @@ use crate::{
     ordering::job::live_output::{LiveTask, Target},
     terminal::{interruption::Interruption, out::Out, step_display::StepDisplay},
 };
-use api::NodeApi;
+use api::{Code, NodeApi};
 use client::{
     DataDir, Exit, Failure, Session,
     job::{
@@ -179,6 +179,7 @@ struct JobObserver<'a> {
     study: &'a OpenProject<'a>,
     data: &'a DataDir,
     spec: &'a StepSpec,
+    plan: &'a Plan,
 }
 
 impl Observer for JobObserver<'_> {
@@ -189,7 +190,7 @@ impl Observer for JobObserver<'_> {
         let (data, is_elsewhere) = (self.data.clone(), self.spec.options.elsewhere().is_some());
         self.study.running.job.send_replace(Some(SubmittedJob { data, id: job, is_elsewhere }));
         if is_elsewhere {
-            if let Err(failure) = remote::note(&self.study.project, self.spec, job) {
+            if let Err(failure) = remote::note(&self.study.project, self.spec, self.plan, job) {
                 self.message(&format!("--list will not show this job: {failure}"));
             }
             self.message(&format!(
@@ -254,7 +255,7 @@ pub(super) fn signed(
             true => remote::earlier_job(plan, spec, &options, host, &session).await?,
             false => None,
         };
-        remote::cancel_outdated(&study.project, spec, earlier, &session.node, out).await?;
+        remote::give_up_outdated(study, spec, earlier, &session.node).await?;
         packages::send(plan.lock.as_ref().expect("a step has a lock"), data, out).await?;
         let once = trial.filter(|_| spec.options.runs_once);
         let _offer = once.map(|trial| TrialOffer::make(trial.run, plan, data)).transpose()?;
@@ -265,7 +266,7 @@ pub(super) fn signed(
             let job = running.borrow().as_ref().map(|job| job.id);
             live.follow(&session.node, job, ProgressBar::hidden(), out).await
         };
-        let mut observer = JobObserver { study, data, spec };
+        let mut observer = JobObserver { study, data, spec, plan };
         let run = async {
             let Some(job) = earlier else {
                 return session.run(plan.clone(), &options, &dir, &mut observer).await;
@@ -280,7 +281,10 @@ pub(super) fn signed(
     });
     study.running.job.send_replace(None);
     let has_no_result = job.as_ref().is_err_and(|failure| failure.exit == Exit::NotAgreed);
-    if job.is_ok() || has_no_result {
+    let has_lost_results = job.as_ref().is_err_and(|failure| {
+        matches!(failure.code, Some(Code::NotFound | Code::ObjectUnavailable))
+    });
+    if job.is_ok() || has_no_result || has_lost_results {
         RemoteJobs(&study.project).forget(spec)?;
     }
     let job = job.map_err(|mut failure| {

@@ -14,6 +14,9 @@ const FILE_NAME_CHARS: usize = 2;
 /// The directory for orders, below the node's data directory.
 const ORDERS: &str = "orders";
 
+/// The details of a job from this index on contain no tasks.
+const PAST_LAST_TASK: TaskIndex = TaskIndex(u32::MAX);
+
 /// The recent orders of this machine.
 #[derive(Debug)]
 pub(crate) struct RecentOrders(PathBuf);
@@ -94,6 +97,20 @@ pub(crate) async fn find_usable(
     Ok(usable.map(|summary| summary.job))
 }
 
+/// Whether the job `earlier` asks for the same as `job`, and was not cancelled. It may have failed.
+pub(crate) async fn is_repeat_of(
+    node: &impl NodeApi,
+    job: &Job,
+    earlier: JobId,
+) -> Result<bool, Failure> {
+    match node.job(earlier, PAST_LAST_TASK).await {
+        Ok(detail) => Ok(!detail.summary.cancelled
+            && order_digest(&detail.order.payload, &[]) == order_digest(job, &[])),
+        Err(error) if error.code == Code::NotFound => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// The running job of an earlier order that asks for the same as `job`.
 pub(crate) async fn find_running(
     node: &impl NodeApi,
@@ -109,8 +126,7 @@ pub(crate) async fn find_running(
         orders.forget(&digest);
         return Ok(None);
     }
-    // This index is past the last task, so the answer contains no tasks.
-    match node.job(found, TaskIndex(u32::MAX)).await {
+    match node.job(found, PAST_LAST_TASK).await {
         Ok(detail) => {
             let mut running = detail.order.payload;
             if running.kind.is_private() {

@@ -4,6 +4,7 @@ use super::{FirstRun, Notice, Recorder};
 use crate::{
     Exit, Failure,
     record::{
+        RemoteJobs,
         build_tools::{self, BuildTool, Targets},
         draft::{FIRST_RUN, copy, remove},
         faults, named,
@@ -93,12 +94,15 @@ impl Recorder<'_> {
             self.hide_targets(BuildTool::of_command(&self.spec.command), lock)?;
         }
         if !self.spec.options.has_trial() {
-            let (trace, inputs) = match self.steps.find(&self.spec) {
+            let (mut trace, inputs) = match self.steps.find(&self.spec) {
                 Some(step) if self.spec.options.reuses_inputs => {
                     (self.steps.earlier_trace(step, &self.view)?, "of its last recording")
                 }
                 _ => (task::declared_trace(&self.spec, &self.view)?, "that you named"),
             };
+            if let Some(job) = RemoteJobs(self.project).of(&self.spec)? {
+                trace = job.restore_dirs(trace, &self.spec, lock)?;
+            }
             self.announce(&format!("Running the command with the inputs {inputs}."));
             let signed = self.sign(trace.clone(), &trace.recording, lock, None)?;
             let plan = Some(signed.plan);

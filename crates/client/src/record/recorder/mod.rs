@@ -15,6 +15,7 @@ use super::{
     advice::{Advice, Advisor, CODE_EXTENSIONS, has_extension},
     faults,
     figure_advice::is_default_plot,
+    presumed_inputs::NAME_INPUTS,
     saved_trial::SavedTrial,
     task::FinishedRun,
 };
@@ -236,10 +237,9 @@ impl<'a> Recorder<'a> {
             (end, _) => (Exit::Stopped, format!("the command was stopped: {end}")),
         };
         if self.spec.options.reuses_inputs {
-            advice.push(Advice::plain(
-                "If it needs a file that its last recording did not use, name all its inputs with \
-                 --input, or let a run on this machine find them with --here.",
-            ));
+            advice.push(Advice::plain(format!(
+                "If it needs a file that its last recording did not use, {NAME_INPUTS}."
+            )));
         } else if !self.spec.options.has_trial() {
             advice.push(Advice::plain(
                 "If it needs a file that you did not name, record it without --input.",
