@@ -111,6 +111,14 @@ def test_labs_that_ran_another_task_confirm_nothing(paper, forged, change):
     compare(paper, *forged.publish(), "agreed")
 
 
+def test_labs_of_other_tasks_do_not_put_a_laptops_step_into_their_network(paper, forged, networks):
+    forged.decoded[RECEIPT] = networks[1].decoded[RECEIPT]
+    for receipt in forged.decoded[LABS][1]:
+        receipt["order"]["payload"]["seed"] = bytes([1]) * 32
+        forged.sign_from("table", receipt)
+    compare(paper, *forged.publish(), "network")
+
+
 def test_only_linux_jobs_may_be_in_the_file(paper, forged):
     as_lent(forged, forged.decoded[LABS][1][0], "image")
     compare(paper, *forged.publish(), "labs repeat only Linux jobs")

@@ -92,6 +92,8 @@ def test_labs_confirm_a_laptops_study_only_under_their_networks_hash(network, st
     listing = said(ann("witness", ".", code=USAGE))
     assert re.search(r"bash clean.sh reads clean.sh, data/raw.csv .* took at most", listing)
     assert "as few as it needs of these labs: lab-a, lab-b, lab-c, lab-d" in listing
+    plan = json.loads(ann("witness", ".", "--dry-run", "--json").stdout)
+    assert {"data/raw.csv", "data/patients/ann.csv"} <= set(plan["labs"]["inputs"])
     assert not list(study.rglob("labs.polity"))
     assert said(ann("witness", ".", "--yes")).count("Confirmed: ") == 3
     assert "No step is left" in said(ann("witness", "."))
@@ -129,6 +131,8 @@ def test_a_colleague_confirms_the_step_that_is_withheld_from_labs(network, study
     )
     assert not list((study / "counted").rglob("labs.polity"))
     assert listing.count("Confirmed: ") == 2
+    later = ["publish", "clean.csv", "-o", "../later.zip", "--withhold=data/raw.csv", "--dry-run"]
+    assert "The labs that repeated such steps have copies" in said(ann(*later))
 
     key, rerun = create_key(study.parent / "editor"), study.parent / "rerun.json"
     online = channel(study.parent / "channels", (study / "polity.lock").read_text())

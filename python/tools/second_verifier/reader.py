@@ -81,12 +81,19 @@ class Reader:
         self._network = self._network or network_hash(genesis)
         return self._network
 
-    def labs_in(self, data: bytes | None) -> Witnesses | None:
-        """Checks a file of labs. It does not count if the reader has named another network."""
+    def labs_in(self, data: bytes | None, receipts: Iterable[Receipt]) -> Witnesses | None:
+        """Checks the file of labs beside these receipts, and returns it unless it is ignored."""
         if data is None:
             return None
         labs = Witnesses(data, None)
-        return None if self.is_pinned and labs.ledgers[0].hash_text != self._network else labs
+        if not self.is_pinned:
+            return labs
+        is_related = any(
+            receipt.ledger.hash_text == self._network
+            or any(receipt.tasks[at].key(receipt.job) in labs.outcomes for at in receipt.outcomes)
+            for receipt in receipts
+        )
+        return labs if is_related and labs.ledgers[0].hash_text == self._network else None
 
     def check_networks(self) -> None:
         """Call this when all receipts are read."""

@@ -52,7 +52,8 @@ class Step:
         receipts = self.run.receipts.values()
         if all(is_linux(receipt.job) for receipt in receipts):
             with checking("labs.polity"):
-                self._labs = reader.labs_in(archive.files.get(self._own_path("labs.polity")))
+                data = archive.files.get(self._own_path("labs.polity"))
+                self._labs = reader.labs_in(data, receipts)
         ledgers = self._labs.ledgers if self._labs else [receipt.ledger for receipt in receipts]
         reader.networks.update(ledger.hash_text for ledger in ledgers)
         for name, task in self.run.tasks.items():

@@ -30,6 +30,9 @@ They run under gVisor, inside a box that hides your files, and tasks have no
 network. Neither its guests nor the owners that it invited get anything. Lending
 is free, starts at once, and lasts until you stop it, also across restarts.
 
+If you own a validator, the borrower can publish your results as CONFIRMED by
+you. That says only that your machine got those bytes.
+
 Repeat the command to change a limit; the others stay, also after --stop. An
 hour is one core for one hour, installations count, and the count restarts at
 midnight UTC.

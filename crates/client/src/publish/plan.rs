@@ -91,6 +91,9 @@ pub struct PlannedStep {
     pub results: BTreeSet<Cid>,
     #[serde(skip)]
     pub(super) network: Option<NetworkId>,
+    /// The network of the labs that have repeated it.
+    #[serde(skip)]
+    pub labs_network: Option<NetworkId>,
     #[serde(skip)]
     pub(super) jobs: BTreeSet<JobId>,
 }
@@ -321,6 +324,7 @@ impl PublishPlan {
             inputs: self.add_inputs(study, step)?,
             results: made.map(|file| file.cid).collect(),
             network: step.genesis().map(Genesis::network),
+            labs_network: step.labs_network(),
             jobs: step.tasks.iter().filter_map(|task| task.job).collect(),
         };
         self.steps.push(planned);

@@ -38,10 +38,17 @@ impl PublishPlan {
         let is_withheld = |cid: &&Cid| withheld.get(cid) == Some(&WithheldReason::ByAuthor);
         let mut exposed = BTreeSet::<&Cid>::new();
         let mut commands = BTreeSet::new();
-        for step in self.steps.iter().filter(|step| step.network == Some(network)) {
+        let mut have_labs_copies = false;
+        for step in &self.steps {
+            let (ran_here, has_labs) =
+                (step.network == Some(network), step.labs_network == Some(network));
+            if !ran_here && !has_labs {
+                continue;
+            }
             let contents =
                 Vec::from_iter(step.inputs.values().chain(&step.results).filter(is_withheld));
-            if !contents.is_empty() && step.lock.is_some() {
+            have_labs_copies |= has_labs && !contents.is_empty();
+            if ran_here && !contents.is_empty() && step.lock.is_some() {
                 commands.extend(
                     step.jobs
                         .iter()
@@ -62,6 +69,9 @@ impl PublishPlan {
             "Steps that ran in your network used these withheld files: {files}. Any member who \
              reads this publication can fetch them, as long as a node has them."
         );
+        if have_labs_copies {
+            note += " The labs that repeated such steps have copies, which you cannot delete.";
+        }
         if !commands.is_empty() {
             note += &format!(
                 " To delete your node's copies, remove every job that used them, and collect \

@@ -45,7 +45,7 @@ impl LabsFile {
         is_in_study: bool,
         check: impl Fn(&NetworkPins) -> Result<Checked, Failure>,
     ) -> Result<Checked, Failure> {
-        let labs = Self::read(dir, pins).map(Arc::new);
+        let mut labs = Self::read(dir, pins).map(Arc::new);
         let is_lenient =
             is_in_study || matches!(labs.as_deref(), Some(Self::Valid { is_pinned: true, .. }));
         let refuse_others = pins.refuse_others && !is_lenient;
@@ -55,10 +55,18 @@ impl LabsFile {
             && receipts.iter().all(|valid| valid.receipt.body.order.payload.kind == Kind::Linux);
         let are_receipts_pinned =
             !receipts.is_empty() && receipts.iter().all(|valid| valid.pinned_by.is_some());
-        if is_linux {
+        // Anybody can copy a file of labs from another study. It must not stand for a network.
+        if let Some(Self::Valid { receipts: file, is_pinned: true }) = labs.as_deref()
+            && !receipts
+                .iter()
+                .any(|valid| valid.pinned_by.is_some() || file.repeats_task_of(&valid.receipt.body))
+        {
+            labs = None;
+        }
+        if is_linux && (is_in_study || labs.is_some()) {
             receipts.iter_mut().for_each(|valid| valid.labs.clone_from(&labs));
         } else if refuse_others != pins.refuse_others && !are_receipts_pinned {
-            // Only Linux receipts may be from another network, so check this one strictly.
+            // This receipt may not be from another network, so check it strictly.
             return check(pins);
         }
         Ok(checked)

@@ -165,6 +165,13 @@ impl CheckedWitnesses {
         self.labs_genesis.as_ref()
     }
 
+    /// Whether the file has an outcome for any task of this receipt.
+    pub fn repeats_task_of(&self, body: &Body) -> bool {
+        let key_of = body.task_keys();
+        let mut keys = body.all_outcomes().filter_map(|outcome| key_of(outcome.task));
+        keys.any(|key| self.results.contains_key(&key))
+    }
+
     /// The owners that ordered the file's jobs.
     pub fn requesters(&self) -> &BTreeSet<PublicKey> {
         &self.requesters

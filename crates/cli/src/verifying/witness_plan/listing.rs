@@ -9,6 +9,9 @@ use client::{
 };
 use std::collections::BTreeSet;
 
+/// A step with more inputs has them summed up by directory.
+const MAX_NAMED_INPUTS: usize = 50;
+
 impl WitnessPlan {
     pub(crate) fn text(&self, plan: &PublishPlan) -> String {
         let who = if self.audience == Audience::Labs { "labs" } else { "witnesses" };
@@ -80,9 +83,13 @@ impl WitnessPlan {
         let mut listing = format!("\nLabs will repeat {count}, and get these files:\n");
         for (step, cost) in self.asked_steps(plan) {
             let sizes = step.inputs.keys().filter_map(|path| plan.files[path].size_bytes);
+            let names = match step.inputs.len() {
+                ..=MAX_NAMED_INPUTS => text::short_list(step.inputs.keys(), usize::MAX),
+                _ => named_by_dir(step.inputs.keys(), usize::MAX),
+            };
             let files = format!(
                 "reads {} ({}); the original run took at most {}",
-                named_by_dir(step.inputs.keys(), usize::MAX),
+                if names.is_empty() { "no file" } else { &names },
                 text::format_size(sizes.sum()),
                 text::format_duration(cost.took)
             );
@@ -100,6 +107,9 @@ impl WitnessPlan {
 
     fn sentences_about_labs(&self, plan: &PublishPlan) -> Vec<String> {
         let mut sentences = Vec::new();
+        if self.asked_steps(plan).any(|(step, _)| step.inputs.len() > MAX_NAMED_INPUTS) {
+            sentences.push("To see every file, run 'polity witness' with --dry-run --json.".into());
+        }
         let derived = self.derived_inputs(plan);
         if !derived.is_empty() {
             sentences.push(format!(

@@ -10,7 +10,8 @@ use crate::{
 };
 use client::{
     Exit, Failure, Session,
-    job::{linux, script::notebook},
+    data::DirOrigin,
+    job::{layout, linux, script::notebook},
     publish::{PlannedStep, PublishPlan, WithheldReason},
     text,
     witness::{WitnessCost, WitnessOptions, WitnessSummary},
@@ -21,6 +22,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
+
+const FOREIGN_LABS: &str = "the labs of a different network have confirmed the step";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
@@ -47,6 +50,8 @@ pub(crate) struct WitnessTerms {
 pub(crate) struct WitnessPlan {
     #[serde(flatten)]
     pub(crate) cost: WitnessCost,
+    /// The inputs of the steps that are to be repeated.
+    inputs: BTreeSet<String>,
     /// The steps that cannot be repeated, by reason.
     impossible: BTreeMap<String, Vec<String>>,
     /// The steps that are left out, each with its withheld files.
@@ -83,6 +88,12 @@ impl WitnessPlan {
         for (at, step) in plan.steps.iter().enumerate() {
             let options = this.options_for(step);
             if options.tasks.as_ref().is_some_and(BTreeSet::is_empty) {
+                if audience == Audience::Labs && has_foreign_labs(step, context)? {
+                    let file = text::path(&layout::labs_file(&step.dir));
+                    let refusal = Failure::new(Exit::Refused, FOREIGN_LABS)
+                        .next(format!("to ask your own labs instead, move this file away: {file}"));
+                    this.refuse(step, refusal);
+                }
                 continue;
             }
             let withheld = this.withheld_files(plan, step);
@@ -97,20 +108,26 @@ impl WitnessPlan {
             };
             match WitnessCost::estimate(session, &data, &step.dir, &options).await {
                 Ok(cost) => {
+                    if cost.tasks > 0 {
+                        this.inputs.extend(step.inputs.keys().cloned());
+                    }
                     this.cost.include(cost.clone());
                     this.steps.push((at, cost));
                 }
                 // An error of the API, such as a busy node, says nothing about the network.
                 Err(failure) if failure.exit == Exit::Refused && failure.code.is_none() => {
-                    let steps = this.impossible.entry(failure.message.clone()).or_default();
-                    steps.push(step.name.clone());
-                    this.refusal.get_or_insert(failure);
+                    this.refuse(step, failure);
                 }
                 Err(failure) => return Err(failure),
             }
         }
         this.genesis = session.map(|session| session.home.genesis);
         Ok(this)
+    }
+
+    fn refuse(&mut self, step: &PlannedStep, reason: Failure) {
+        self.impossible.entry(reason.message.clone()).or_default().push(step.name.clone());
+        self.refusal.get_or_insert(reason);
     }
 
     fn options_for(&self, step: &PlannedStep) -> WitnessOptions {
@@ -192,4 +209,12 @@ impl WitnessPlan {
         }
         Ok(summaries)
     }
+}
+
+/// Whether the user has joined a network, and the step's labs are not from it.
+fn has_foreign_labs(step: &PlannedStep, context: &Context<'_>) -> Result<bool, Failure> {
+    let Some(labs) = step.labs_network else { return Ok(false) };
+    let data = context.data()?;
+    let is_other = data.genesis()?.is_some_and(|genesis| genesis.network() != labs);
+    Ok(is_other && data.origin() != DirOrigin::Embedded)
 }

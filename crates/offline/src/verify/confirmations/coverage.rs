@@ -27,6 +27,8 @@ pub(in crate::verify) struct Lab {
     pub(in crate::verify) name: String,
     /// Marks a lab that is not independent of the results.
     pub(in crate::verify) suffix: &'static str,
+    /// The number of tasks that it has confirmed.
+    pub(in crate::verify) tasks: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,7 +59,7 @@ impl Coverage {
         for part in parts {
             sum.tasks += part.tasks;
             sum.by_labs += part.by_labs;
-            sum.labs.extend(part.labs.clone());
+            part.labs.iter().for_each(|(owner, lab)| sum.add_lab(*owner, lab.clone()));
             let files = sum.findings.len().max(part.findings.len());
             sum.findings.resize(files, Findings::default());
             for (all, some) in sum.findings.iter_mut().zip(&part.findings) {
@@ -71,6 +73,11 @@ impl Coverage {
             }
         }
         sum
+    }
+
+    pub(in crate::verify) fn add_lab(&mut self, owner: PublicKey, mut lab: Lab) {
+        lab.tasks += self.labs.get(&owner).map_or(0, |known| known.tasks);
+        self.labs.insert(owner, lab);
     }
 
     pub(in crate::verify) fn add_rereads(
@@ -119,10 +126,37 @@ impl Coverage {
         if with_labs {
             let mut labs = Vec::from_iter(self.labs.values());
             labs.sort();
-            let names = labs.into_iter().map(|lab| quoted(&lab.name) + lab.suffix);
+            let names = labs.into_iter().map(|lab| {
+                let share = if lab.tasks < self.by_labs { " (in part)" } else { "" };
+                quoted(&lab.name) + lab.suffix + share
+            });
             groups.push(format!("labs: {}", listed(names, is_detailed)));
         }
         groups.retain(|group| !group.is_empty());
         groups.join(", and by ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Coverage, Lab};
+    use identity::SecretKey;
+
+    fn step_confirmed_by(labs: [u8; 2]) -> Coverage {
+        let mut step = Coverage { tasks: 1, by_labs: 1, ..Coverage::default() };
+        for lab in labs {
+            let owner = SecretKey::from_seed([lab; 32]).public();
+            step.add_lab(owner, Lab { name: format!("lab{lab}"), suffix: "", tasks: 1 });
+        }
+        step
+    }
+
+    #[test]
+    fn the_headline_marks_the_labs_that_did_not_confirm_every_step() {
+        let steps = [step_confirmed_by([1, 2]), step_confirmed_by([1, 3])];
+        assert_eq!(
+            Coverage::sum(&steps).headline(false),
+            "CONFIRMED by labs: lab1, lab2 (in part) and lab3 (in part)"
+        );
     }
 }

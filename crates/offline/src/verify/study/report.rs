@@ -298,7 +298,13 @@ impl StudyWording<'_> {
                 .flat_map(|step| self.step(step, &shared, authors.len() > 1)),
         );
         if let more @ 1.. = study.steps.len().saturating_sub(shown(MAX_STEPS)) {
-            facts.push(("", format!("and {}", plural(more, "more step"))));
+            let mut others =
+                study.ordered_steps().skip(MAX_STEPS).flat_map(|step| &step.check.summary);
+            let remark = match others.any(Summary::has_outvoted_labs) {
+                true => ", where a lab got a different result",
+                false => "",
+            };
+            facts.push(("", format!("and {}{remark}", plural(more, "more step"))));
         }
         let programs: BTreeSet<_> =
             study.steps.iter().filter_map(|step| step.program_name).collect();

@@ -366,7 +366,8 @@ impl Wording<'_> {
         if let Some(epoch) = signers.missing_epoch.filter(|_| *verdict < Verdict::Repeated) {
             doubts.push(format!(
                 "These files do not show the validators of epoch {epoch}, so no witness counts. \
-                 Ask the author to run 'polity witness' again."
+                 Ask the author to run 'polity witness' again, after moving away any \
+                 witnesses.polity or labs.polity."
             ));
         }
         if *verdict == Verdict::Agreed && !signers.is_vouched_for() {

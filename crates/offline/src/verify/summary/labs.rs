@@ -129,6 +129,10 @@ impl Summary {
         self.signers.labs.differences.iter().any(|difference| !difference.is_outvoted)
     }
 
+    pub(in crate::verify) fn has_outvoted_labs(&self) -> bool {
+        self.signers.labs.differences.iter().any(|difference| difference.is_outvoted)
+    }
+
     /// Whether labs could confirm more if the reader named their network.
     pub(super) fn has_unpinned_labs(&self) -> bool {
         let labs = &self.signers.labs;

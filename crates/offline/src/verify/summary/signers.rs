@@ -366,9 +366,9 @@ impl Signers {
             return Verdict::Witnessed;
         }
         self.coverage.by_labs += 1;
-        for (_, owner) in signers {
-            let lab = Lab { name: self.names[owner].clone(), suffix: self.name_suffix(owner) };
-            self.coverage.labs.insert(*owner, lab);
+        for owner in BTreeSet::from_iter(signers.iter().map(|(_, owner)| owner)) {
+            let (name, suffix) = (self.names[owner].clone(), self.name_suffix(owner));
+            self.coverage.add_lab(*owner, Lab { name, suffix, tasks: 1 });
         }
         Verdict::Confirmed
     }
