@@ -51,7 +51,7 @@ impl Session<'_> {
     /// # Errors
     /// If an archive is not there, or has another hash.
     pub fn fetch(&self, packages: Vec<Package>) -> Result<(), Error> {
-        self.fetch_from(&Registries::of(self.settings.channels(&[])?), packages)
+        self.fetch_from(&Registries::of(self.settings.channels_of(&packages)?), packages)
     }
 
     /// # Errors
@@ -59,7 +59,7 @@ impl Session<'_> {
     pub fn look_up(&self, lock: &Lock) -> Result<Vec<(Package, Listing)>, Error> {
         let mut found: Vec<_> =
             lock.packages.iter().map(|package| (package.clone(), Listing::Elsewhere)).collect();
-        for channel in self.settings.channels(&[])? {
+        for channel in self.settings.channels_of(&lock.packages)? {
             if lock.packages.iter().all(|package| subdir_in(&channel, package).is_none()) {
                 continue;
             }

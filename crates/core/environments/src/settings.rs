@@ -1,6 +1,7 @@
 //! The user's channels, mirrors and proxies, from the settings of conda, pip and R.
 
 use crate::{Error, archives::entries, pattern, project::read_optional};
+use protocol::linux::Package;
 use regex::Captures;
 use reqwest::Url;
 use serde_norway::Value;
@@ -199,12 +200,32 @@ impl Settings {
 
     /// The channels of the user's own project, then those of the settings, then conda-forge.
     pub(crate) fn channels(&self, project_channels: &[String]) -> Result<Vec<Channel>, Error> {
+        self.channels_where(project_channels, |_| true)
+    }
+
+    /// The channels of the settings that these packages name, and conda-forge. The others may have
+    /// addresses that Polity cannot use.
+    pub(crate) fn channels_of(&self, packages: &[Package]) -> Result<Vec<Channel>, Error> {
+        self.channels_where(&[], |name| {
+            let is_from = |package: &Package| {
+                package.channel.rsplit_once('/').is_some_and(|(channel, _)| channel == name)
+            };
+            name == CONDA_FORGE || packages.iter().any(is_from)
+        })
+    }
+
+    fn channels_where(
+        &self,
+        project_channels: &[String],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<Channel>, Error> {
         let mut channels: Vec<Channel> = Vec::new();
         for entry in
             project_channels.iter().chain(&self.channels).map(String::as_str).chain([CONDA_FORGE])
         {
             let name = channel_name(entry);
-            if is_anaconda_channel(entry) || channels.iter().any(|channel| channel.name == name) {
+            let is_known = channels.iter().any(|channel| channel.name == name);
+            if is_anaconda_channel(entry) || is_known || !is_wanted(&name) {
                 continue;
             }
             let mut listed = self.channels.iter().chain(project_channels);

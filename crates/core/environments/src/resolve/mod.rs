@@ -184,15 +184,17 @@ impl<'a> Resolver<'a> {
 
     fn without_absent_guesses(&mut self, needs: Vec<Need>) -> Result<Vec<Need>, Error> {
         let mut kept = Vec::new();
+        let mut absent = BTreeSet::new();
         for need in needs {
             match need.certainty {
                 Certainty::OtherScript
                     if !self.has_build(&self.authors_pin(&need).unwrap_or(need.clone()))? => {}
                 Certainty::Optional if self.in_channels(&need)?.is_none() => {
-                    self.session.note(format!(
-                        "{} may load {}, which no channel has.",
-                        need.origin, need.name
-                    ));
+                    if absent.insert(need.key()) {
+                        let Need { origin, name, .. } = need;
+                        self.session
+                            .note(format!("{origin} may load {name}, which no channel has."));
+                    }
                 }
                 _ => kept.push(need),
             }

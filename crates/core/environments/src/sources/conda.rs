@@ -5,7 +5,7 @@ use crate::{
     Error, Event, Session, http::below, need::key, pattern, settings::Channel, version::Version,
 };
 use protocol::linux::{Package, PackageFormat};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
@@ -38,9 +38,17 @@ pub(crate) struct Record {
     pub(crate) constrains: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) track_features: Option<String>,
+    #[serde(deserialize_with = "default_if_null")]
     timestamp: u64,
+    #[serde(deserialize_with = "default_if_null")]
     pub(crate) sha256: String,
     size: u64,
+}
+
+fn default_if_null<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
 impl Index {

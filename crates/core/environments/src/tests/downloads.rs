@@ -50,6 +50,22 @@ fn other_bytes_are_refused_from_a_mirror_and_from_a_directory() {
 }
 
 #[test]
+fn unrelated_channels_and_builds_do_not_stop_a_look_up() {
+    let user = User::new();
+    let package = user.conda("a-1-0", 2020, &[]);
+    write(user.home.path(), ".mambarc", "channels: ['s3://bucket/private']");
+    let index = serde_json::json!({ "packages.conda": {
+        "a-0-0.conda": { "name": "a", "sha256": null, "timestamp": null },
+        "a-1-0.conda": { "name": "a", "sha256": package.sha256 },
+    }});
+    user.mirror().files.insert(INDEX.into(), index.to_string().into());
+    assert!(user.session(|session| session.settings.channels(&[])).is_err());
+    fetch(&user, &package).unwrap();
+    let lock = lock_of(vec![package]);
+    assert_eq!(user.session(|session| session.look_up(&lock)).unwrap()[0].1, Listing::Listed);
+}
+
+#[test]
 fn a_lock_is_fetched_and_looked_up_only_in_the_channels_of_its_reader() {
     let user = User::new();
     let listed = user.conda("a-1-0", 2020, &[]);
