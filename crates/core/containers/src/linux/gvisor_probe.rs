@@ -24,9 +24,9 @@ const INSTALLATION: &str = "On Debian 12, install the runsc of its backports:\n 
     sudo tee /etc/apt/sources.list.d/bookworm-backports.list\n  \
     sudo apt-get update && sudo apt-get install -t bookworm-backports runsc\n\
     On Debian 13: sudo apt-get install runsc\n\
-    Without root, unpack that package: dpkg-deb -x runsc_*.deb gvisor, and put gvisor/usr/bin on the \
-    PATH of the node\n\
-    On other systems, follow https://gvisor.dev/docs/user_guide/install/";
+    On Debian 13 without root: apt-get download runsc && dpkg-deb -x runsc_*.deb gvisor, and put \
+    gvisor/usr/bin on the PATH of the node\n\
+    Otherwise, put the runsc of https://gvisor.dev/docs/user_guide/install/ on that PATH";
 
 /// Returns the version of runsc, or the cause and its cure.
 pub(crate) async fn test_gvisor() -> Result<String, String> {
