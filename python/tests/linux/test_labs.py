@@ -247,7 +247,7 @@ def test_a_lender_runs_a_step_while_the_laptop_sleeps(network, study, ann):
     ) as it:
         [task] = wait_for(lender.running)
         it.send_signal(signal.SIGINT)
-        assert "The step keeps running on the other machine" in it.stderr.read()
+        assert "The job goes on without this command" in it.stderr.read()
     os.kill(author.node.pid, signal.SIGSTOP)
     try:
         wait_for(lambda: not lender.running())

@@ -59,13 +59,16 @@ impl Work {
         let Some(record) = self.jobs.get(job) else { return false };
         let Some(attempts) = record.attempts(task) else { return false };
         let order = &record.order.payload;
-        let has_memory_limit = order.kind.is_linux_or_image()
-            && order.limits.memory_bytes != protocol::Limits::UNLIMITED.memory_bytes;
         // Another executor in the same process would reach the same limit. A native task has only
         // the limits that its user chose, but one of several lenders must not end it by lying.
         let has_one_owner = !order.terms.borrows || order.terms.needs.owners.len() == 1;
         // Earlier versions retry such a task, and their logs, which lack this flag, must replay alike.
         let ends_at_limit = self.core_queues && order.kind.is_linux_or_image() && has_one_owner;
+        let has_own_limit = order.kind.is_linux_or_image()
+            && order.limits.memory_bytes != protocol::Limits::UNLIMITED.memory_bytes;
+        // The next allocation would have the same memory.
+        let has_memory_limit =
+            has_own_limit || (ends_at_limit && order.terms.needs.asks_for_slurm());
         let would_repeat = (self.one_process || ends_at_limit)
             && attempts.replicas.iter().any(|replica| {
                 matches!(replica.no_result, Some(NoResult::WallTime | NoResult::StackOverflow))

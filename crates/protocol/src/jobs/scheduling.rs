@@ -151,6 +151,12 @@ pub struct NodeRequirements {
 }
 
 impl NodeRequirements {
+    /// Whether only a worker in a Slurm allocation meets them.
+    pub fn asks_for_slurm(&self) -> bool {
+        let (name, value) = crate::slurm_label();
+        self.labels.get(&name) == Some(&value)
+    }
+
     /// Whether the job asks for trust or a measured boot, which only its home can judge.
     pub fn asks_for_trust(&self) -> bool {
         self.min_trust.is_some() || self.measured_boot

@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use api::{
-    NodeApi,
+    NodeApi, NodeInfo,
     request::{call, list::ListAllocators},
 };
 use client::{
@@ -19,8 +19,10 @@ use client::{
     data::DirOrigin,
     job::linux,
     record::{Machines, StepSpec},
+    text,
 };
 use protocol::{Scheduling, slurm_label};
+use std::time::Duration;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Running elsewhere")]
@@ -60,7 +62,7 @@ pub(super) fn needs_worker(spec: &StepSpec) -> bool {
 
 pub(super) struct StepScheduling {
     pub(super) scheduling: Scheduling,
-    /// Why no lender would accept a new job. It does not matter if an earlier job can be resumed.
+    /// Why no lender or Slurm worker would take a new job. It does not matter if an earlier job can be resumed.
     pub(super) refusal: Option<Failure>,
 }
 
@@ -88,16 +90,41 @@ pub(super) fn resolve(spec: &StepSpec, context: &Context<'_>) -> Result<StepSche
     block_on_several(async {
         let node = connect::node(&data)?;
         linux::check_versions(&node).await?;
-        if needs_worker(spec) && call(&node, ListAllocators {}).await?.is_empty() {
-            return Err(Failure::usage("your cluster has no Slurm allocator")
-                .next("add one on the login node: polity slurm add --max 1 -- --time 8:00:00"));
-        }
         let execution = ExecutionOptions { needs, ..ExecutionOptions::default() };
         let lenders = Lenders::find(&execution, &node, &data).await?;
         lenders.warn(context.out);
         let (nodes, names) = (node.nodes().await?, DeviceNames::fetch(&node).await?);
         let scheduling = execution.needs.scheduling(&nodes, &names)?;
-        let refusal = if let Lenders::TooFew(refusal) = lenders { Some(refusal) } else { None };
+        let refusal = match lenders {
+            Lenders::TooFew(refusal) => Some(refusal),
+            _ if needs_worker(spec) => slurm_refusal(spec, &node, &nodes).await?,
+            _ => None,
+        };
         Ok(StepScheduling { scheduling, refusal })
     })
+}
+
+/// Why no allocation could run the step. This node knows only its own allocators, so those of the
+/// cluster's other machines get the benefit of the doubt.
+async fn slurm_refusal(
+    spec: &StepSpec,
+    node: &impl NodeApi,
+    nodes: &[NodeInfo],
+) -> Result<Option<Failure>, Failure> {
+    let allocators = call(node, ListAllocators {}).await?;
+    let Some(max_ms) = allocators.iter().map(|allocator| allocator.max_wall_ms).max() else {
+        let owner = node.status().await?.owner;
+        let is_alone = nodes.iter().filter(|other| other.owner == owner).count() <= 1;
+        return Ok(is_alone.then(|| {
+            Failure::usage("your cluster has no Slurm allocator").next(
+                "add one on the login node, with a longer time than the step's: \
+                 polity slurm add --max 1 -- --time H:MM:SS",
+            )
+        }));
+    };
+    Ok(spec.options.time_ms.is_some_and(|ms| ms > max_ms).then(|| {
+        let max = text::duration_arg(Duration::from_millis(max_ms));
+        Failure::usage(format!("an allocation has time for a step of at most {max}"))
+            .next("lower --time, or add an allocator with longer allocations")
+    }))
 }

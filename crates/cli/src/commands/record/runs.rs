@@ -126,7 +126,7 @@ impl RunningJob {
             let running = running.borrow().clone();
             match &running {
                 Some(job) if job.is_elsewhere => out.interject(&format!(
-                    "The step keeps running on the other machine. Run the same command to fetch its \
+                    "The job goes on without this command. Run the same command to fetch its \
                      results. To stop it, run: polity job cancel {}",
                     text::short_id(job.id)
                 )),

@@ -324,6 +324,8 @@ impl Plan {
         let expires = issued.after_ms(match options.timeout {
             Some(_) => lifetime_ms,
             None if options.scheduling.checkpoints.is_some() => longest,
+            // Slurm's queue can take days.
+            None if options.scheduling.needs.asks_for_slurm() => longest,
             None => lifetime_ms.max(for_tasks_ms),
         });
         let deadline = options.deadline.map(|deadline| deadline.at(issued));

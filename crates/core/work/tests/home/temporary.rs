@@ -9,8 +9,8 @@ use crate::{
 };
 use identity::{Digest, PublicKey};
 use protocol::{
-    Ineligible, JobId, NodeRecord, NodeRequirements, Profile, Scheduling, TEMPORARY_LABEL,
-    TaskIndex, Verification,
+    Ineligible, JobId, Kind, Limits, NoResult, NodeRecord, NodeRequirements, NotAgreed, Profile,
+    Scheduling, TEMPORARY_LABEL, TaskIndex, Verification, service::image_engine,
 };
 use std::collections::BTreeSet;
 use work::{Backlog, Config, Input, Obstacle, PlannedNode};
@@ -45,8 +45,9 @@ fn join(world: &mut World, n: u8, behaviour: Behaviour, span_ms: u64) -> PublicK
     let record = NodeRecord { owner: key(1, 0).public(), since: world.ledger.height };
     world.ledger.roster.set_node(node, record);
     send_roster(world);
-    let labels = [(TEMPORARY_LABEL.into(), world.now.after_ms(span_ms).0.to_string())].into();
-    let profile = Box::new(Profile { labels, ..profile() });
+    let until = (TEMPORARY_LABEL.into(), world.now.after_ms(span_ms).0.to_string());
+    let profile =
+        Box::new(Profile { labels: [until, protocol::slurm_label()].into(), ..profile() });
     world.step(Input::Profile { node, profile, rtt_ms: Some(1) });
     world.connect(node);
     let (drawn, beacon) = (world.ledger.height, Digest([100 + n; 32]));
@@ -172,6 +173,23 @@ fn jobs_that_a_further_node_could_not_run_ask_for_none() {
     join(&mut world, 1, Honest, HOUR_MS);
     assert_eq!(backlog(&world, HOUR_MS, None).obstacle, Some((sealed, Obstacle::FixedDraw)));
     assert_eq!(world.started(), []);
+}
+
+#[test]
+fn a_native_task_that_outgrows_its_allocation_gets_no_second_one() {
+    let mut world = start(&[0]);
+    world.step(Input::CoreQueues);
+    for n in 1..=2 {
+        join(&mut world, n, Behaviour::Unable(NoResult::HostOutOfMemory), HOUR_MS);
+    }
+    let mut job = world.order(1, "single".parse().unwrap()).payload;
+    (job.kind, job.engine) = (Kind::Image, image_engine());
+    job.limits.memory_bytes = Limits::UNLIMITED.memory_bytes;
+    job.terms.needs.labels.extend([protocol::slurm_label()]);
+    let order = world.sign(job);
+    let job = world.submit_order(order);
+    world.finish(job);
+    assert_eq!((world.why(job, 0), world.started().len()), (Some(NotAgreed::Poison), 1));
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Reason {
                 job.id
             ),
             Self::Unfit(_, Obstacle::WallTime { .. }) => format!(
-                "run the job with at most --wall {}, or add an allocator with a longer --time",
+                "give the job a --time of at most {}, or add an allocator with longer allocations",
                 duration(allocator.span_ms())
             ),
             Self::Unfit(_, Obstacle::Requirement(Ineligible::Cpus | Ineligible::Memory)) => {
