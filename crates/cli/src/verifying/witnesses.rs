@@ -108,6 +108,15 @@ pub(crate) fn print_ending(summary: &WitnessSummary, out: Out) {
             "The {done}, but {caveat}. Reviewers must ask these owners for the keys of their nodes."
         ));
     }
+    if summary.exit == Exit::Interrupted {
+        out.print_message(format!("Interrupted, with {} of {tasks} left.", summary.missing));
+        for row in summary.owners.iter().filter(|row| row.missing > 0) {
+            let Some(job) = row.job.map(text::short_id) else { continue };
+            let name = text::escape(&row.name);
+            out.print_advice(format!("  To stop {name}, run: polity job cancel {job}"));
+        }
+        return;
+    }
     out.print_message(format!("{failed_word}: no majority for {} of {tasks}.", summary.missing));
     for row in summary.owners.iter().filter(|row| row.missing > 0) {
         let why = row.trouble.map(|why| format!(": it {why}")).unwrap_or_default();
@@ -133,6 +142,9 @@ pub(crate) fn print_advice(summary: &WitnessSummary, results: Option<&Path>, out
             or mark the file with --log, and run the step again."
             .into(),
         Exit::NotAgreed => format!("When these owners can do the work, run{colon} {command}"),
+        _ if summary.confirmed.is_some() => {
+            format!("The labs finish this step. Collect their results with{colon} {command}")
+        }
         _ => format!("The witnesses continue. Collect their results with{colon} {command}"),
     });
 }

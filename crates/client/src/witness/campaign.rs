@@ -6,6 +6,7 @@
 use super::{
     Trouble, WitnessCost, WitnessObserver, WitnessOptions, WitnessSummary, add_recent_job,
     files::TaskFiles,
+    installation::{CHECK_INTERVAL, Installation},
     original::{OriginalJob, tables_for},
     preconditions,
     receipts_file::{self, prove_validators, read_if_present, unusable, unverified},
@@ -77,6 +78,7 @@ struct RunningJob<'a> {
     events: BoxStream<'a, Result<JobEvent, ApiError>>,
     is_resumed: bool,
     skipped: BTreeSet<PublicKey>,
+    installation: Installation,
 }
 
 /// Has the results at `place`, a directory or a receipt, witnessed until `interrupted` resolves.
@@ -257,7 +259,11 @@ impl<N: NodeApi> Campaign<'_, N> {
     async fn find_owners(&mut self) -> Result<(), Failure> {
         let me = self.session.home.owner();
         let is_linux = OriginalJob::are_for_labs(&self.originals);
+        let mut connected = BTreeSet::new();
         for node in self.session.node.nodes().await? {
+            if node.connected {
+                connected.insert(node.owner);
+            }
             let owner = self.owners.entry(node.owner).or_default();
             owner.name = text::escape(&node.owner_name).into_owned();
             // Other machines of a lab would never take the task.
@@ -272,11 +278,11 @@ impl<N: NodeApi> Campaign<'_, N> {
                 owner.nodes.push(node);
             }
         }
-        for owner in self.owners.values_mut() {
+        for (key, owner) in &mut self.owners {
             owner.nodes.sort_by_key(|node| (!node.connected, !node.validator));
             owner.nodes.truncate(limits::NAMED);
             if !owner.nodes.iter().any(|node| node.connected) {
-                let lends_nothing = is_linux && owner.nodes.is_empty();
+                let lends_nothing = is_linux && owner.nodes.is_empty() && connected.contains(key);
                 owner.trouble.get_or_insert(if lends_nothing {
                     Trouble::Declined
                 } else {
@@ -308,7 +314,8 @@ impl<N: NodeApi> Campaign<'_, N> {
         let due = limit_deadline(due, machine::now(), self.last_due);
         let events = reconnecting_events(&self.session.node, job, events).boxed();
         let owner = self.owners.entry(key).or_default();
-        owner.running = Some(RunningJob { job, due, events, is_resumed, skipped: BTreeSet::new() });
+        let (skipped, installation) = (BTreeSet::new(), Installation::new());
+        owner.running = Some(RunningJob { job, due, events, is_resumed, skipped, installation });
         owner.last_job = Some(job);
     }
 
@@ -393,9 +400,12 @@ impl<N: NodeApi> Campaign<'_, N> {
             let wait = next_due.map_or(DEFAULT_TIMEOUT, |(due, _)| {
                 Duration::from_millis(due.since_ms(machine::now()))
             });
+            let checks_labs = OriginalJob::are_for_labs(&self.originals) && wait > CHECK_INTERVAL;
+            let wait = if checks_labs { CHECK_INTERVAL } else { wait };
             let event = tokio::time::timeout(wait, self.next_event()).await;
             match (event, next_due) {
                 (Ok((key, event)), _) => self.apply(key, event?).await?,
+                (Err(_), _) if checks_labs => self.check_installations().await,
                 (Err(_), Some((_, key))) => self.note_trouble(key, Trouble::Late),
                 (Err(_), None) => {}
             }
@@ -403,6 +413,17 @@ impl<N: NodeApi> Campaign<'_, N> {
             self.observer.progress(done, self.owners.values().map(|owner| owner.asked.len()).sum());
         }
         Ok(())
+    }
+
+    async fn check_installations(&mut self) {
+        for owner in self.owners.values_mut() {
+            let Some(running) = &mut owner.running else { continue };
+            let (gained, line) = running.installation.check(&self.session.node, running.job).await;
+            running.due = running.due.after_ms(text::as_ms(gained));
+            if let Some(line) = line {
+                self.observer.message(&format!("{} is {line}", owner.name));
+            }
+        }
     }
 
     /// At least one job must be running.

@@ -4,6 +4,7 @@
 mod campaign;
 mod cost;
 mod files;
+mod installation;
 mod original;
 mod preconditions;
 mod receipts_file;

@@ -254,8 +254,8 @@ fn rerun_advice(plan: &PublishPlan, options: &PublishOptions, destination: &Dest
         command.extend([&options.root].into_iter().chain(&options.inputs).map(quoted));
     }
     format!(
-        "Without witnesses or labs, reviewers have to repeat the tasks. A colleague who adds\n\
-         --write-confirmation rerun.json can vouch for them to all readers.\n\
+        "Without witnesses or labs, which 'polity witness' asks, reviewers have to repeat the\n\
+         tasks. A colleague who adds --write-confirmation rerun.json can vouch for them.\n\
          Try that rerun yourself{place}:\n  {command}"
     )
 }

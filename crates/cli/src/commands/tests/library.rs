@@ -49,7 +49,7 @@ fn a_task_without_agreement_is_an_error_and_the_other_results_stay() {
     let world = World::new();
     let failure = run(&world, &["a", "lost"]).unwrap_err();
     assert_eq!(failure.exit, Exit::NotAgreed);
-    assert!(failure.message.starts_with("1 of 2 tasks have no result; lost: "), "{failure:?}");
+    assert!(failure.message.starts_with("no result for 1 of 2 tasks; lost: "), "{failure:?}");
     assert!(format!("{failure:?}").contains("polity job explain"), "{failure:?}");
     assert!(world.path("out/a").exists() && world.path("out/receipt.polity").exists());
 }

@@ -79,7 +79,7 @@ pub struct LinePace {
 
 impl LinePace {
     /// For something that can take hours: the pause doubles after each line, up to `max_pause`.
-    pub(super) fn slowing_to(max_pause: Duration) -> Self {
+    pub(crate) fn slowing_to(max_pause: Duration) -> Self {
         Self { max_pause, ..Self::default() }
     }
 

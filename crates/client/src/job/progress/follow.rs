@@ -102,7 +102,7 @@ impl FollowResult {
         let task = self.table.name(task.0 as usize).unwrap_or_default();
         let tasks = 1 + open.count();
         let all = text::plural(self.table.len(), "task");
-        let message = format!("{tasks} of {all} have no result; {task}: {}", reason_text(why));
+        let message = format!("no result for {tasks} of {all}; {task}: {}", reason_text(why));
         Err(Failure::new(self.exit(), message).next(match self.job {
             Some(job) => format!("see why with: polity job explain {}", text::short_id(job)),
             None => "run them again".into(),

@@ -36,6 +36,9 @@ impl Work {
                 true => SizeCaps::of(kind, true).input_bytes,
                 false => self.locality.input_bytes(&job, task),
             };
+            // Packages can take longer to install, and the next node would need that time again.
+            // The logs of earlier versions lack this flag, and must replay alike.
+            let installs = self.core_queues && kind.is_linux_or_image();
             let Some(replica) = self.replica_mut(&job, task, &node) else { continue };
             if !replica.live || replica.commit.is_some() {
                 continue;
@@ -50,7 +53,7 @@ impl Work {
             } else {
                 spent.unexplained_ms += REPORT_INTERVAL_MS;
             }
-            if spent.unexplained_ms > MAX_UNEXPLAINED_MS
+            if (spent.unexplained_ms > MAX_UNEXPLAINED_MS && !installs)
                 || spent.preparing_ms > BASE_WAIT_MS + size_bytes / MIN_BYTES_PER_MS
             {
                 // The node goes on, and its outcome counts if it is the first.

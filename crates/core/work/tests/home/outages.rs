@@ -5,7 +5,10 @@ use crate::{
     world::{Message, World},
 };
 use identity::PublicKey;
-use protocol::{Attempt, JobId, NoResult, Profile, Speed, TaskIndex, Time, ToWorker};
+use protocol::{
+    Attempt, Job, JobId, Kind, NoResult, Profile, Speed, TaskIndex, Time, ToWorker,
+    service::image_engine,
+};
 use work::{Config, Input, REPORT_INTERVAL_MS};
 
 const MINUTE_MS: u64 = 60_000;
@@ -249,5 +252,25 @@ fn a_node_that_prepares_for_ever_gets_a_substitute_and_no_blame() {
         let substitute = nodes_of(&world, job)[1];
         work_for(&mut world, REPORT_INTERVAL_MS);
         finish_on(&mut world, job, &[substitute]);
+    }
+}
+
+#[test]
+fn a_native_task_may_install_for_an_hour_except_in_the_logs_of_earlier_versions() {
+    for (is_earlier_log, tolerated_ms) in [(true, 4 * MINUTE_MS), (false, 59 * MINUTE_MS)] {
+        let mut world = World::scored(&[Silent; 2], &[0; 2], Config::default());
+        world.connect_all();
+        if !is_earlier_log {
+            world.step(Input::CoreQueues);
+        }
+        let job = world.order(1, "single".parse().unwrap()).payload;
+        let expires = world.now.after_ms(2 * HOUR_MS);
+        let order = world.sign(Job { kind: Kind::Image, engine: image_engine(), expires, ..job });
+        let job = world.submit_order(order);
+        world.deliver_all();
+        prepare_for(&mut world, tolerated_ms, false);
+        assert_eq!(nodes_of(&world, job).len(), 1);
+        prepare_for(&mut world, 2 * MINUTE_MS, false);
+        assert_eq!(nodes_of(&world, job).len(), 2);
     }
 }
