@@ -197,7 +197,9 @@ fn a_sweep_gets_allocations_survives_a_cancelled_one_and_leaves_none_behind() {
         login.polity("slurm add --max 2 --idle 2s -- -p short --time 9 -c 1 --mem 600").ok();
     assert!(added.err.contains("at most --wall 8m"), "{}", added.err);
     let too_long = login.submit("--wall 1h");
-    login.allocator_when("advice about the walltime", |it| says(&it["next"], "--wall 8m"));
+    login.allocator_when("advice about the walltime", |it| {
+        says(&it["next"], "--time of at most 8m")
+    });
     assert!(login.slurm_jobs().is_empty());
     let explained = login.polity(&format!("job explain {too_long} --json")).ok().json();
     assert!(says(&explained["explanation"], "an allocation has time for 8m"), "{explained}");

@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import pty
 import shutil
 import signal
 import subprocess
@@ -86,6 +88,14 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
         done = laptop.polity("record", "--yes", *words, cwd=project, code=code)
         return " ".join(done.stderr.split())
 
+    def typing(answers, *words):
+        keyboard, terminal = pty.openpty()
+        with os.fdopen(keyboard, "w") as keys, os.fdopen(terminal) as stdin:
+            print(answers, file=keys, flush=True)
+            command = [laptop.env["POLITY"], "record", *words]
+            options = {"cwd": project, "env": laptop.env, "capture_output": True, "text": True}
+            return " ".join(subprocess.run(command, stdin=stdin, **options).stderr.split())
+
     def leave_running(*words):
         command = [laptop.env["POLITY"], "record", "--yes", *words]
         options = {"cwd": project, "env": laptop.env, "stdin": subprocess.DEVNULL, "text": True}
@@ -129,8 +139,9 @@ def test_a_recorded_step_runs_on_the_server_alone(user, new_user, project, envir
         assert "with a higher --time" in record("--time=1s", *endless, code=120)
         job = leave_running(*endless)
         assert f"Job {job} went to another machine" in record("--list")
-        unasked = laptop.polity("record", "--time=1s", *endless, cwd=project, code=125)
-        assert f"Job {job} is still running this step" in unasked.stderr
+        refusal = typing("yes\nno", "--time=1s", *endless)
+        assert f"Job {job} is still running this step" in refusal
+        assert "to fetch those results, undo your changes" in refusal
         assert f"Cancelled job {job}" in record("--time=1s", *endless, code=120)
 
         # A new directory does not start a step again, and neither does its failure.

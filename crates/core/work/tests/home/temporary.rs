@@ -10,7 +10,7 @@ use crate::{
 use identity::{Digest, PublicKey};
 use protocol::{
     Ineligible, JobId, Kind, Limits, NoResult, NodeRecord, NodeRequirements, NotAgreed, Profile,
-    Scheduling, TEMPORARY_LABEL, TaskIndex, Verification, service::image_engine,
+    Scheduling, TEMPORARY_LABEL, TaskIndex, Verification, linux::linux_engine,
 };
 use std::collections::BTreeSet;
 use work::{Backlog, Config, Input, Obstacle, PlannedNode};
@@ -183,7 +183,7 @@ fn a_native_task_that_outgrows_its_allocation_gets_no_second_one() {
         join(&mut world, n, Behaviour::Unable(NoResult::HostOutOfMemory), HOUR_MS);
     }
     let mut job = world.order(1, "single".parse().unwrap()).payload;
-    (job.kind, job.engine) = (Kind::Image, image_engine());
+    (job.kind, job.engine) = (Kind::Linux, linux_engine());
     job.limits.memory_bytes = Limits::UNLIMITED.memory_bytes;
     job.terms.needs.labels.extend([protocol::slurm_label()]);
     let order = world.sign(job);

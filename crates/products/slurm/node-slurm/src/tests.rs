@@ -151,7 +151,7 @@ fn it_submits_nothing_for_a_short_wait_for_unfit_tasks_or_while_it_is_blocked() 
     let obstacle = Some((job, Obstacle::WallTime { wall_ms: 600_000 }));
     assert!(!world.allocator.decide(later, &Backlog { tasks: 0, nodes: 0, obstacle }, None));
     world.says("may run for 10m, and an allocation has time for 9m");
-    world.says("--wall 9m");
+    world.says("--time of at most 9m");
 }
 
 #[test]
