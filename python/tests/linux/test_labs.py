@@ -12,7 +12,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from both_verifiers import compare_zip, create_key, ssh_signature
+from both_verifiers import ROOT, compare_zip, create_key, ssh_signature
 from lab import Owner, founded, wait_for
 from networks import reserve_port
 from test_cluster import keep_only_shell
@@ -235,6 +235,13 @@ def test_too_few_lenders_get_nothing_and_learn_what_to_type(network, study, ann)
     assert "lab-a does not lend to you" in refusal
     assert "ask lab-b to type on their machine: polity lend ann" in refusal
     assert not list(study.rglob("labs.polity"))
+
+
+def test_the_labs_of_another_network_do_not_pass_for_ones_own(joined, tmp_path):
+    shutil.unpack_archive(ROOT / "web/tests/labs.zip", tmp_path)
+    refusal = said(joined.author("witness", ".", cwd=tmp_path / "labs/study", code=REFUSED))
+    assert "the labs of a different network" in refusal
+    assert re.search(r"move this file away: \S+/labs.polity", refusal)
 
 
 def test_a_lender_runs_a_step_while_the_laptop_sleeps(network, study, ann):
