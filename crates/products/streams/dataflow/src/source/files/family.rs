@@ -174,6 +174,17 @@ impl<'a> Family<'a> {
         }
         self.hand_over(cursor, &heir);
         self.tracker.progress.set(id, None);
+        // The source may have opened a copy while it was empty, and the heir is that copy's archive.
+        for at in candidates.iter().filter(|_| !cursor.is_copy) {
+            let copy = self.members[*at];
+            if copy.is_deleted()
+                && !self.is_begun(copy)
+                && let Some(length) = self.copied_bytes(copy, &heir)?
+                && length >= cursor.offset
+            {
+                self.mark_copy(copy, length, cursor)?;
+            }
+        }
         Ok(true)
     }
 

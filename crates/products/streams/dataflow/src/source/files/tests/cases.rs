@@ -202,6 +202,24 @@ fn lines_between_a_copy_and_the_truncation_give_a_dead_line_and_no_duplicates() 
 }
 
 #[test]
+fn a_copy_that_the_source_saw_only_while_it_was_empty_gives_no_duplicates() {
+    for from in [ALL, LOG] {
+        let mut rig = begun(from);
+        for copy in ["logs/app.log-20260101", "logs/app.log-20260102"] {
+            rig.append(LOG, 10);
+            rig.truncate(copy);
+            rig.glance();
+            rig.copy(LOG, copy);
+            rig.truncate(LOG);
+            rig.compress(copy);
+            rig.remove(copy);
+            rig.append(LOG, 1);
+            rig.expect_all(0);
+        }
+    }
+}
+
+#[test]
 fn the_hole_that_truncation_leaves_is_not_a_line() {
     let mut rig = Rig::new(LOG);
     let writer = File::create(rig.path(LOG)).unwrap();
