@@ -41,7 +41,9 @@ impl Error {
     /// What the user can do about it, if that is known.
     pub fn advice(&self) -> Option<String> {
         match self {
-            Self::NoHome => Some("name a directory with --data DIR".into()),
+            Self::NoHome => {
+                Some("set HOME, or name the directory of an existing node with --data DIR".into())
+            }
             Self::Exposed { path, .. } => Some(format!(
                 "if nobody else has read it, protect it with: chmod 600 {}",
                 crate::text::path(path)

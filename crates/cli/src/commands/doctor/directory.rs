@@ -53,6 +53,10 @@ pub(super) fn checks(data: &DataDir) -> Vec<Check> {
     let is_mine = metadata.uid() == me && me != node_user::ROOT;
     let user = node_user::of(root).filter(|_| !is_mine).unwrap_or(me);
     let mut checks = vec![genesis(data, which), keys(root, user)];
+    if let Err(refusal) = node_user::refuse_root(data) {
+        let message = format!("Root cannot start this node: {}.", refusal.message);
+        checks.push(Check { next: refusal.next, ..Check::warn("directory", message) });
+    }
     if metadata.permissions().mode() & 0o022 != 0 {
         let message = format!("Other users can change {shown}.");
         checks.push(Check::bad("directory", message).next(format!("chmod 700 {shown}")));
@@ -118,6 +122,9 @@ fn keys(root: &Path, user: u32) -> Check {
     }
     match found {
         0 => Check::good("keys", "There are none yet; the node creates them when it needs them."),
+        _ if user != me => {
+            Check::good("keys", format!("Only user {user} can read the {found} secret files."))
+        }
         _ => Check::good("keys", format!("Only you can read the {found} secret files.")),
     }
 }
