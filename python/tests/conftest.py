@@ -2,11 +2,11 @@
 
 import os
 import signal
-import subprocess
 import threading
 from pathlib import Path
 
 import pytest
+from networks import stop_background_node
 from stand_in import StandIn
 
 
@@ -38,7 +38,7 @@ def node(tmp_path_factory):
         patch.setenv("XDG_DATA_HOME", str(home))
         patch.delenv("POLITY_DATA", raising=False)
         yield home / "polity-embedded"
-        subprocess.run([program, "down", "--force"], check=True, capture_output=True)
+        stop_background_node(program, home / "polity-embedded")
 
 
 @pytest.fixture

@@ -39,6 +39,14 @@ class Site:
             time.sleep(0.1)
 
 
+def stop_background_node(program, data: Path, env=None):
+    """Fails if the node is gone, unless a long test has left it idle until it stopped by itself."""
+    done = subprocess.run([program, "down", "--force"], env=env, capture_output=True, text=True)
+    if done.returncode != 0:
+        last_lines = (data / "node.log").read_text().splitlines()[-3:]
+        assert any("idle_exit_ms" in line for line in last_lines), done.stderr
+
+
 def reserve_port(stack):
     """A free UDP port, reserved as `free_port` of the Rust tests does, until the stack closes."""
     for port in range(10_000, 15_000):

@@ -4,6 +4,8 @@ import os
 import subprocess
 from pathlib import Path
 
+from networks import stop_background_node
+
 
 class User:
     def __init__(self, home: Path, environments: Path):
@@ -29,5 +31,5 @@ class User:
         return done
 
     def close(self):
-        if (self.home / ".local/share/polity-embedded").exists():
-            self.polity("down", "--force", cwd=self.home)
+        if (data := self.home / ".local/share/polity-embedded").exists():
+            stop_background_node(self.env["POLITY"], data, self.env)
