@@ -1,6 +1,6 @@
 //! Runs tests side by side, each in a process of its own, and to the end after a failure.
 
-use super::report::Report;
+use super::{report::Report, tiers};
 use crate::{deadline::Deadline, steps::Steps};
 use std::{
     ffi::OsStr,
@@ -33,10 +33,14 @@ pub(super) fn with_timeout(steps: &Steps, minutes: u32, program: impl AsRef<OsSt
 }
 
 pub(super) fn run(tests: Vec<Test>, deadline: &Deadline) -> Report {
+    let (alone, tests): (Vec<_>, Vec<_>) =
+        tests.into_iter().partition(|test| tiers::runs_alone(&test.name));
+    let mut report = Report::default();
+    alone.into_iter().for_each(|test| report.add(test.run(deadline)));
     let (with_nodes, others): (Vec<_>, Vec<_>) =
         tests.into_iter().partition(|test| test.starts_nodes);
     let queues = [with_nodes, others].map(|tests| Mutex::new(tests.into_iter()));
-    let report = Mutex::new(Report::default());
+    let report = Mutex::new(report);
     // One more than there are processors, because tests often wait.
     let threads = thread::available_parallelism().map_or(1, usize::from) + 1;
     thread::scope(|scope| {

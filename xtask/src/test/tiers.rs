@@ -95,6 +95,9 @@ const PEERS: &[&str] = &[
     "polity/processes/newcomer::guides::grpcurl_",
 ];
 
+/// Tests whose nodes measure real round trips. Other tests would delay their pings too much.
+const ALONE: &[&str] = &["polity/processes/faults::wan::a_sweep_and_a_flow_outlast_the_node_"];
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Tier {
     Quick,
@@ -116,6 +119,10 @@ impl Tier {
     }
 }
 
+pub(super) fn runs_alone(test: &str) -> bool {
+    ALONE.iter().any(|start| test.starts_with(start))
+}
+
 pub(super) fn tools(test: &str) -> Vec<Tool> {
     if test.starts_with(MAIN_JOB) {
         return vec![Tool::SmallInterpreters];
@@ -129,7 +136,7 @@ pub(super) fn tools(test: &str) -> Vec<Tool> {
 
 #[cfg(test)]
 mod tests {
-    use super::{LONG, MAIN_JOB, NEEDS, PEERS, Tier, WITHOUT_NODES};
+    use super::{ALONE, LONG, MAIN_JOB, NEEDS, PEERS, Tier, WITHOUT_NODES};
     use crate::{project::Project, test::names};
     use std::{collections::BTreeSet, fs};
 
@@ -146,7 +153,7 @@ mod tests {
     #[test]
     fn every_row_has_a_test() -> anyhow::Result<()> {
         let tests = all_tests()?;
-        let rows = NEEDS.iter().map(|(start, _)| start).chain(LONG).chain(PEERS);
+        let rows = NEEDS.iter().map(|(start, _)| start).chain(LONG).chain(PEERS).chain(ALONE);
         let rows = rows.chain([&MAIN_JOB]).chain(WITHOUT_NODES);
         let unused: Vec<_> =
             rows.filter(|start| !tests.iter().any(|test| test.starts_with(*start))).collect();
