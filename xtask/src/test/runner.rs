@@ -133,7 +133,7 @@ fn capture(mut command: Command) -> io::Result<(Option<ExitStatus>, String)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Command, Deadline, Report, Test, run};
+    use super::{Command, Deadline, Report, Test, run, tiers::ALONE};
     use std::{fs, thread};
 
     fn shell(script: &str) -> Test {
@@ -154,6 +154,18 @@ mod tests {
         report.failed.sort();
         assert_eq!(report.passed, 3);
         assert_eq!(report.failed, scripts[..3]);
+    }
+
+    #[test]
+    fn a_test_that_must_run_alone_ends_before_the_others_start() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let mut tests = Vec::from_iter(["test -e ended && echo good nodes"; 4].map(shell));
+        tests.push(Test { name: ALONE[0].into(), ..shell("touch ended; echo good nodes") });
+        for test in &mut tests {
+            test.command.current_dir(&directory);
+        }
+        assert_eq!(run(tests, &Deadline::default()).passed, 5);
+        Ok(())
     }
 
     #[test]

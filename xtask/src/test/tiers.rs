@@ -96,7 +96,8 @@ const PEERS: &[&str] = &[
 ];
 
 /// Tests whose nodes measure real round trips. Other tests would delay their pings too much.
-const ALONE: &[&str] = &["polity/processes/faults::wan::a_sweep_and_a_flow_outlast_the_node_"];
+pub(super) const ALONE: &[&str] =
+    &["polity/processes/faults::wan::a_sweep_and_a_flow_outlast_the_node_"];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Tier {
