@@ -94,6 +94,7 @@ async fn publishing_faster_than_the_rate_fills_the_queue() {
     let _inbox = b.network.subscribe(HEADS);
     wait_for_listeners(&a, HEADS, 1).await;
     let results: Vec<_> = (0..20_u8).map(|n| a.network.publish(HEADS, vec![n].into())).collect();
-    assert!(results[0].is_ok());
-    assert_eq!(results[19], Err(GossipError::Full));
+    assert_eq!(results[..4], [Ok(()), Ok(()), Ok(()), Ok(())]);
+    // The network's thread frees a place at a moment of its own, also just before the last message.
+    assert_eq!(results.into_iter().find(Result::is_err), Some(Err(GossipError::Full)));
 }
