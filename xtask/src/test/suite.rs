@@ -8,8 +8,8 @@ use super::{
 use crate::{filecoin, project::Project, python_package, steps::Steps, web::WebTools};
 use std::path::PathBuf;
 
-/// Only ends a suite that hangs. Beside the lints, the Linux tasks take 40 minutes on two cores.
-const TIMEOUT_MINUTES: u32 = 90;
+/// Only ends a suite that hangs. On two slow cores, the Linux tasks take 80 minutes.
+const TIMEOUT_MINUTES: u32 = 180;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Suite {
