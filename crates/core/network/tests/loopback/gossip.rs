@@ -95,6 +95,6 @@ async fn publishing_faster_than_the_rate_fills_the_queue() {
     wait_for_listeners(&a, HEADS, 1).await;
     let results: Vec<_> = (0..20_u8).map(|n| a.network.publish(HEADS, vec![n].into())).collect();
     assert_eq!(results[..4], [Ok(()), Ok(()), Ok(()), Ok(())]);
-    // The network's thread frees a place at a moment of its own, also just before the last message.
+    // The network's thread drains the queue concurrently, so the last message may be accepted.
     assert_eq!(results.into_iter().find(Result::is_err), Some(Err(GossipError::Full)));
 }
