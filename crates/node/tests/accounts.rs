@@ -124,6 +124,9 @@ fn prices_and_budgets(nodes: &[Node]) -> Sum {
     let home = &nodes[0];
     let free = run(home, &format!("{SWEEP} --verify 4of4")).ok().err;
     assert!(free.contains("Fuel used: ") && !free.contains("cost"), "{free}");
+    // All four have used the same fuel, and the submitter comes first whatever its key is.
+    let (before_ours, _) = free.split_once(" on your nodes").expect(&free);
+    assert!(!before_ours.contains("'s nodes"), "{free}");
     let used = account(home, 2).used;
     assert_eq!((used.tasks, used.charged), (12, Sum::ZERO));
     assert_eq!(account(&nodes[1], 1).provided, used);

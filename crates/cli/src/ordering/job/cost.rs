@@ -27,7 +27,7 @@ pub(crate) struct OwnerUsage {
     pub(crate) is_submitter: bool,
 }
 
-/// The owner with the most fuel comes first.
+/// The owner with the most fuel comes first, and the submitter before those who used as much.
 pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
     let price = receipt.body.order.payload.terms.price.unwrap_or_default();
     let mut by_owner = BTreeMap::new();
@@ -51,7 +51,7 @@ pub(crate) fn usage(receipt: &Receipt, report: &Report) -> Vec<OwnerUsage> {
         }
     }
     let mut all: Vec<_> = by_owner.into_values().collect();
-    all.sort_by_cached_key(|usage| Reverse((usage.fuel, usage.tasks)));
+    all.sort_by_cached_key(|usage| Reverse((usage.fuel, usage.tasks, usage.is_submitter)));
     all
 }
 
