@@ -83,9 +83,10 @@ pub(crate) fn write(project: &Project, steps: &mut Steps, to: &Path) -> anyhow::
         notices.add(name, &read(&directory.join("LICENSE"))?);
     }
     notices.add("QuickJS-ng", mit_licence(QUICKJS_HOLDERS).as_bytes());
+    // The package of QuickJS-ng also lacks the Unicode licence, so this takes a library's copy.
     let unicode = libraries.values().find(|library| library.name == "unicode-ident");
-    let unicode =
-        unicode.context("no library has the Unicode licence; see xtask/src/notices.rs")?;
+    let unicode = unicode
+        .context("unicode-ident is gone; add the Unicode licence to xtask/src/notices.rs")?;
     let licence = read(&unicode.manifest_path.with_file_name("LICENSE-UNICODE"))?;
     notices.add("the Unicode tables of QuickJS-ng", &licence);
     for (name, path) in OTHER_TEXTS {
